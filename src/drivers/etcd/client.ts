@@ -14,17 +14,17 @@ import {
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
-import { answerWithinMs, failover } from './protocol/failover.ts'
+import { failover, responseTimeoutMs } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
-import { failureAtQuota, onlyReads } from './protocol/quota.ts'
+import { failureAtQuota, isReadOnly } from './protocol/quota.ts'
 import { NoSpaceError } from './protocol/refusals.ts'
 import {
   getJson,
   type KeyRange,
+  parseTransactionResult,
   readReply,
   type Transaction,
   type TransactionAnswer,
-  transactionAnswerOf,
   transactionJson,
 } from './protocol/transaction.ts'
 import { type EtcdChanges, type WatchStart, watchChanges } from './protocol/watch.ts'
@@ -67,11 +67,11 @@ export function etcdClient(
   requireRuntime(runtime)
   requireServers('etcd', servers)
   requireCredentials('etcd', credentials)
-  return reportingClient(runtime, servers, credentials, unreported)
+  return createReportingClient(runtime, servers, credentials, unreported)
 }
 
 /** Every watch and lease renewal goes through the client, so it reports their failures. */
-export function reportingClient(
+export function createReportingClient(
   runtime: Runtime,
   servers: readonly string[],
   credentials: Credentials,
@@ -81,30 +81,30 @@ export function reportingClient(
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
   const urls = requireUrls(servers, credentials)
-  const asking = failover(timers, first, http, urls, {
-    ...(credentials.user === undefined ? loginIn(urls) : credentials),
+  const cluster = failover(timers, first, http, urls, {
+    ...(credentials.user === undefined ? loginFromUrls(urls) : credentials),
     outage: outages('the connection to etcd'),
   })
-  const { ask, close } = asking
+  const { request, close } = cluster
   const [renewing, watching] = [
     outages('the renewal of leases in etcd'),
     outages('a watch in etcd'),
   ]
   let lastRevision = 0n
 
-  function answerOf(json: object): TransactionAnswer {
-    const answer = readReply(transactionAnswerOf, json)
-    if (answer.revision > lastRevision) lastRevision = answer.revision
-    return answer
+  function toResult(json: object): TransactionAnswer {
+    const result = readReply(parseTransactionResult, json)
+    if (result.revision > lastRevision) lastRevision = result.revision
+    return result
   }
 
   const client: EtcdClient = {
     async transact(transaction) {
-      const repeatable = onlyReads(transaction)
+      const repeatable = isReadOnly(transaction)
       const body = transactionJson(transaction)
       const before = lastRevision
       try {
-        return answerOf(await ask({ method: 'kv/txn', body, repeatable }))
+        return toResult(await request({ method: 'kv/txn', body, repeatable }))
       } catch (error) {
         if (!(error instanceof NoSpaceError)) throw error
         throw await failureAtQuota(error, transaction, before, client.get)
@@ -113,27 +113,27 @@ export function reportingClient(
     // Not a transaction: at its quota, etcd 3.4 refuses even those that only read.
     async get(keys, options) {
       const body = getJson({ get: keys, ...options })
-      const json = await ask({ method: 'kv/range', body, repeatable: true })
-      return answerOf({ ...json, succeeded: true, responses: [{ response_range: json }] })
+      const json = await request({ method: 'kv/range', body, repeatable: true })
+      return toResult({ ...json, succeeded: true, responses: [{ response_range: json }] })
     },
     async grant(ttlMs) {
       const body = { TTL: String(Math.ceil(ttlMs / 1_000)) }
       // A duplicate lease is harmless, because it is never renewed.
-      return readReply(grantOf, await ask({ method: 'lease/grant', body, repeatable: true }))
+      return readReply(parseGrant, await request({ method: 'lease/grant', body, repeatable: true }))
     },
-    async keepAlive(lease, timeoutMs = answerWithinMs) {
+    async keepAlive(lease, timeoutMs = responseTimeoutMs) {
       const body = { ID: String(lease) }
-      const renewal = ask({ method: 'lease/keepalive', body, repeatable: true, timeoutMs })
+      const renewal = request({ method: 'lease/keepalive', body, repeatable: true, timeoutMs })
       const { TTL = 0 } = (await renewing.track(renewal)) as { TTL?: string }
       return Number(TTL) > 0
     },
     async revoke(lease) {
       const body = { ID: String(lease) }
-      await ask({ method: 'lease/revoke', body, repeatable: true }).catch((error: unknown) => {
+      await request({ method: 'lease/revoke', body, repeatable: true }).catch((error: unknown) => {
         if ((error as HoldfastError).code !== 'lease-lost') throw error
       })
     },
-    watch: (keys, from, signal) => watchChanges(asking, { keys, from, signal, outage: watching }),
+    watch: (keys, from, signal) => watchChanges(cluster, { keys, from, signal, outage: watching }),
     close,
   }
   return client
@@ -152,12 +152,12 @@ export function requireUrls(servers: readonly string[], { tls }: Credentials = {
 }
 
 /** The URLs keep their login, which a proxy with basic authentication may need. */
-function loginIn(urls: readonly URL[]): Credentials {
+function loginFromUrls(urls: readonly URL[]): Credentials {
   const url = urls.find(({ username }) => username !== '')
   return url ? { user: decoded(url.username), password: decoded(url.password) } : {}
 }
 
-const grantOf = ({ ID, TTL }: { readonly ID: string; readonly TTL: string }) => ({
+const parseGrant = ({ ID, TTL }: { readonly ID: string; readonly TTL: string }) => ({
   lease: BigInt(ID),
   ttlMs: Number(BigInt(TTL)) * 1_000,
 })

@@ -12,7 +12,7 @@ import {
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
-import { reportingClient, requireUrls } from './client.ts'
+import { createReportingClient, requireUrls } from './client.ts'
 import { etcdLeases } from './leases.ts'
 import { etcdRecords } from './records.ts'
 import { etcdRegistry } from './registry.ts'
@@ -30,15 +30,15 @@ export function etcd(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
-    const named = parseServers(servers, credentials, {
+    const parsed = parseServers(servers, credentials, {
       driver: 'etcd()',
       schemes: ['http', 'https'],
       example: 'https://host-1:2379,host-2:2379',
       portDefault: 2379,
     })
     return etcd(
-      named.addresses.map((address) => `${named.url.scheme}://${address}`),
-      named.credentials,
+      parsed.addresses.map((address) => `${parsed.url.scheme}://${address}`),
+      parsed.credentials,
     )
   }
   requireServers('etcd', servers)
@@ -51,7 +51,7 @@ export function etcd(
       checkCredentialNames(context, 'etcd()', credentials)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
-      const client = reportingClient(runtime, servers, credentials, outages)
+      const client = createReportingClient(runtime, servers, credentials, outages)
       const leases = etcdLeases(client, { runtime, namespace })
       return {
         leases: withCleanup(runtime, leases),

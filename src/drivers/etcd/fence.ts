@@ -4,7 +4,7 @@
 import { InvalidArgumentError, LeaseLostError } from '../../errors.ts'
 import { requireBigint, requireText } from '../../ports/arguments.ts'
 import type { EtcdClient } from './client.ts'
-import { keysOf } from './names.ts'
+import { keyPrefix } from './names.ts'
 import { type Condition, keysBelow } from './protocol/transaction.ts'
 
 /**
@@ -25,11 +25,11 @@ export async function fenceCondition(
   }
   requireText('namespace', namespace, 100)
   requireBigint('token', token, 1n)
-  const { answers } = await client.get({ key: keysOf(namespace, 'base') })
+  const { answers } = await client.get({ key: keyPrefix(namespace, 'base') })
   const created = token - BigInt(answers[0]?.found[0]?.value ?? 0)
-  const leases = keysBelow(keysOf(namespace, 'leases/'))
-  const found = await client.transact({ compare: [], success: [{ get: leases, created }] })
-  const key = found.answers[0]?.found[0]?.key
+  const leases = keysBelow(keyPrefix(namespace, 'leases/'))
+  const result = await client.transact({ compare: [], success: [{ get: leases, created }] })
+  const key = result.answers[0]?.found[0]?.key
   if (key !== undefined && created > 0n) {
     return { keys: { key }, of: 'create', is: 'equal', to: created }
   }

@@ -5,7 +5,7 @@ import { countHolders } from '../shared/agreement/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import { requireNoNul } from '../shared/names.ts'
 import type { EtcdClient } from './client.ts'
-import { shareIn } from './lease-keys.ts'
+import { parseShare } from './lease-keys.ts'
 import { type KeyRange, keysBelow } from './protocol/transaction.ts'
 
 /** The number of keys in a page, including those of waiters. */
@@ -16,7 +16,7 @@ const operationsMax = 100
 export function leaseInspection(
   client: EtcdClient,
   prefix: string,
-  lineOf: (name: string) => KeyRange,
+  queueRange: (name: string) => KeyRange,
 ): LeaseInspection {
   return {
     async list(namePrefix, { after } = {}) {
@@ -25,9 +25,9 @@ export function leaseInspection(
       const all = keysBelow(prefix + namePrefix)
       const keys = after === undefined ? all : { ...all, key: `${prefix}${after}\x01` }
       const { answers } = await client.get(keys, { limit: pageSize })
-      const found = answers[0]?.found ?? []
-      const names = found.map(({ key }) => key.slice(prefix.length, key.lastIndexOf('\0')))
-      const next = found.length < pageSize ? {} : { next: names.at(-1) ?? '' }
+      const entries = answers[0]?.found ?? []
+      const names = entries.map(({ key }) => key.slice(prefix.length, key.lastIndexOf('\0')))
+      const next = entries.length < pageSize ? {} : { next: names.at(-1) ?? '' }
       return { names: [...new Set(names)], ...next }
     },
 
@@ -35,17 +35,17 @@ export function leaseInspection(
       requireLeaseName(name)
       const { answers } = await client.transact({
         compare: [],
-        success: [{ get: lineOf(name), by: 'create' }],
+        success: [{ get: queueRange(name), by: 'create' }],
       })
       const entries = answers[0]?.found ?? []
-      const holders = entries.slice(0, countHolders(entries.map(shareIn)))
+      const holders = entries.slice(0, countHolders(entries.map(parseShare)))
       let deleted = 0
       for (let from = 0; from < holders.length; from += operationsMax) {
         const success = holders
           .slice(from, from + operationsMax)
           .map(({ key }) => ({ delete: { key } }))
-        const done = await client.transact({ compare: [], success })
-        deleted += done.answers.reduce((sum, one) => sum + one.deleted, 0)
+        const result = await client.transact({ compare: [], success })
+        deleted += result.answers.reduce((sum, operation) => sum + operation.deleted, 0)
       }
       return deleted > 0
     },

@@ -9,34 +9,34 @@ import {
   type Operation,
 } from './protocol/transaction.ts'
 
-export const shareIn = ({ value }: KeyValue): Share => Number(value.slice(0, value.indexOf(' ')))
-export const holderIn = ({ value }: KeyValue): string => value.slice(value.indexOf(' ') + 1)
+export const parseShare = ({ value }: KeyValue): Share => Number(value.slice(0, value.indexOf(' ')))
+export const parseHolder = ({ value }: KeyValue): string => value.slice(value.indexOf(' ') + 1)
 
 export interface LeaseKeys {
-  lineOf(name: string): KeyRange
+  queueRange(name: string): KeyRange
   keyOf(name: string, attemptId: string): string
   /** @param base The offset that was added to the revision to form the token. */
   isHeld(lease: Lease, base: bigint): Condition
   /** Reads the holders and waiters in order of creation. */
-  allOf(name: string): Operation
+  readQueue(name: string): Operation
   /**
    * Creates the attempt's key unless it exists. An exclusive request that does not wait must leave nothing behind, so its key
    * is created only if `alone` holds.
    */
-  entryOf(request: LeaseRequest, session: { readonly lease: bigint }, alone: Condition): Operation
+  enqueue(request: LeaseRequest, session: { readonly lease: bigint }, alone: Condition): Operation
 }
 
 export function leaseKeys(prefix: string): LeaseKeys {
-  const lineOf = (name: string): KeyRange => keysBelow(`${prefix}${name}\0`)
+  const queueRange = (name: string): KeyRange => keysBelow(`${prefix}${name}\0`)
   const keyOf = (name: string, attemptId: string): string => `${prefix}${name}\0${attemptId}`
   return {
-    lineOf,
+    queueRange,
     keyOf,
     isHeld({ name, attemptId, token = 0n }, base) {
       return { keys: { key: keyOf(name, attemptId) }, of: 'create', is: 'equal', to: token - base }
     },
-    allOf: (name) => ({ get: lineOf(name), by: 'create' }),
-    entryOf(request, { lease }, alone) {
+    readQueue: (name) => ({ get: queueRange(name), by: 'create' }),
+    enqueue(request, { lease }, alone) {
       const { name, attemptId, holder = '', line } = request
       const key = keyOf(name, attemptId)
       const isNew: Condition = { keys: { key }, of: 'create', is: 'equal', to: 0n }

@@ -22,8 +22,8 @@ import {
 } from '../shared/lease-arguments.ts'
 import type { EtcdClient } from './client.ts'
 import { leaseInspection } from './lease-inspection.ts'
-import { holderIn, leaseKeys, shareIn } from './lease-keys.ts'
-import { keysOf, numberBase } from './names.ts'
+import { leaseKeys, parseHolder, parseShare } from './lease-keys.ts'
+import { keyPrefix, numberBase } from './names.ts'
 import type { Condition, Operation, TransactionAnswer } from './protocol/transaction.ts'
 import { type EtcdSession, etcdSessions } from './sessions.ts'
 import { leaseWaits } from './waiting.ts'
@@ -61,13 +61,13 @@ export function etcdLeases(
   client: EtcdClient,
   { namespace, runtime }: EtcdStoreOptions,
 ): EtcdLeases {
-  const prefix = keysOf(namespace, 'leases/')
+  const prefix = keyPrefix(namespace, 'leases/')
   const base = numberBase(client, namespace, runtime.clock)
   const sessions = etcdSessions(runtime, client)
   const waits = leaseWaits(runtime, client)
   /** The session of each local holder or waiter, by attempt id. */
   const attempts = new Map<string, EtcdSession>()
-  const { lineOf, keyOf, allOf, entryOf, isHeld } = leaseKeys(prefix)
+  const { queueRange, keyOf, readQueue, enqueue, isHeld } = leaseKeys(prefix)
 
   function forget(attemptId: string): void {
     waits.end(attemptId)
@@ -76,8 +76,8 @@ export function etcdLeases(
   }
 
   async function sessionFor({ attemptId, ttlMs }: LeaseRequest): Promise<EtcdSession> {
-    const known = attempts.get(attemptId)
-    if (known !== undefined && !known.lost.aborted) return known
+    const existing = attempts.get(attemptId)
+    if (existing !== undefined && !existing.lost.aborted) return existing
     forget(attemptId)
     const session = await sessions.enter(ttlMs)
     attempts.get(attemptId)?.leave()
@@ -85,7 +85,7 @@ export function etcdLeases(
     return session
   }
 
-  async function answered(
+  async function handleResult(
     request: LeaseRequest,
     session: EtcdSession,
     { answers, revision }: TransactionAnswer,
@@ -93,21 +93,21 @@ export function etcdLeases(
     const { name, attemptId, line } = request
     const entries = answers.at(-1)?.found ?? []
     const key = keyOf(name, attemptId)
-    const me = entries.findIndex((entry) => entry.key === key)
-    const mine = entries[me]
-    if (mine === undefined) {
+    const index = entries.findIndex((entry) => entry.key === key)
+    const ownEntry = entries[index]
+    if (ownEntry === undefined) {
       forget(attemptId)
       return { askAgainInMs: 1_000 }
     }
-    if (mine.lease !== session.lease) {
+    if (ownEntry.lease !== session.lease) {
       // The key belongs to an expired session, whose token must not be reused.
       await client.transact({ compare: [], success: [{ delete: { key } }] })
       return acquire(request)
     }
-    const shares = entries.map(shareIn)
-    if (me < countHolders(shares)) {
+    const shares = entries.map(parseShare)
+    if (index < countHolders(shares)) {
       waits.end(attemptId)
-      const token = (await base()) + mine.created
+      const token = (await base()) + ownEntry.created
       return { lease: { name, attemptId, token, validUntilMs: session.validUntilMs() } }
     }
     if (line === undefined) {
@@ -116,15 +116,15 @@ export function etcdLeases(
       })
       return { askAgainInMs: 1_000 }
     }
-    const target = getWaitCondition(shares, me)
-    const isOne = 'entry' in target
-    const before = (isOne ? [entries[target.entry]] : entries.slice(0, me)).map(
-      (one) => one?.key ?? '',
+    const target = getWaitCondition(shares, index)
+    const watchesOneKey = 'entry' in target
+    const before = (watchesOneKey ? [entries[target.entry]] : entries.slice(0, index)).map(
+      (entry) => entry?.key ?? '',
     )
     waits.wait(attemptId, line, {
-      keys: isOne ? { key: before[0] ?? '' } : lineOf(name),
+      keys: watchesOneKey ? { key: before[0] ?? '' } : queueRange(name),
       entries: new Set(before),
-      departures: isOne ? 1 : target.departures,
+      departures: watchesOneKey ? 1 : target.departures,
       revision,
       session: session.lost,
     })
@@ -133,17 +133,17 @@ export function etcdLeases(
 
   async function acquire(request: LeaseRequest): Promise<LeaseAnswer> {
     const { name, attemptId } = request
-    const isFree: Condition = { keys: lineOf(name), of: 'create', is: 'equal', to: 0n }
+    const isFree: Condition = { keys: queueRange(name), of: 'create', is: 'equal', to: 0n }
     const isFirst = !attempts.has(attemptId)
     for (let tries = 1; ; tries += 1) {
       let session: EtcdSession | undefined
       try {
         await base()
         session = await sessionFor(request)
-        const success = [entryOf(request, session, isFree), allOf(name)]
-        return await answered(request, session, await client.transact({ compare: [], success }))
+        const success = [enqueue(request, session, isFree), readQueue(name)]
+        return await handleResult(request, session, await client.transact({ compare: [], success }))
       } catch (error) {
-        if (isGone(error) && tries < 3) {
+        if (isLeaseLost(error) && tries < 3) {
           session?.abandon(error as Error)
           continue
         }
@@ -154,7 +154,7 @@ export function etcdLeases(
   }
 
   /** Hands a lease over in two steps, when the next attempt needs a new session. */
-  async function passOn(lease: Lease, next: LeaseRequest): Promise<Released> {
+  async function releaseThenAcquire(lease: Lease, next: LeaseRequest): Promise<Released> {
     const { held } = await store.release(lease)
     try {
       return { held, next: await acquire(next) }
@@ -172,7 +172,7 @@ export function etcdLeases(
 
   const store: EtcdLeases = {
     capabilities,
-    inspection: leaseInspection(client, prefix, lineOf),
+    inspection: leaseInspection(client, prefix, queueRange),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -184,9 +184,9 @@ export function etcdLeases(
       requireLeaseName(name)
       requireTtl(ttlMs, capabilities)
       const session = attempts.get(attemptId)
-      const isThere = isHeld(lease, await base())
+      const stillHeld = isHeld(lease, await base())
       const [{ succeeded }] = await Promise.all([
-        client.transact({ compare: [isThere], success: [] }),
+        client.transact({ compare: [stillHeld], success: [] }),
         session?.renew(),
       ])
       if (succeeded && session !== undefined && !session.lost.aborted) {
@@ -202,34 +202,34 @@ export function etcdLeases(
       const { name, attemptId } = lease
       requireLeaseName(name)
       if (next) requireNext(lease, next, capabilities)
-      const isThere = isHeld(lease, await base())
-      const gone: Operation = { delete: { key: keyOf(name, attemptId) } }
+      const stillHeld = isHeld(lease, await base())
+      const deletion: Operation = { delete: { key: keyOf(name, attemptId) } }
       if (next === undefined) {
-        const { succeeded } = await client.transact({ compare: [isThere], success: [gone] })
+        const { succeeded } = await client.transact({ compare: [stillHeld], success: [deletion] })
         forget(attemptId)
         return { held: succeeded }
       }
       const session = await sessionFor(next)
       // etcd evaluates all conditions before any operation, so they still see the released key.
-      const onlyMine: Condition = {
-        ...isThere,
-        keys: lineOf(name),
+      const noLaterKeys: Condition = {
+        ...stillHeld,
+        keys: queueRange(name),
         is: 'less',
-        to: isThere.to + 1n,
+        to: stillHeld.to + 1n,
       }
-      const isFree: Condition = { ...isThere, keys: lineOf(name), to: 0n }
-      const success = [gone, entryOf(next, session, onlyMine), allOf(name)]
-      const otherwise = [entryOf(next, session, isFree), allOf(name)]
-      let answer: TransactionAnswer
+      const isFree: Condition = { ...stillHeld, keys: queueRange(name), to: 0n }
+      const success = [deletion, enqueue(next, session, noLaterKeys), readQueue(name)]
+      const otherwise = [enqueue(next, session, isFree), readQueue(name)]
+      let result: TransactionAnswer
       try {
-        answer = await client.transact({ compare: [isThere], success, failure: otherwise })
+        result = await client.transact({ compare: [stillHeld], success, failure: otherwise })
       } catch (error) {
-        if (!isGone(error)) throw error
+        if (!isLeaseLost(error)) throw error
         session.abandon(error as Error)
-        return passOn(lease, next)
+        return releaseThenAcquire(lease, next)
       }
       forget(attemptId)
-      return { held: answer.succeeded, next: await answered(next, session, answer) }
+      return { held: result.succeeded, next: await handleResult(next, session, result) }
     },
 
     async withdraw(name, attemptId) {
@@ -240,12 +240,12 @@ export function etcdLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const { answers } = await client.transact({ compare: [], success: [allOf(name)] })
+      const { answers } = await client.transact({ compare: [], success: [readQueue(name)] })
       const entries = answers[0]?.found ?? []
-      const number = await base()
+      const offset = await base()
       return entries
-        .slice(0, countHolders(entries.map(shareIn)))
-        .map((entry) => ({ token: number + entry.created, holder: holderIn(entry) }))
+        .slice(0, countHolders(entries.map(parseShare)))
+        .map((entry) => ({ token: offset + entry.created, holder: parseHolder(entry) }))
         .toReversed()
     },
 
@@ -257,4 +257,5 @@ export function etcdLeases(
   return store
 }
 
-const isGone = (error: unknown): boolean => isHoldfastError(error) && error.code === 'lease-lost'
+const isLeaseLost = (error: unknown): boolean =>
+  isHoldfastError(error) && error.code === 'lease-lost'

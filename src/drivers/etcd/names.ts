@@ -18,7 +18,7 @@ import type { EtcdClient } from './client.ts'
 
 type Kind = 'base' | 'leases/' | 'sessions/' | 'registry/' | 'records/' | 'additions/' | 'wakes/'
 
-export const keysOf = (namespace: string, kind: Kind): string =>
+export const keyPrefix = (namespace: string, kind: Kind): string =>
   `holdfast/${scopeOf(namespace, '')}${kind}`
 
 /**
@@ -30,11 +30,11 @@ export function numberBase(
   namespace: string,
   clock: Pick<Clock, 'wallMs'>,
 ): () => Promise<bigint> {
-  const key = keysOf(namespace, 'base')
+  const key = keyPrefix(namespace, 'base')
   async function read(): Promise<bigint> {
     // Read first: a server at its quota refuses every transaction that contains a write.
-    const [known] = (await client.get({ key })).answers[0]?.found ?? []
-    if (known !== undefined) return BigInt(known.value)
+    const [existing] = (await client.get({ key })).answers[0]?.found ?? []
+    if (existing !== undefined) return BigInt(existing.value)
     const start = BigInt(Math.floor(clock.wallMs())) * 1_024n
     const { answers } = await client.transact({
       compare: [{ keys: { key }, of: 'create', is: 'equal', to: 0n }],

@@ -6,30 +6,30 @@ import type { Clock } from '../../runtime/clock.ts'
 import type { EtcdClient } from './client.ts'
 import type { KeyValue } from './protocol/transaction.ts'
 
-export interface Ended {
+export interface LiveRecord {
   readonly value: string
   /** In ms since 1970; 0: never. */
   readonly endsMs: number
   readonly stored: KeyValue
 }
 
-export interface RecordEnds {
+export interface RecordExpiry {
   /** A lease that lives for at least so long. */
   leaseFor(inMs: number): Promise<bigint>
   /** Clears the cached leases, after etcd has reported one as expired. */
-  forget(): void
+  clearLeases(): void
   /** @returns `undefined` if the record is missing or has expired. */
-  present(stored: KeyValue | undefined): Ended | undefined
+  decodeLive(stored: KeyValue | undefined): LiveRecord | undefined
 }
 
-const shortestS = 64
+const ttlMinSeconds = 64
 
-export const endedText = (endsMs: number, value: string): string => `${endsMs} ${value}`
+export const encodeRecord = (endsMs: number, value: string): string => `${endsMs} ${value}`
 
-export function recordEnds(client: EtcdClient, clock: Clock): RecordEnds {
+export function recordExpiry(client: EtcdClient, clock: Clock): RecordExpiry {
   const leases = new Map<number, Promise<{ readonly lease: bigint; readonly endMs: number }>>()
 
-  function granted(ttlS: number): Promise<{ readonly lease: bigint; readonly endMs: number }> {
+  function grantLease(ttlS: number): Promise<{ readonly lease: bigint; readonly endMs: number }> {
     const endMs = clock.monotonicMs() + ttlS * 1_000
     const grant = client.grant(ttlS * 1_000).then(({ lease }) => ({ lease, endMs }))
     leases.set(ttlS, grant)
@@ -39,13 +39,13 @@ export function recordEnds(client: EtcdClient, clock: Clock): RecordEnds {
 
   return {
     async leaseFor(inMs) {
-      const ttlS = Math.max(shortestS, 2 ** Math.ceil(Math.log2((inMs / 1_000) * 1.25)))
-      const known = await (leases.get(ttlS) ?? granted(ttlS))
-      if (known.endMs - clock.monotonicMs() >= inMs) return known.lease
-      return (await granted(ttlS)).lease
+      const ttlS = Math.max(ttlMinSeconds, 2 ** Math.ceil(Math.log2((inMs / 1_000) * 1.25)))
+      const cached = await (leases.get(ttlS) ?? grantLease(ttlS))
+      if (cached.endMs - clock.monotonicMs() >= inMs) return cached.lease
+      return (await grantLease(ttlS)).lease
     },
-    forget: () => leases.clear(),
-    present(stored) {
+    clearLeases: () => leases.clear(),
+    decodeLive(stored) {
       if (stored === undefined) return undefined
       const blank = stored.value.indexOf(' ')
       const endsMs = Number(stored.value.slice(0, blank))

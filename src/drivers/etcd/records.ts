@@ -23,7 +23,7 @@ import {
 } from '../shared/record-arguments.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdStoreOptions } from './leases.ts'
-import { keysOf, numberBase } from './names.ts'
+import { keyPrefix, numberBase } from './names.ts'
 import {
   type Condition,
   type KeyValue,
@@ -32,7 +32,7 @@ import {
   type Transaction,
   type TransactionAnswer,
 } from './protocol/transaction.ts'
-import { type Ended, endedText, recordEnds } from './record-ends.ts'
+import { encodeRecord, type LiveRecord, recordExpiry } from './record-ends.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 1_000_000,
@@ -49,7 +49,7 @@ const capabilities: RecordCapabilities = {
 const triesMax = 100
 /** The number of cached counters, which this process can add to without reading first. */
 const lastSumsMax = 1_000
-const conflict = { baseMs: 2, capMs: 100, jitter: 'full' } as const
+const conflictBackoff = { baseMs: 2, capMs: 100, jitter: 'full' } as const
 
 export function etcdRecords(
   client: EtcdClient,
@@ -57,27 +57,30 @@ export function etcdRecords(
 ): RecordStore {
   const { clock, timers, random, tasks } = runtime
   const base = numberBase(client, namespace, clock)
-  const ends = recordEnds(client, clock)
-  const inTurn = serializeByKey()
+  const expiry = recordExpiry(client, clock)
+  const serialize = serializeByKey()
   const lastSums = new Map<string, KeyValue>()
-  const below = (space: string): string => `${keysOf(namespace, 'records/')}${space}\0`
-  const wakeKey = (space: string): string => keysOf(namespace, 'wakes/') + space
+  const spacePrefix = (space: string): string => `${keyPrefix(namespace, 'records/')}${space}\0`
+  const wakeKey = (space: string): string => keyPrefix(namespace, 'wakes/') + space
 
   async function transact(transaction: Transaction): Promise<TransactionAnswer> {
     try {
       return await client.transact(transaction)
     } catch (error) {
       if (!isHoldfastError(error) || error.code !== 'lease-lost') throw error
-      ends.forget()
+      expiry.clearLeases()
       throw new UnavailableError('etcd has lost a lease: nothing was written', { cause: error })
     }
   }
 
   /** @param before the record that is replaced, if it is known. */
-  async function changeOf(write: RecordWrite, before?: Ended): Promise<readonly Operation[]> {
+  async function toOperations(
+    write: RecordWrite,
+    before?: LiveRecord,
+  ): Promise<readonly Operation[]> {
     const { space, key, expected, expiresInMs, value = before?.value ?? '', wakes } = write
     const wake = wakes ? [{ put: wakeKey(space), value: '' }] : []
-    const put = below(space) + key
+    const put = spacePrefix(space) + key
     if (expiresInMs === 0 && expected !== 'absent') return [{ delete: { key: put } }, ...wake]
     const kept = { endsMs: before?.endsMs ?? 0, lease: before?.stored.lease ?? 0n }
     const { endsMs, lease } =
@@ -85,16 +88,16 @@ export function etcdRecords(
         ? kept
         : {
             endsMs: Math.ceil(clock.wallMs()) + expiresInMs,
-            lease: await ends.leaseFor(expiresInMs),
+            lease: await expiry.leaseFor(expiresInMs),
           }
-    return [{ put, value: endedText(endsMs, value), lease }, ...wake]
+    return [{ put, value: encodeRecord(endsMs, value), lease }, ...wake]
   }
 
   async function put(write: RecordWrite): Promise<bigint | undefined> {
     const { space, expected, value } = write
-    const number = await base()
-    const keys = { key: below(space) + write.key }
-    const revision = expected === 'absent' ? 0n : expected - number
+    const offset = await base()
+    const keys = { key: spacePrefix(space) + write.key }
+    const revision = expected === 'absent' ? 0n : expected - offset
     if (revision < 0n) return undefined // a version of another store
     const isAt = (to: bigint): Condition => ({ keys, of: 'mod', is: 'equal', to })
     let seen: KeyValue | undefined
@@ -102,75 +105,75 @@ export function etcdRecords(
       seen = (await client.get(keys)).answers[0]?.found[0]
     } else {
       // Most records have no expiry and so no lease, in which case one round trip is enough.
-      const isLasting: Condition = { ...isAt(0n), of: 'lease' }
-      const success = await changeOf(write)
-      const answer = await transact({
-        compare: [isAt(revision), isLasting],
+      const hasNoLease: Condition = { ...isAt(0n), of: 'lease' }
+      const success = await toOperations(write)
+      const result = await transact({
+        compare: [isAt(revision), hasNoLease],
         success,
         failure: [{ get: keys }],
       })
-      if (answer.succeeded) return number + answer.revision
-      seen = answer.answers[0]?.found[0]
+      if (result.succeeded) return offset + result.revision
+      seen = result.answers[0]?.found[0]
     }
     for (;;) {
-      const present = ends.present(seen)
-      const isExpected = expected === 'absent' ? !present : present?.stored.modified === revision
+      const live = expiry.decodeLive(seen)
+      const isExpected = expected === 'absent' ? !live : live?.stored.modified === revision
       if (!isExpected) return undefined
-      const success = await changeOf(write, present)
+      const success = await toOperations(write, live)
       const ifSame = [isAt(seen?.modified ?? 0n)]
-      const answer = await transact({ compare: ifSame, success, failure: [{ get: keys }] })
-      if (answer.succeeded) return number + answer.revision
-      seen = answer.answers[0]?.found[0]
+      const result = await transact({ compare: ifSame, success, failure: [{ get: keys }] })
+      if (result.succeeded) return offset + result.revision
+      seen = result.answers[0]?.found[0]
     }
   }
 
   async function add(space: string, key: string, addition: Addition): Promise<bigint | undefined> {
     const { id, retainMs = retainMsDefault } = addition
-    const record = below(space) + key
-    const remembered = `${keysOf(namespace, 'additions/')}${space}\0${key}\0${id ?? ''}`
-    const look = [record, remembered].map((one) => ({ get: { key: one } }))
+    const record = spacePrefix(space) + key
+    const dedupeKey = `${keyPrefix(namespace, 'additions/')}${space}\0${key}\0${id ?? ''}`
+    const reads = [record, dedupeKey].map((name) => ({ get: { key: name } }))
     // If this process made the last addition, the cached value saves a round trip.
     const last = lastSums.get(record)
-    const asked = last === undefined && (await client.transact({ compare: [], success: look }))
-    let found = asked ? foundIn(asked) : [last]
+    const fetched = last === undefined && (await client.transact({ compare: [], success: reads }))
+    let entries = fetched ? firstTwoEntries(fetched) : [last]
     for (let tries = 1; tries <= triesMax; tries += 1) {
-      const [stored, answered] = found
-      const before = ends.present(answered)
+      const [stored, dedupeEntry] = entries
+      const before = expiry.decodeLive(dedupeEntry)
       if (id !== undefined && before !== undefined) return BigInt(before.value)
-      const present = ends.present(stored)
-      const sum = applyAddition(key, present?.value, addition)
-      if (sum === undefined && found.length === 1) {
-        found = foundIn(await client.transact({ compare: [], success: look }))
+      const live = expiry.decodeLive(stored)
+      const sum = applyAddition(key, live?.value, addition)
+      if (sum === undefined && entries.length === 1) {
+        entries = firstTwoEntries(await client.transact({ compare: [], success: reads }))
         continue
       }
       if (sum === undefined) return undefined
-      const value = endedText(present?.endsMs ?? 0, String(sum))
-      const lease = present?.stored.lease ?? 0n
+      const value = encodeRecord(live?.endsMs ?? 0, String(sum))
+      const lease = live?.stored.lease ?? 0n
       const success: Operation[] = [{ put: record, value, lease }]
       if (id !== undefined) {
-        const text = endedText(Math.ceil(clock.wallMs()) + retainMs, String(sum))
-        success.push({ put: remembered, value: text, lease: await ends.leaseFor(retainMs) })
+        const text = encodeRecord(Math.ceil(clock.wallMs()) + retainMs, String(sum))
+        success.push({ put: dedupeKey, value: text, lease: await expiry.leaseFor(retainMs) })
       }
-      const isSame = (one: string, seen: KeyValue | undefined): Condition => {
-        return { keys: { key: one }, of: 'mod', is: 'equal', to: seen?.modified ?? 0n }
+      const isSame = (name: string, seen: KeyValue | undefined): Condition => {
+        return { keys: { key: name }, of: 'mod', is: 'equal', to: seen?.modified ?? 0n }
       }
-      const ifSame = [isSame(record, stored), isSame(remembered, answered)]
-      const answer = await transact({ compare: ifSame, success, failure: look })
-      if (answer.succeeded) {
-        const modified = answer.revision
-        remember({ key: record, value, lease, modified, created: stored?.created ?? modified })
+      const ifSame = [isSame(record, stored), isSame(dedupeKey, dedupeEntry)]
+      const result = await transact({ compare: ifSame, success, failure: reads })
+      if (result.succeeded) {
+        const modified = result.revision
+        cacheSum({ key: record, value, lease, modified, created: stored?.created ?? modified })
         return sum
       }
       lastSums.delete(record)
-      found = foundIn(answer)
-      await sleep(timers, backoffMs(conflict, random, 'etcd-add', tries))
+      entries = firstTwoEntries(result)
+      await sleep(timers, backoffMs(conflictBackoff, random, 'etcd-add', tries))
     }
     throw new StoreBusyError(
       `"${key}" of ${space} was changed concurrently in each of ${triesMax} attempts; try again`,
     )
   }
 
-  function remember(sum: KeyValue): void {
+  function cacheSum(sum: KeyValue): void {
     lastSums.delete(sum.key)
     lastSums.set(sum.key, sum)
     const [oldest = ''] = lastSums.keys()
@@ -182,10 +185,10 @@ export function etcdRecords(
 
     async get(space, key) {
       requireRecordName(space, key)
-      const number = await base()
-      const { answers } = await client.get({ key: below(space) + key })
-      const present = ends.present(answers[0]?.found[0])
-      return present && { key, value: present.value, version: number + present.stored.modified }
+      const offset = await base()
+      const { answers } = await client.get({ key: spacePrefix(space) + key })
+      const live = expiry.decodeLive(answers[0]?.found[0])
+      return live && { key, value: live.value, version: offset + live.stored.modified }
     },
 
     async put(write) {
@@ -197,8 +200,8 @@ export function etcdRecords(
       requireRecordName(space, key)
       requireAddition(addition)
       // Prefetches the lease, so that the first addition with an id needs no extra round trip.
-      ends.leaseFor(retainMsDefault).catch(() => {}) // the write that needs it asks again
-      return inTurn(`${space}\0${key}`, () => add(space, key, addition))
+      expiry.leaseFor(retainMsDefault).catch(() => {}) // the write that needs it asks again
+      return serialize(`${space}\0${key}`, () => add(space, key, addition))
     },
 
     async take(space, options) {
@@ -208,20 +211,20 @@ export function etcdRecords(
 
     async list(space, page) {
       requirePage(space, page)
-      const number = await base()
-      const all = keysBelow(below(space))
+      const offset = await base()
+      const all = keysBelow(spacePrefix(space))
       const records: StoredRecord[] = []
       for (let after = page.after ?? ''; ; ) {
-        const keys = after === '' ? all : { ...all, key: `${below(space)}${after}\0` }
+        const keys = after === '' ? all : { ...all, key: `${spacePrefix(space)}${after}\0` }
         const { answers } = await client.get(keys, { limit: page.limit })
-        const found = answers[0]?.found ?? []
-        for (const stored of found) {
-          after = stored.key.slice(below(space).length)
-          const present = ends.present(stored)
-          if (present === undefined || records.length === page.limit) continue
-          records.push({ key: after, value: present.value, version: number + stored.modified })
+        const entries = answers[0]?.found ?? []
+        for (const stored of entries) {
+          after = stored.key.slice(spacePrefix(space).length)
+          const live = expiry.decodeLive(stored)
+          if (live === undefined || records.length === page.limit) continue
+          records.push({ key: after, value: live.value, version: offset + stored.modified })
         }
-        if (found.length < page.limit || records.length === page.limit) return records
+        if (entries.length < page.limit || records.length === page.limit) return records
       }
     },
 
@@ -247,7 +250,7 @@ export function etcdRecords(
   }
 }
 
-const foundIn = ({ answers }: TransactionAnswer): (KeyValue | undefined)[] => [
+const firstTwoEntries = ({ answers }: TransactionAnswer): (KeyValue | undefined)[] => [
   answers[0]?.found[0],
   answers[1]?.found[0],
 ]

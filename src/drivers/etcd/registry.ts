@@ -15,7 +15,7 @@ import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdStoreOptions } from './leases.ts'
-import { keysOf, numberBase } from './names.ts'
+import { keyPrefix, numberBase } from './names.ts'
 import { type Condition, type KeyRange, type KeyValue, keysBelow } from './protocol/transaction.ts'
 
 const capabilities: RegistryCapabilities = {
@@ -34,7 +34,7 @@ export function etcdRegistry(
   client: EtcdClient,
   { namespace, runtime }: EtcdStoreOptions,
 ): Registry {
-  const prefix = keysOf(namespace, 'registry/')
+  const prefix = keyPrefix(namespace, 'registry/')
   const base = numberBase(client, namespace, runtime.clock)
   const entryOf = ({ key, value }: KeyValue): RegistryEntry => {
     const blank = value.indexOf(' ')
@@ -58,29 +58,33 @@ export function etcdRegistry(
 
     async openSession(options) {
       requireSession(options, capabilities.ttlMinMs)
-      const number = await base()
+      const offset = await base()
       const sentMs = runtime.clock.monotonicMs()
       const { lease, ttlMs } = await client.grant(options.ttlMs)
-      const put = { put: `${keysOf(namespace, 'sessions/')}${lease}`, value: options.owner, lease }
+      const put = {
+        put: `${keyPrefix(namespace, 'sessions/')}${lease}`,
+        value: options.owner,
+        lease,
+      }
       const { revision } = await client.transact({ compare: [], success: [put] })
-      const incarnation = number + revision
-      const isMine = (key: string): Condition => {
+      const incarnation = offset + revision
+      const isOwned = (key: string): Condition => {
         return { keys: { key: prefix + key }, of: 'lease', is: 'equal', to: lease }
       }
       const session = { incarnation, ttlMs: Math.min(ttlMs, options.ttlMs), sentMs }
       return registrySession(runtime, session, {
         keepAlive: () => client.keepAlive(lease, options.ttlMs / 4),
         async register(key, value) {
-          const isFree: Condition = { ...isMine(key), of: 'create', to: 0n }
+          const isFree: Condition = { ...isOwned(key), of: 'create', to: 0n }
           const entry = { put: prefix + key, value: `${incarnation} ${value}`, lease }
-          const orMine = { compare: [isMine(key)], success: [entry] }
+          const ifOwned = { compare: [isOwned(key)], success: [entry] }
           try {
-            const answer = await client.transact({
+            const result = await client.transact({
               compare: [isFree],
               success: [entry],
-              failure: [orMine],
+              failure: [ifOwned],
             })
-            const isWritten = answer.succeeded || answer.answers[0]?.inner?.succeeded
+            const isWritten = result.succeeded || result.answers[0]?.inner?.succeeded
             return isWritten ? 'registered' : 'taken'
           } catch (error) {
             if (isHoldfastError(error) && error.code === 'lease-lost') return 'over'
@@ -89,7 +93,7 @@ export function etcdRegistry(
         },
         async deregister(key) {
           const gone = { delete: { key: prefix + key } }
-          return (await client.transact({ compare: [isMine(key)], success: [gone] })).succeeded
+          return (await client.transact({ compare: [isOwned(key)], success: [gone] })).succeeded
         },
         close: () => client.revoke(lease),
       })
@@ -104,7 +108,7 @@ export function etcdRegistry(
   }
 }
 
-interface WatchedEntries {
+interface WatchOptions {
   readonly client: EtcdClient
   readonly keys: KeyRange
   readonly prefix: string
@@ -115,25 +119,25 @@ interface WatchedEntries {
 
 async function* watchEntries(
   runtime: Runtime,
-  watched: WatchedEntries,
+  options: WatchOptions,
 ): AsyncGenerator<RegistryNews> {
-  const { keys, list, signal } = watched
+  const { keys, list, signal } = options
   const pause = notifier(runtime.timers)
   for (let isSilent = false; !signal.aborted; ) {
-    const present = await list(keys).catch((error: unknown) => {
+    const snapshot = await list(keys).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid' || (error as { code?: string }).code === 'closed')
         throw error
     })
     if (signal.aborted) return
-    if (present === undefined) {
+    if (snapshot === undefined) {
       if (!isSilent) yield { kind: 'silence' }
       isSilent = true
       await pause.wait({ timeoutMs: retryMs, signal, background: true })
       continue
     }
     isSilent = false
-    yield { kind: 'snapshot', entries: present.entries }
-    yield* changesSince(runtime, watched, present.revision)
+    yield { kind: 'snapshot', entries: snapshot.entries }
+    yield* changesSince(runtime, options, snapshot.revision)
     // A server that allows reads but refuses watches must not be asked in a tight loop.
     if (!signal.aborted) await pause.wait({ timeoutMs: retryMs, signal, background: true })
   }
@@ -142,7 +146,7 @@ async function* watchEntries(
 /** Yields changes until the watch fails. Changes that arrive while the reader is busy are merged. */
 async function* changesSince(
   { tasks, timers }: Runtime,
-  { client, keys, prefix, entryOf, signal }: WatchedEntries,
+  { client, keys, prefix, entryOf, signal }: WatchOptions,
   revision: bigint,
 ): AsyncGenerator<RegistryNews> {
   const put = new Map<string, RegistryEntry>()

@@ -36,23 +36,23 @@ interface OpenedSession extends EtcdSession {
 export function etcdSessions(runtime: Runtime, client: EtcdClient): EtcdSessions {
   const sessions = new Map<number, Promise<OpenedSession>>()
 
-  function opened(ttlMs: number): Promise<OpenedSession> {
-    const known = sessions.get(ttlMs)
-    if (known !== undefined) return known
+  function getSession(ttlMs: number): Promise<OpenedSession> {
+    const existing = sessions.get(ttlMs)
+    if (existing !== undefined) return existing
     const forget = (): void => {
-      if (sessions.get(ttlMs) === made) sessions.delete(ttlMs)
+      if (sessions.get(ttlMs) === opening) sessions.delete(ttlMs)
     }
-    const made = open(runtime, client, ttlMs, forget)
-    sessions.set(ttlMs, made)
-    made.catch(forget)
-    return made
+    const opening = open(runtime, client, ttlMs, forget)
+    sessions.set(ttlMs, opening)
+    opening.catch(forget)
+    return opening
   }
 
   return {
     async enter(ttlMs) {
       const roundedMs = Math.ceil(ttlMs / 1_000) * 1_000
       for (;;) {
-        const session = await opened(roundedMs)
+        const session = await getSession(roundedMs)
         if (session.lost.aborted) continue // forgotten by now
         session.enter()
         return session
@@ -60,7 +60,7 @@ export function etcdSessions(runtime: Runtime, client: EtcdClient): EtcdSessions
     },
     async close() {
       const all = await Promise.allSettled(sessions.values())
-      const living = all.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
+      const living = all.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
       await Promise.allSettled(living.map((session) => session.close()))
     },
   }
@@ -69,30 +69,36 @@ export function etcdSessions(runtime: Runtime, client: EtcdClient): EtcdSessions
 async function open(
   runtime: Runtime,
   client: EtcdClient,
-  askedTtlMs: number,
+  requestedTtlMs: number,
   forget: () => void,
 ): Promise<OpenedSession> {
   const { clock } = runtime
-  const askedMs = clock.monotonicMs()
-  const { lease, ttlMs } = await client.grant(askedTtlMs)
+  const requestedAtMs = clock.monotonicMs()
+  const { lease, ttlMs } = await client.grant(requestedTtlMs)
   const validFrom = (sentMs: number): number => sentMs + ttlMs * (1 - leaseDriftMargin)
-  let sentMs = askedMs
+  let sentMs = requestedAtMs
   let users = 0
-  let usedMs = askedMs
+  let usedMs = requestedAtMs
   let renewal: Promise<void> | undefined
 
   async function keepAlive(): Promise<boolean> {
     const nowMs = clock.monotonicMs()
     if (users === 0 && nowMs - usedMs > ttlMs) {
-      await kept.close()
+      await renewer.close()
       return true
     }
     const isAlive = await client.keepAlive(lease, ttlMs / 4)
     if (isAlive) sentMs = Math.max(sentMs, nowMs)
     return isAlive
   }
-  const kept = keepSessionAlive(runtime, {
-    ...{ id: String(lease), incarnation: lease, ttlMs, sentMs: askedMs, task: 'etcd-keep-alive' },
+  const renewer = keepSessionAlive(runtime, {
+    ...{
+      id: String(lease),
+      incarnation: lease,
+      ttlMs,
+      sentMs: requestedAtMs,
+      task: 'etcd-keep-alive',
+    },
     spread: () => 0.9 + 0.1 * runtime.random.fraction('etcd-keep-alive'),
     keepAlive,
     close: () => client.revoke(lease),
@@ -105,21 +111,21 @@ async function open(
   return {
     lease,
     get lost() {
-      return kept.lost
+      return renewer.lost
     },
     validUntilMs: () => validFrom(sentMs),
     async renew() {
       if (clock.monotonicMs() - sentMs < ttlMs / 10) return
       renewal ??= keepAlive()
         .then((isAlive) => {
-          if (!isAlive) kept.abandon(new Error(`etcd ended the lease ${lease}`))
+          if (!isAlive) renewer.abandon(new Error(`etcd ended the lease ${lease}`))
         })
         .finally(() => {
           renewal = undefined
         })
       await renewal
     },
-    abandon: kept.abandon,
+    abandon: renewer.abandon,
     enter() {
       users += 1
     },
@@ -127,6 +133,6 @@ async function open(
       users -= 1
       usedMs = clock.monotonicMs()
     },
-    close: kept.close,
+    close: renewer.close,
   }
 }

@@ -7,7 +7,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import type { EtcdClient } from './client.ts'
 import type { KeyRange } from './protocol/transaction.ts'
 
-export interface Awaited {
+export interface WaitTarget {
   readonly keys: KeyRange
   /** The keys in the range whose deletion counts. */
   readonly entries: ReadonlySet<string>
@@ -20,7 +20,7 @@ export interface Awaited {
 
 export interface LeaseWaits {
   /** Wakes the waiter once. A second call for the same target keeps the watch and replaces the callback. */
-  wait(attemptId: string, line: PlaceInLine, awaited: Awaited): void
+  wait(attemptId: string, line: PlaceInLine, target: WaitTarget): void
   /** Cancels the wait. */
   end(attemptId: string): void
   close(): void
@@ -42,14 +42,14 @@ export function leaseWaits(runtime: Runtime, client: EtcdClient): LeaseWaits {
     waits.delete(attemptId)
   }
 
-  async function watch({ stopped: { signal } }: Wait, awaited: Awaited): Promise<void> {
-    const { keys, entries, departures, revision } = awaited
-    let left = 0
+  async function watch({ stopped: { signal } }: Wait, target: WaitTarget): Promise<void> {
+    const { keys, entries, departures, revision } = target
+    let deletions = 0
     try {
       const from = { revision: revision + 1n, only: 'deletions' } as const
       for await (const { deleted } of client.watch(keys, from, signal)) {
-        left += deleted.filter((key) => entries.has(key)).length
-        if (left >= departures) return
+        deletions += deleted.filter((key) => entries.has(key)).length
+        if (deletions >= departures) return
       }
     } catch {
       // The client has reported the failure, or the changes were compacted. The waiter asks again.
@@ -58,17 +58,17 @@ export function leaseWaits(runtime: Runtime, client: EtcdClient): LeaseWaits {
   }
 
   return {
-    wait(attemptId, line, awaited) {
-      const what = `${[...awaited.entries].join('\n')}\n${awaited.departures}`
-      const known = waits.get(attemptId)
-      if (known?.what === what) {
-        known.line = line
+    wait(attemptId, line, target) {
+      const targetKey = `${[...target.entries].join('\n')}\n${target.departures}`
+      const existing = waits.get(attemptId)
+      if (existing?.what === targetKey) {
+        existing.line = line
         return
       }
       end(attemptId)
-      const wait: Wait = { line, what, stopped: new AbortController() }
+      const wait: Wait = { line, what: targetKey, stopped: new AbortController() }
       waits.set(attemptId, wait)
-      const { session } = awaited
+      const { session } = target
       const wake = (): void => {
         session.removeEventListener('abort', wake)
         if (waits.get(attemptId) !== wait) return
@@ -76,7 +76,7 @@ export function leaseWaits(runtime: Runtime, client: EtcdClient): LeaseWaits {
         wait.line.wake()
       }
       session.addEventListener('abort', wake)
-      runtime.tasks.spawn('etcd-lease-wait', () => watch(wait, awaited).then(wake))
+      runtime.tasks.spawn('etcd-lease-wait', () => watch(wait, target).then(wake))
     },
     end,
     close() {

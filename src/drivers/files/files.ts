@@ -20,8 +20,8 @@ export function files(folder: string): ObjectStorage {
   return {
     async objectStore() {
       // To create it would put the backups on the wrong disk whenever the right one is not mounted.
-      const found = await stat(folder).catch(() => undefined)
-      if (found?.isDirectory()) return fileStore(resolve(folder))
+      const stats = await stat(folder).catch(() => undefined)
+      if (stats?.isDirectory()) return fileStore(resolve(folder))
       throw new ConfigurationError(`"${folder}" is not a folder; expected an existing folder`)
     },
   }
@@ -56,22 +56,22 @@ function fileStore(root: string): ObjectStore {
     }
   }
 
-  const failed = (cause: unknown): never => {
+  const throwFileError = (cause: unknown): never => {
     throw fileError(cause)
   }
-  const absent = (cause: unknown): undefined =>
-    codeOf(cause) === 'ENOENT' ? undefined : failed(cause)
+  const ignoreMissing = (cause: unknown): undefined =>
+    codeOf(cause) === 'ENOENT' ? undefined : throwFileError(cause)
 
   return {
     location: root,
-    create: (key, bytes) => create(join(root, key), bytes).catch(failed),
-    get: (key) => readFile(join(root, key)).catch(absent),
+    create: (key, bytes) => create(join(root, key), bytes).catch(throwFileError),
+    get: (key) => readFile(join(root, key)).catch(ignoreMissing),
     async *list(folder) {
-      const entries = await opendir(join(root, folder)).catch(absent)
+      const entries = await opendir(join(root, folder)).catch(ignoreMissing)
       for await (const { name } of entries ?? []) yield name
     },
     async delete(key) {
-      await rm(join(root, key), { force: true }).catch(failed)
+      await rm(join(root, key), { force: true }).catch(throwFileError)
       if (key.includes('/')) await rmdir(dirname(join(root, key))).catch(() => {}) // it has other objects
     },
   }

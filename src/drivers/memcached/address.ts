@@ -11,7 +11,7 @@ import {
   requireServers,
 } from '../shared/credentials.ts'
 
-export interface MemcachedPlace {
+export interface MemcachedTarget {
   /** `host:port` */
   readonly addresses: readonly string[]
   readonly credentials: Credentials
@@ -20,40 +20,40 @@ export interface MemcachedPlace {
 const example = 'host:port, such as "cache-1:11211", or memcached://cache-1:11211,cache-2:11211'
 
 /** @throws {InvalidArgumentError} */
-export function placeOf(
-  given: string | readonly string[],
+export function parseTarget(
+  input: string | readonly string[],
   credentials: Credentials,
-): MemcachedPlace {
-  const place = isUrl(given)
-    ? fromUrl(given, credentials)
-    : { addresses: listOf(given), credentials }
-  requireCredentials('memcached', place.credentials)
-  if (/\s/.test(place.credentials.user ?? '')) {
+): MemcachedTarget {
+  const target = isUrl(input)
+    ? fromUrl(input, credentials)
+    : { addresses: parseList(input), credentials }
+  requireCredentials('memcached', target.credentials)
+  if (/\s/.test(target.credentials.user ?? '')) {
     throw new InvalidArgumentError('user of memcached() has white space; expected none')
   }
-  return place
+  return target
 }
 
-const isUrl = (given: unknown): given is string =>
-  typeof given === 'string' && given.includes('://')
+const isUrl = (input: unknown): input is string =>
+  typeof input === 'string' && input.includes('://')
 
-function fromUrl(given: string, own: Credentials): MemcachedPlace {
+function fromUrl(input: string, extra: Credentials): MemcachedTarget {
   const schemes = ['memcached', 'memcache', 'memcacheds']
   const rules = { driver: 'memcached()', schemes, example, portDefault: 11211 }
-  const { url, addresses, credentials } = parseServers(given, own, rules)
+  const { url, addresses, credentials } = parseServers(input, extra, rules)
   if (url.scheme !== 'memcacheds') return { addresses, credentials }
   return { addresses, credentials: { ...credentials, tls: credentials.tls ?? true } }
 }
 
-function listOf(given: string | readonly string[]): readonly string[] {
-  if (typeof given !== 'string' && !Array.isArray(given)) {
-    throw noClientError('address of memcached()', given, example)
+function parseList(input: string | readonly string[]): readonly string[] {
+  if (typeof input !== 'string' && !Array.isArray(input)) {
+    throw noClientError('address of memcached()', input, example)
   }
-  const list = typeof given === 'string' ? given.split(',') : given
-  if (typeof given !== 'string' || list.length > 100) requireServers('memcached', list)
+  const list = typeof input === 'string' ? input.split(',') : input
+  if (typeof input !== 'string' || list.length > 100) requireServers('memcached', list)
   const addresses = list.map((address) => address.trim())
   const wrong = addresses.find((address) => !/^[^\s/@,]{1,255}:\d{1,5}$/.test(address))
   if (wrong === undefined) return addresses
-  const shown = formatServer(typeof given === 'string' ? given : wrong)
+  const shown = formatServer(typeof input === 'string' ? input : wrong)
   throw new InvalidArgumentError(`address of memcached() is ${shown}; expected ${example}`)
 }

@@ -35,100 +35,105 @@ const capabilities: CacheCapabilities = {
 }
 
 export function memcachedCache(
-  { ask, serverOf }: Pick<MemcachedServers, 'ask' | 'serverOf'>,
+  { request, serverOf }: Pick<MemcachedServers, 'ask' | 'serverOf'>,
   {
     runtime,
     namespace,
     outages,
   }: { readonly runtime: Runtime; readonly namespace: string; readonly outages?: Outages },
 ): CacheStore {
-  function itemOf({ space, key }: CacheKey): string {
+  function itemKey({ space, key }: CacheKey): string {
     const name = scopeOf(namespace, scopeOf(space, key))
     return `holdfast:cache:${createHash('sha256').update(name).digest('base64url')}`
   }
-  const logOf = (space: string): string => itemOf({ space, key: '' })
+  const changeLogKey = (space: string): string => itemKey({ space, key: '' })
 
   /** A lost counter restarts at a random value, which readers detect as a gap. */
-  function count(space: string, by: number): string {
+  function incrementCommand(space: string, by: number): string {
     const first = Math.floor(runtime.random.fraction('cache-log') * 2 ** 52)
-    return `ma ${logOf(space)} N0 J${first} D${by} v`
+    return `ma ${changeLogKey(space)} N0 J${first} D${by} v`
   }
   async function change(
     space: string,
     keys: readonly string[],
     command: (item: string) => string,
   ): Promise<void> {
-    const items = keys.map((key) => itemOf({ space, key }))
+    const items = keys.map((key) => itemKey({ space, key }))
     const commands = items.flatMap((item) => [command(item), `md ${item}:right`])
-    const counted = (await ask([...commands, count(space, 1)])).at(-1)
-    const entry = stored(`${logOf(space)}:${counted?.value}`, JSON.stringify(keys), 60_000)
-    await ask([entry]).catch(() => {}) // a number without its entry is a gap
+    const counter = (await request([...commands, incrementCommand(space, 1)])).at(-1)
+    const entry = setCommand(
+      `${changeLogKey(space)}:${counter?.value}`,
+      JSON.stringify(keys),
+      60_000,
+    )
+    await request([entry]).catch(() => {}) // a number without its entry is a gap
   }
   async function changes(space: string, after: string | undefined): Promise<Changes> {
-    const [counted] = await ask([count(space, 0)])
-    if (counted?.code !== 'VA')
+    const [counter] = await request([incrementCommand(space, 0)])
+    if (counter?.code !== 'VA')
       throw new UnavailableError('memcached did not store a counter; its memory may be full')
-    const end = Number(counted.value)
+    const end = Number(counter.value)
     const all = { position: `${end} ${end}`, keys: 'all' } as const
     const [read = Number.NaN, endBefore = 0] = after?.split(' ').map(Number) ?? []
     if (!(read <= end && end - read <= changesMax)) return all
     if (read === end) return { ...all, keys: [] }
     const entries = Array.from(
       { length: end - read },
-      (_, index) => `mg ${logOf(space)}:${read + 1 + index} v`,
+      (_, index) => `mg ${changeLogKey(space)}:${read + 1 + index} v`,
     )
-    const texts = (await ask(entries)).map((reply) => answerOf(reply).value)
+    const texts = (await request(entries)).map((reply) => parseValue(reply).value)
     // An entry comes a moment after its number, so it is a gap only when it is missed for the second time.
     const reached = texts.includes(undefined) ? read + texts.indexOf(undefined) : end
     if (reached < endBefore) return all
     const keys = texts.flatMap((text) => JSON.parse(text ?? '[]') as string[])
     return { position: `${reached} ${end}`, keys }
   }
-  async function release(right: FillRight): Promise<void> {
-    const [session, rightId] = right.token.split(' ')
-    await ask([`md ${itemOf(right)}:right C${rightId}`], Number(session))
+  async function release(lease: FillRight): Promise<void> {
+    const [session, leaseId] = lease.token.split(' ')
+    await request([`md ${itemKey(lease)}:right C${leaseId}`], Number(session))
   }
 
   const engine: CacheEngine = {
     ...{ capabilities, changes, release },
-    readMany: async (keys) => (await ask(keys.map((key) => `mg ${itemOf(key)} v t`))).map(answerOf),
+    readMany: async (keys) =>
+      (await request(keys.map((key) => `mg ${itemKey(key)} v t`))).map(parseValue),
     async claim(key, { ttlMs, staleMs }) {
-      const item = itemOf(key)
-      const seconds = secondsOf(ttlMs) + 1 // the server's current second is partly over
-      const [added, found] = await ask([
+      const item = itemKey(key)
+      const seconds = toSeconds(ttlMs) + 1 // the server's current second is partly over
+      const [added, current] = await request([
         `ms ${item}:right 0 T${seconds} ME c\r\n`,
         `mg ${item} v t c N${3 * seconds}`,
       ])
-      const answer = answerOf(found)
-      if (added?.code !== 'HD' || found?.code !== 'VA') return answer
+      const result = parseValue(current)
+      if (added?.code !== 'HD' || current?.code !== 'VA') return result
       if (!(Number(flagOf(added, 'c')) > 0)) {
         throw new ConfigurationError(
           'this memcached gives no compare-and-set ids; expected version 1.6.13 or newer, without -C',
         )
       }
-      const right = {
+      const lease = {
         ...key,
-        token: `${added.session} ${flagOf(added, 'c')} ${flagOf(found, 'c')}`,
+        token: `${added.session} ${flagOf(added, 'c')} ${flagOf(current, 'c')}`,
       }
-      if (answer.leftMs <= staleMs) return { ...answer, right }
-      await release(right)
-      return answer
+      if (result.leftMs <= staleMs) return { ...result, right: lease }
+      await release(lease)
+      return result
     },
-    async fill(right, value, retainMs) {
-      const [session, rightId, valueId] = right.token.split(' ')
-      const item = itemOf(right)
+    async fill(lease, value, retainMs) {
+      const [session, leaseId, valueId] = lease.token.split(' ')
+      const item = itemKey(lease)
       const commands = [
-        stored(item, value, retainMs, ` C${valueId}`),
-        `md ${item}:right C${rightId}`,
+        setCommand(item, value, retainMs, ` C${valueId}`),
+        `md ${item}:right C${leaseId}`,
       ]
-      return (await ask(commands, Number(session)))[0]?.code === 'HD'
+      return (await request(commands, Number(session)))[0]?.code === 'HD'
     },
     put: (space, key, value, retainMs) =>
-      change(space, [key], (item) => stored(item, value, retainMs)),
+      change(space, [key], (item) => setCommand(item, value, retainMs)),
     drop: (space, keys) => change(space, keys, (item) => `md ${item}`),
   }
   const open = (): CacheStore => cacheStore(engine, runtime.timers, outages)
-  return serverOf ? withReadsByServer(open, (key) => serverOf(itemOf(key))) : open()
+  return serverOf ? withReadsByServer(open, (key) => serverOf(itemKey(key))) : open()
 }
 
 /** A store batches its reads, and a batch fails as a whole. So each server has a store of its own for them. */
@@ -148,15 +153,15 @@ function withReadsByServer(
   }
 }
 
-const secondsOf = (durationMs: number): number => Math.ceil(durationMs / 1_000)
+const toSeconds = (durationMs: number): number => Math.ceil(durationMs / 1_000)
 
 /** Values are Base64 because the connection carries ASCII. The colon distinguishes an empty value from a placeholder. */
-function stored(item: string, value: string, retainMs: number, condition = ''): string {
+function setCommand(item: string, value: string, retainMs: number, condition = ''): string {
   const text = `:${Buffer.from(value).toString('base64')}`
-  return `ms ${item} ${text.length} T${secondsOf(retainMs)}${condition}\r\n${text}`
+  return `ms ${item} ${text.length} T${toSeconds(retainMs)}${condition}\r\n${text}`
 }
 
-function answerOf(reply: Reply | undefined): CacheAnswer {
+function parseValue(reply: Reply | undefined): CacheAnswer {
   if (!reply?.value) return { leftMs: 0 }
   const value = Buffer.from(reply.value.slice(1), 'base64').toString()
   return { value, leftMs: Math.max(1, Number(flagOf(reply, 't')) * 1_000) }

@@ -19,7 +19,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
-import { failureOf, type ParsedReply, shownReply } from './replies.ts'
+import { findFailure, formatReply, type ParsedReply } from './replies.ts'
 import { openSession, type Session } from './session.ts'
 import { tlsStream } from './tls-stream.ts'
 
@@ -39,12 +39,12 @@ export interface MemcachedConnection {
    * @throws {OutcomeUnknownError} No reply arrived.
    * @throws {LimitExceededError} The item is too large, or the memory is full.
    */
-  ask(commands: readonly string[], session?: number): Promise<readonly Reply[]>
+  request(commands: readonly string[], session?: number): Promise<readonly Reply[]>
   close(): void
 }
 
 const connectWithinMs = 2_000
-const answerWithinMs = 5_000
+const responseTimeoutMs = 5_000
 
 export function memcachedConnection(
   address: string,
@@ -52,13 +52,13 @@ export function memcachedConnection(
   credentials: Credentials = {},
 ): MemcachedConnection {
   const hold = processHold(timers)
-  const connected = openOnce(connect)
+  const getSession = openOnce(connect)
   let closed = false
   let sessions = 0
 
-  function inTime<Answer>(session: Session, asked: Promise<Answer>): Promise<Answer> {
+  function withTimeout<Answer>(session: Session, pending: Promise<Answer>): Promise<Answer> {
     const giveUp = (): void => session.end('the server stopped responding')
-    return awaitResponse(timers, answerWithinMs, hold.during(asked), giveUp)
+    return awaitResponse(timers, responseTimeoutMs, hold.during(pending), giveUp)
   }
 
   async function connect(): Promise<Session & { readonly number: number }> {
@@ -66,31 +66,33 @@ export function memcachedConnection(
     const stream = await (tls === undefined
       ? network.connect(address, { timeoutMs: connectWithinMs, background: true })
       : tlsStream(timers, address, tls, connectWithinMs))
-    const session = openSession(stream, () => connected.forget())
+    const session = openSession(stream, () => getSession.forget())
     try {
-      await inTime(session, greet(session, address, credentials))
+      await withTimeout(session, handshake(session, address, credentials))
     } catch (cause) {
       session.end('the greeting failed')
       if (cause instanceof ConfigurationError) throw cause
-      const words = `memcached at ${address} did not accept the connection (${errorMessage(cause)})`
+      const message = `memcached at ${address} did not accept the connection (${errorMessage(cause)})`
       const hint = 'check whether it needs tls or a client certificate; SASL (-S) is not supported'
-      throw new UnavailableError(`${words}; ${hint}`, { cause })
+      throw new UnavailableError(`${message}; ${hint}`, { cause })
     }
     sessions += 1
     return { ...session, number: sessions }
   }
 
   return {
-    async ask(commands, session) {
+    async request(commands, session) {
       if (closed) throw new ClosedError('the connection to memcached was closed')
-      const current = await connected()
+      const current = await getSession()
       if (session !== undefined && session !== current.number) return []
-      const replies = await inTime(current, current.ask(commands)).catch((cause: unknown) => {
-        throw isHoldfastError(cause)
-          ? cause
-          : new OutcomeUnknownError('memcached did not answer', { cause })
-      })
-      const failure = failureOf(address, commands, replies)
+      const replies = await withTimeout(current, current.request(commands)).catch(
+        (cause: unknown) => {
+          throw isHoldfastError(cause)
+            ? cause
+            : new OutcomeUnknownError('memcached did not answer', { cause })
+        },
+      )
+      const failure = findFailure(address, commands, replies)
       if (failure !== undefined) throw failure
       return replies.map(({ code, flags, value }) => ({
         code,
@@ -101,28 +103,32 @@ export function memcachedConnection(
     },
     close() {
       closed = true
-      void connected.settled().then((current) => current?.end('it was closed'))
+      void getSession.settled().then((current) => current?.end('it was closed'))
     },
   }
 }
 
 /** A login has the form of a `set`, which a server without logins would store. So it is sent only on demand. */
-async function greet(session: Session, address: string, credentials: Credentials): Promise<void> {
-  const ask = async (command: string) => (await session.ask([command], true))[0] as ParsedReply
+async function handshake(
+  session: Session,
+  address: string,
+  credentials: Credentials,
+): Promise<void> {
+  const send = async (command: string) => (await session.request([command], true))[0] as ParsedReply
   const server = `memcached at ${address}`
-  let reply = await ask('mn')
+  let reply = await send('mn')
   if (reply.code === 'CLIENT_ERROR') {
     const { user, password } = credentials
     if (user === undefined) {
-      throw new ConfigurationError(`${server} needs a user and a password: ${shownReply(reply)}`)
+      throw new ConfigurationError(`${server} needs a user and a password: ${formatReply(reply)}`)
     }
     const login = `${user} ${password}`
-    const { code } = await ask(`set login 0 -1 ${Buffer.byteLength(login)}\r\n${login}`)
+    const { code } = await send(`set login 0 -1 ${Buffer.byteLength(login)}\r\n${login}`)
     if (code !== 'STORED')
       throw new ConfigurationError(`${server} refused the user or the password`)
-    reply = await ask('mn')
+    reply = await send('mn')
   }
   if (reply.code === 'MN') return
-  if (shownReply(reply) !== 'ERROR') throw new UnavailableError(shownReply(reply))
+  if (formatReply(reply) !== 'ERROR') throw new UnavailableError(formatReply(reply))
   throw new ConfigurationError(`${server} has no meta commands; expected memcached 1.6.13 or newer`)
 }

@@ -5,7 +5,7 @@
 import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { type Credentials, checkCredentialNames } from '../shared/credentials.ts'
-import { placeOf } from './address.ts'
+import { parseTarget } from './address.ts'
 import { memcachedCache } from './cache.ts'
 import { memcachedLeases } from './leases.ts'
 import { memcachedServers } from './servers.ts'
@@ -22,7 +22,7 @@ export function memcached(
   address: string | readonly string[],
   credentials: Credentials = {},
 ): Driver<'leases' | 'cache'> {
-  const place = placeOf(address, credentials)
+  const target = parseTarget(address, credentials)
   return {
     name: 'memcached',
     offers: { leases: true, cache: true },
@@ -30,7 +30,7 @@ export function memcached(
       checkCredentialNames(context, 'memcached()', credentials)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
-      const connection = memcachedServers(place.addresses, runtime, place.credentials)
+      const connection = memcachedServers(target.addresses, runtime, target.credentials)
       return {
         leases: memcachedLeases(connection, { namespace, runtime }),
         cache: memcachedCache(connection, { namespace, runtime, outages }),

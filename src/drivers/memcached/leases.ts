@@ -45,13 +45,13 @@ export interface MemcachedLeasesOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'random'>
 }
 
-interface Item extends Stored {
+interface Item extends ItemMetadata {
   readonly attemptId: string
   /** A time on the holder's monotonic clock. */
   readonly validUntilMs: number
   readonly holder: string
 }
-interface Stored {
+interface ItemMetadata {
   /** Changes with every write. */
   readonly cas: string
   readonly session: number
@@ -70,38 +70,49 @@ export function memcachedLeases(
   // A key has at most 250 bytes and no blanks.
   const keyOf = (name: string): string =>
     `holdfast:lock:${createHash('sha256').update(scopeOf(namespace, name)).digest('base64url')}`
-  const look = (name: string): string => `mg ${keyOf(name)} v c t`
+  const getCommand = (name: string): string => `mg ${keyOf(name)} v c t`
 
   /** @param condition `ME` stores only if the item is missing, and `C17` only if its compare-and-set id is 17. */
-  function store(name: string, item: Omit<Item, keyof Stored>, condition: string): string {
+  function setCommand(
+    name: string,
+    item: Omit<Item, keyof ItemMetadata>,
+    condition: string,
+  ): string {
     const text = [item.attemptId, item.validUntilMs, encodeURIComponent(item.holder)].join(' ')
     const livesMs = (item.validUntilMs - clock.monotonicMs()) / (1 - leaseDriftMargin)
     // The server counts whole seconds, so an item can expire up to a second early.
     const seconds = Math.ceil(livesMs / 1_000) + 1
     return `ms ${keyOf(name)} ${text.length} T${seconds} ${condition}\r\n${text}`
   }
-  function itemFor({ attemptId, ttlMs, holder = '' }: LeaseRequest): Omit<Item, keyof Stored> {
+  function itemFor({
+    attemptId,
+    ttlMs,
+    holder = '',
+  }: LeaseRequest): Omit<Item, keyof ItemMetadata> {
     const validUntilMs = clock.monotonicMs() + ttlMs * (1 - leaseDriftMargin)
     return { attemptId, validUntilMs, holder }
   }
-  function leaseOf(name: string, item: Item): Lease {
+  function toLease(name: string, item: Item): Lease {
     const { attemptId, validUntilMs } = item
     const lease = { name, attemptId, validUntilMs }
     items.set(lease, item)
     return lease
   }
-  function answerOf(request: LeaseRequest, found: Item | undefined): LeaseAnswer {
-    if (found?.attemptId === request.attemptId) {
+  function toAnswer(request: LeaseRequest, current: Item | undefined): LeaseAnswer {
+    if (current?.attemptId === request.attemptId) {
       polls.forget(request.attemptId)
-      return { lease: leaseOf(request.name, found) }
+      return { lease: toLease(request.name, current) }
     }
-    const endsInMs = (found?.leftSeconds ?? 1) * 1_000
+    const endsInMs = (current?.leftSeconds ?? 1) * 1_000
     return { askAgainInMs: polls.nextInMs(request, endsInMs) }
   }
   async function acquire(request: LeaseRequest): Promise<LeaseAnswer> {
     const { name } = request
-    const replies = await connection.ask([store(name, itemFor(request), 'ME'), look(name)])
-    return answerOf(request, itemOf(replies[1]))
+    const replies = await connection.request([
+      setCommand(name, itemFor(request), 'ME'),
+      getCommand(name),
+    ])
+    return toAnswer(request, parseItem(replies[1]))
   }
 
   /** Changes the item while the lease owns it. It tries the cached compare-and-set id first, and then rereads it. */
@@ -112,11 +123,14 @@ export function memcachedLeases(
     let item = items.get(lease)
     for (let tries = 0; tries < 10; tries += 1) {
       if (item) {
-        const [reply, now] = await connection.ask([command(item), look(lease.name)], item.session)
-        if (reply?.code === 'HD') return { done: true, now: itemOf(now) }
+        const [reply, now] = await connection.request(
+          [command(item), getCommand(lease.name)],
+          item.session,
+        )
+        if (reply?.code === 'HD') return { done: true, now: parseItem(now) }
       }
-      const [found] = await connection.ask([look(lease.name)])
-      item = itemOf(found)
+      const [current] = await connection.request([getCommand(lease.name)])
+      item = parseItem(current)
       if (item?.attemptId !== lease.attemptId) return { done: false, now: item }
     }
     throw new UnavailableError(
@@ -141,9 +155,9 @@ export function memcachedLeases(
       const wantedMs = clock.monotonicMs() + ttlMs * (1 - leaseDriftMargin)
       const validUntilMs = Math.max(lease.validUntilMs, wantedMs)
       const { done, now } = await change(lease, (item) =>
-        store(name, { ...item, validUntilMs }, `C${item.cas}`),
+        setCommand(name, { ...item, validUntilMs }, `C${item.cas}`),
       )
-      if (done && now?.attemptId === lease.attemptId) return leaseOf(name, now)
+      if (done && now?.attemptId === lease.attemptId) return toLease(name, now)
       throw new LeaseLostError(`"${name}" is no longer held`, { details: { name } })
     },
 
@@ -152,9 +166,9 @@ export function memcachedLeases(
       if (!next) return { held: await free(lease) }
       requireNext(lease, next, capabilities)
       const { done, now } = await change(lease, ({ cas }) =>
-        store(lease.name, itemFor(next), `C${cas}`),
+        setCommand(lease.name, itemFor(next), `C${cas}`),
       )
-      return { held: done, next: done ? answerOf(next, now) : await acquire(next) }
+      return { held: done, next: done ? toAnswer(next, now) : await acquire(next) }
     },
 
     async withdraw(name, attemptId) {
@@ -166,15 +180,15 @@ export function memcachedLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const [reply] = await connection.ask([look(name)])
-      const item = itemOf(reply)
+      const [reply] = await connection.request([getCommand(name)])
+      const item = parseItem(reply)
       if (!item) return []
       return [{ holder: item.holder, remainingMs: Math.max(0, item.leftSeconds - 1) * 1_000 }]
     },
   }
 }
 
-function itemOf(reply: Reply | undefined): Item | undefined {
+function parseItem(reply: Reply | undefined): Item | undefined {
   if (reply?.code !== 'VA') return undefined
   const [attemptId = '', validUntilMs, holder = ''] = reply.value.split(' ')
   return {

@@ -1,7 +1,13 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { chunksOf, cuts, damaged, garbage, runs } from '../../../tests/drivers/reply-properties.ts'
-import { failureOf, itemBytesMax, lineBytesMax, type ParsedReply, replyParser } from './replies.ts'
+import {
+  findFailure,
+  itemBytesMax,
+  lineBytesMax,
+  type ParsedReply,
+  replyParser,
+} from './replies.ts'
 import { placement } from './servers.ts'
 
 const flags = fc.array(
@@ -90,7 +96,7 @@ it.each([
   const answers = commands.map((_, at) => {
     return { code: at === failing ? 'SERVER_ERROR' : 'HD', flags: [reason], value: '' }
   })
-  expect(failureOf('a:1', commands, answers)?.outcome).toBe(outcome)
+  expect(findFailure('a:1', commands, answers)?.outcome).toBe(outcome)
 })
 
 it('LM-4: the order of the servers does not matter, and a new one takes items only for itself', () => {

@@ -18,8 +18,8 @@ const codes = /^(VA|HD|EN|NF|NS|EX|MN|STORED|(SERVER_|CLIENT_)?ERROR)$/
 
 /** @returns A function that takes the next bytes. It ignores input after an error. */
 export function replyParser(
-  replied: (reply: ParsedReply) => void,
-  broken: (why: string) => void,
+  onReply: (reply: ParsedReply) => void,
+  onError: (reason: string) => void,
 ): (bytes: Uint8Array) => void {
   let received = ''
   /** The line of a value whose bytes have not all arrived. */
@@ -34,7 +34,7 @@ export function replyParser(
     received = received.slice(end + 2)
     if (!codes.test(code)) return 'a line that is not a reply of memcached 1.6.13 or newer'
     if (code !== 'VA') {
-      replied({ code, flags, value: '' })
+      onReply({ code, flags, value: '' })
       return true
     }
     const size = flags.shift() ?? ''
@@ -51,7 +51,7 @@ export function replyParser(
     const value = received.slice(0, size)
     received = received.slice(size + 2)
     announced = undefined
-    replied({ code: 'VA', flags, value })
+    onReply({ code: 'VA', flags, value })
     return true
   }
 
@@ -62,36 +62,36 @@ export function replyParser(
     let step: boolean | string = true
     while (step === true) step = announced ? readValue(announced) : readLine()
     isBroken = step !== false
-    if (step !== false) broken(`the server sent ${step}`)
+    if (step !== false) onError(`the server sent ${step}`)
   }
 }
 
 /** What follows the letter: `17` of `c17`. */
 export function flagOf({ flags }: ParsedReply, letter: string): string {
-  return flags.find((one) => one.startsWith(letter))?.slice(1) ?? ''
+  return flags.find((flag) => flag.startsWith(letter))?.slice(1) ?? ''
 }
 
-export const shownReply = ({ code, flags }: ParsedReply): string =>
+export const formatReply = ({ code, flags }: ParsedReply): string =>
   [code, ...flags].join(' ').slice(0, 200)
 
 /** Neither a read nor a step of the counter of changes alters what a caller has stored. */
 export const changesItem = (command: string): boolean => /^m[sd] /.test(command)
 
 /** @returns the failure of commands that were sent together, if the server has failed one of them. */
-export function failureOf(
+export function findFailure(
   address: string,
   commands: readonly string[],
   replies: readonly ParsedReply[],
 ): HoldfastError | undefined {
   const at = replies.findIndex(({ code }) => code === 'SERVER_ERROR')
   if (at < 0) return undefined
-  const reason = shownReply(replies[at] as ParsedReply)
-  const words = `memcached at ${address} refused: ${reason}`
+  const reason = formatReply(replies[at] as ParsedReply)
+  const message = `memcached at ${address} refused: ${reason}`
   const advice = /too large/.test(reason)
     ? 'raise its item size limit (-I)'
     : /out of memory/i.test(reason) && 'raise its memory (-m), or let it evict (no -M)'
   // Any other error may come from a proxy that has passed the command on.
-  if (advice === false) return new OutcomeUnknownError(words)
+  if (advice === false) return new OutcomeUnknownError(message)
   const Failure = commands.slice(0, at).some(changesItem) ? OutcomeUnknownError : LimitExceededError
-  return new Failure(`${words}; ${advice}`)
+  return new Failure(`${message}; ${advice}`)
 }

@@ -16,7 +16,7 @@ export interface MemcachedServers extends MemcachedConnection {
 }
 
 /** MurmurHash3's finalizer. */
-function mixed(word: number): number {
+function mix32(word: number): number {
   const once = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
   const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35)
   return (twice ^ (twice >>> 16)) >>> 0
@@ -29,7 +29,7 @@ export function placement(addresses: readonly string[]): (item: string) => strin
   })
   return (item) => {
     const digest = Buffer.from(item.split(':', 3)[2] ?? '', 'base64url').readInt32BE()
-    const scores = servers.map(({ seed }) => mixed(digest ^ seed))
+    const scores = servers.map(({ seed }) => mix32(digest ^ seed))
     return servers[scores.indexOf(Math.max(...scores))]?.address ?? ''
   }
 }
@@ -48,20 +48,20 @@ export function memcachedServers(
 
   return {
     serverOf,
-    async ask(commands, session) {
+    async request(commands, session) {
       const owners = commands.map((command) => serverOf(command.split(' ', 2)[1] ?? ''))
       const commandsOf = (server: string) => commands.filter((_, at) => owners[at] === server)
       const send = (server: string) =>
-        (connections.get(server) as MemcachedConnection).ask(commandsOf(server), session)
+        (connections.get(server) as MemcachedConnection).request(commandsOf(server), session)
       const last = owners.at(-1) ?? ''
       const others = [...new Set(owners)].filter((server) => server !== last)
       if (others.length === 0) return send(last)
       // The last command counts a change, which readers must not see before the change itself.
       const results = await Promise.allSettled(others.map(send))
       results.push(...(await Promise.allSettled([send(last)])))
-      const asked = [...others, last]
-      const replies = repliesOf(results, asked.map(commandsOf))
-      return owners.map((server) => replies[asked.indexOf(server)]?.shift() as Reply)
+      const servers = [...others, last]
+      const replies = unwrapReplies(results, servers.map(commandsOf))
+      return owners.map((server) => replies[servers.indexOf(server)]?.shift() as Reply)
     },
     close() {
       for (const connection of connections.values()) connection.close()
@@ -70,17 +70,18 @@ export function memcachedServers(
 }
 
 /** @throws the first failure, with an unknown outcome if another server may have changed an item. */
-function repliesOf(
+function unwrapReplies(
   results: readonly PromiseSettledResult<readonly Reply[]>[],
   commands: readonly (readonly string[])[],
 ): Reply[][] {
   const failed = results.find((result) => result.status === 'rejected')
-  if (failed === undefined) return results.map((one) => ('value' in one ? [...one.value] : []))
+  if (failed === undefined)
+    return results.map((result) => ('value' in result ? [...result.value] : []))
   const isPartial = results.some((result, at) => {
     const mayBeApplied = result.status === 'fulfilled' || outcomeOf(result.reason) === 'unknown'
     return result !== failed && mayBeApplied && commands[at]?.some(changesItem)
   })
   if (!isPartial) throw failed.reason
-  const words = `only some memcached servers have the change: ${errorMessage(failed.reason)}`
-  throw new OutcomeUnknownError(words, { cause: failed.reason })
+  const message = `only some memcached servers have the change: ${errorMessage(failed.reason)}`
+  throw new OutcomeUnknownError(message, { cause: failed.reason })
 }

@@ -4,17 +4,17 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { ByteStream } from '../../runtime/network.ts'
-import { type ParsedReply, replyParser, shownReply } from './replies.ts'
+import { formatReply, type ParsedReply, replyParser } from './replies.ts'
 
 export type Stream = Pick<ByteStream, 'receive' | 'write' | 'destroy'>
 
 export interface Session {
   /** @param isGreeting During the handshake, errors are returned as replies and do not close the connection. */
-  ask(commands: readonly string[], isGreeting?: boolean): Promise<readonly ParsedReply[]>
-  end(why: string): void
+  request(commands: readonly string[], isGreeting?: boolean): Promise<readonly ParsedReply[]>
+  end(reason: string): void
 }
 
-interface Question {
+interface PendingRequest {
   readonly replies: ParsedReply[]
   readonly count: number
   readonly isGreeting: boolean
@@ -22,51 +22,51 @@ interface Question {
   reject(error: HoldfastError): void
 }
 
-const questionsMax = 10_000
+const pendingMax = 10_000
 
-export function openSession(stream: Stream, over: () => void): Session {
-  const questions: Question[] = []
+export function openSession(stream: Stream, onClose: () => void): Session {
+  const pending: PendingRequest[] = []
   const encoder = new TextEncoder()
-  let isOver = false
+  let isClosed = false
 
-  function end(why: string): void {
-    if (isOver) return
-    isOver = true
-    over()
+  function end(reason: string): void {
+    if (isClosed) return
+    isClosed = true
+    onClose()
     stream.destroy()
-    const error = new OutcomeUnknownError(`the connection to memcached ended: ${why}`)
-    for (const question of questions.splice(0)) question.reject(error)
+    const error = new OutcomeUnknownError(`the connection to memcached ended: ${reason}`)
+    for (const request of pending.splice(0)) request.reject(error)
   }
 
-  function answer(reply: ParsedReply): void {
-    const [question] = questions
-    if (question === undefined) {
-      end(`the server sent ${shownReply(reply)} without a request`)
-    } else if (!question.isGreeting && /^(CLIENT_)?ERROR$/.test(reply.code)) {
+  function onReply(reply: ParsedReply): void {
+    const [request] = pending
+    if (request === undefined) {
+      end(`the server sent ${formatReply(reply)} without a request`)
+    } else if (!request.isGreeting && /^(CLIENT_)?ERROR$/.test(reply.code)) {
       // The server may have read a value as a command, so later replies cannot be matched.
-      end(`${shownReply(reply)}; expected memcached 1.6.13 or newer`)
-    } else if (question.replies.push(reply) === question.count) {
-      questions.shift()
-      question.resolve(question.replies)
+      end(`${formatReply(reply)}; expected memcached 1.6.13 or newer`)
+    } else if (request.replies.push(reply) === request.count) {
+      pending.shift()
+      request.resolve(request.replies)
     }
   }
 
   stream.receive({
-    data: replyParser(answer, end),
+    data: replyParser(onReply, end),
     ended: () => end('the server closed it'),
     failed: (error) => end(errorMessage(error)),
   })
 
   return {
     end,
-    ask: (commands, isGreeting = false) =>
+    request: (commands, isGreeting = false) =>
       new Promise((resolve, reject) => {
-        if (isOver) {
+        if (isClosed) {
           reject(new UnavailableError('the connection to memcached has just ended'))
-        } else if (questions.length >= questionsMax) {
-          reject(new UnavailableError(`${questionsMax} requests are already waiting for memcached`))
+        } else if (pending.length >= pendingMax) {
+          reject(new UnavailableError(`${pendingMax} requests are already waiting for memcached`))
         } else {
-          questions.push({ replies: [], count: commands.length, isGreeting, resolve, reject })
+          pending.push({ replies: [], count: commands.length, isGreeting, resolve, reject })
           stream.write(encoder.encode(commands.map((command) => `${command}\r\n`).join('')))
         }
       }),

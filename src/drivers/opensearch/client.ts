@@ -4,7 +4,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { DeadlineExceededError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { answerError, lostError } from './errors.ts'
+import { noResponseError, responseError } from './errors.ts'
 
 /** The part of the client used here. */
 export interface OpensearchClient {
@@ -51,14 +51,14 @@ export function opensearchRequests(client: OpensearchClient, timers: Timers): Se
         // The error holds the connection and the request, and with them the `authorization` header.
         if (meta?.meta) meta.meta = { attempts: meta.meta.attempts }
         if (statusCode >= 300) {
-          throw answerError(
+          throw responseError(
             { status: statusCode, error: meta?.body?.error ?? meta?.body, cause },
             isWrite,
           )
         }
         const message = errorMessage(cause)
         if (name !== 'NoLivingConnectionsError' && !notSent.test(message))
-          throw lostError(cause, isWrite)
+          throw noResponseError(cause, isWrite)
         if (isWrite && number < connectAttemptsMax) return attempt(number + 1)
         throw new UnavailableError(`OpenSearch could not be reached: ${message}`, { cause })
       }

@@ -17,7 +17,7 @@ import { type OpenClient, urlClient } from './url-client.ts'
  * const shop = holdfast({ namespace: 'shop', search: opensearch('https://localhost:9200'), otherwise: postgres(pool) })
  */
 export function opensearch(server: string | OpensearchClient): Driver<'search'> {
-  const openClient = typeof server === 'string' ? urlClient(server) : borrowed(server)
+  const openClient = typeof server === 'string' ? urlClient(server) : borrowClient(server)
   return {
     name: 'opensearch',
     offers: { search: true },
@@ -31,7 +31,7 @@ export function opensearch(server: string | OpensearchClient): Driver<'search'> 
   }
 }
 
-function borrowed(client: OpensearchClient): OpenClient {
+function borrowClient(client: OpensearchClient): OpenClient {
   if (typeof client?.transport?.request === 'function') {
     return async () => ({ client, close: async () => {} })
   }

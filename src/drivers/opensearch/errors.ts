@@ -20,13 +20,13 @@ export interface Failure {
   readonly cause?: unknown
 }
 
-function wordsOf({ error, cause }: Failure): string {
+function describeFailure({ error, cause }: Failure): string {
   if (typeof error === 'string') return error.trim().slice(0, 300)
   const { type, reason, message, Message, root_cause, caused_by } = Object(error)
   const inner = root_cause?.[0] ?? caused_by
   const parts = [type, reason ?? message ?? Message, inner?.reason !== reason && inner?.reason]
-  const words = parts.filter((part) => typeof part === 'string').join(': ')
-  return words === '' && cause !== undefined ? errorMessage(cause) : words.slice(0, 1_000)
+  const detail = parts.filter((part) => typeof part === 'string').join(': ')
+  return detail === '' && cause !== undefined ? errorMessage(cause) : detail.slice(0, 1_000)
 }
 
 /** Whether a request failed with this type of exception or this status. */
@@ -35,15 +35,15 @@ export function failedWith(error: unknown, wanted: string | number): boolean {
   return type === wanted || status === wanted
 }
 
-export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
+export function responseError(failure: Failure, isWrite: boolean): HoldfastError {
   const { status = 503, cause } = failure
   const { type } = Object(failure.error)
-  const words = wordsOf(failure)
-  const message = `OpenSearch answered ${failure.status ?? 'with an error'}${words && `: ${words}`}`
+  const detail = describeFailure(failure)
+  const message = `OpenSearch answered ${failure.status ?? 'with an error'}${detail && `: ${detail}`}`
   const options = { cause, details: { status, ...(typeof type === 'string' && { type }) } }
   // The type is checked first, because a blocked index has the same status as a missing permission or throttling.
   if (type === 'cluster_block_exception' && status < 500) {
-    return /disk usage|flood/i.test(words)
+    return /disk usage|flood/i.test(detail)
       ? new LimitExceededError(`${message}; free disk space on its nodes`, options)
       : new UnavailableError(`${message}; the index is blocked`, options)
   }
@@ -52,9 +52,9 @@ export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
   if (status >= 500 && isWrite) return new OutcomeUnknownError(message, options)
   if (status === 401 || status === 403 || type === 'security_exception')
     return new ConfigurationError(`${message}; check the login and its permissions`, options)
-  if (type === 'illegal_argument_exception' && /no write index|more than one index/.test(words))
+  if (type === 'illegal_argument_exception' && /no write index|more than one index/.test(detail))
     return new ConfigurationError(`${message}; expected an alias of exactly one index`, options)
-  if (status === 400 && /Limit of total fields|maximum shards open/.test(words))
+  if (status === 400 && /Limit of total fields|maximum shards open/.test(detail))
     return new LimitExceededError(message, options)
   if (status === 400 && type !== 'index_closed_exception')
     return new InvalidArgumentError(message, options)
@@ -62,7 +62,7 @@ export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
 }
 
 /** The request may have been sent, but no response arrived. */
-export function lostError(cause: unknown, isWrite: boolean): HoldfastError {
+export function noResponseError(cause: unknown, isWrite: boolean): HoldfastError {
   const message = `OpenSearch did not answer: ${errorMessage(cause)}`
   return isWrite
     ? new OutcomeUnknownError(message, { cause })

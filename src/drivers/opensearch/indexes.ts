@@ -37,11 +37,11 @@ export async function openIndex(
   }
   const [first] = indexes
   if (first === undefined || indexes.length > 1) {
-    const found = first
+    const problem = first
       ? `points at ${indexes.map(([name]) => `"${name}"`).join(' and ')}`
       : `is missing, although "${alias}-1" exists`
     throw new ConfigurationError(
-      `the alias "${alias}" in OpenSearch ${found}; expected an alias of exactly one index`,
+      `the alias "${alias}" in OpenSearch ${problem}; expected an alias of exactly one index`,
     )
   }
   const [name, { mappings }] = first

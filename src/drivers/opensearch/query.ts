@@ -14,7 +14,7 @@ export const passagesMapping: object = { type: 'text', analyzer: 'whitespace', n
 const checkedMax = 50_000
 const pageLength = 1_000
 
-export async function queryOf(
+export async function buildQuery(
   send: Send,
   alias: string,
   conditions: SearchConditions,
@@ -29,7 +29,7 @@ export async function queryOf(
   if (phrases.length === 0) return { clause: { bool: { must, filter } }, shardsMissing: 0 }
   const must_not = { exists: { field: 'passages' } }
   const withoutPassages = { bool: { filter: [...must, ...filter], must_not } }
-  const { ids, shardsMissing } = await checkedIds(send, alias, withoutPassages, conditions)
+  const { ids, shardsMissing } = await findLegacyMatches(send, alias, withoutPassages, conditions)
   const allPhrases = phrases.map((spellings) => ({
     bool: { should: spellings.map((passages) => ({ match_phrase: { passages } })) },
   }))
@@ -53,7 +53,12 @@ interface Page {
   readonly hits: { total: { value: number }; hits: { _id: string; _source: { words: string } }[] }
 }
 
-async function checkedIds(send: Send, alias: string, query: object, conditions: SearchConditions) {
+async function findLegacyMatches(
+  send: Send,
+  alias: string,
+  query: object,
+  conditions: SearchConditions,
+) {
   const ids: string[] = []
   let shardsMissing = 0
   let search_after: string[] | undefined

@@ -14,9 +14,9 @@ import type {
 } from '../../ports/search/search-store.ts'
 import { lowerCaseName } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
-import { answerError } from './errors.ts'
+import { responseError } from './errors.ts'
 import { openIndex } from './indexes.ts'
-import { queryOf } from './query.ts'
+import { buildQuery } from './query.ts'
 import { bulkApply } from './writes.ts'
 
 export function opensearchStore(send: Send, { runtime, namespace }: DriverContext): SearchStore {
@@ -34,7 +34,7 @@ export function opensearchStore(send: Send, { runtime, namespace }: DriverContex
   }
 }
 
-interface SearchAnswer {
+interface SearchResponse {
   readonly timed_out: boolean
   readonly _shards: { total: number; successful: number }
   readonly hits: {
@@ -46,8 +46,8 @@ interface SearchAnswer {
 
 async function search(send: Send, alias: string, query: ShardQuery): Promise<ShardAnswer> {
   const { facets, facetValuesMax: size, limit, after } = query
-  const { clause, shardsMissing } = await queryOf(send, alias, query)
-  const { hits, aggregations, _shards, timed_out } = await send<SearchAnswer>({
+  const { clause, shardsMissing } = await buildQuery(send, alias, query)
+  const { hits, aggregations, _shards, timed_out } = await send<SearchResponse>({
     method: 'POST',
     path: `/${alias}/_search`,
     querystring: 'search_type=dfs_query_then_fetch&allow_partial_search_results=true',
@@ -79,7 +79,7 @@ async function search(send: Send, alias: string, query: ShardQuery): Promise<Sha
   }
 }
 
-interface FetchAnswer {
+interface FetchResponse {
   readonly docs: readonly {
     _id: string
     _version: number
@@ -93,14 +93,14 @@ async function fetchDocuments(
   alias: string,
   ids: readonly string[],
 ): Promise<readonly StoredDocument[]> {
-  const { docs } = await send<FetchAnswer>({
+  const { docs } = await send<FetchResponse>({
     method: 'POST',
     path: `/${alias}/_mget`,
     querystring: '_source=body',
     body: { ids },
   })
   return docs.flatMap(({ _id, _version, _source, error }) => {
-    if (error) throw answerError({ error }, false)
+    if (error) throw responseError({ error }, false)
     return _source ? [{ id: _id, version: _version, body: _source.body }] : []
   })
 }

@@ -15,8 +15,8 @@ interface Opensearch {
 }
 
 /** Checks the URL at once. @throws {InvalidArgumentError} */
-export function urlClient(given: string): OpenClient {
-  const { scheme, user, password, hosts, path } = parseConnectionUrl(given, {
+export function urlClient(url: string): OpenClient {
+  const { scheme, user, password, hosts, path } = parseConnectionUrl(url, {
     driver: 'opensearch()',
     schemes: ['https', 'http'],
     example: 'https://host:9200',

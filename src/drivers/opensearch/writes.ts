@@ -7,9 +7,9 @@ import type { IndexedDocument, SearchShard } from '../../ports/search/search-sto
 import type { Timers } from '../../runtime/clock.ts'
 import { batchedApply } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
-import { answerError, failedWith } from './errors.ts'
+import { failedWith, responseError } from './errors.ts'
 
-interface BulkAnswer {
+interface BulkResponse {
   readonly items?: readonly Record<
     string,
     { status: number; error?: { type: string; reason: string } }
@@ -17,7 +17,7 @@ interface BulkAnswer {
 }
 
 /** Values are JSON, so that a facet gives a number back as a number. */
-function sourceOf(document: IndexedDocument): Record<string, unknown> {
+function toSource(document: IndexedDocument): Record<string, unknown> {
   const { id, body, words, values } = document
   const fields = Object.entries(values)
   return {
@@ -26,7 +26,7 @@ function sourceOf(document: IndexedDocument): Record<string, unknown> {
     words: words.join(' '),
     passages: passagesOf(document),
     values: Object.fromEntries(
-      fields.map(([name, all]) => [name, all.map((one) => JSON.stringify(one))]),
+      fields.map(([name, all]) => [name, all.map((value) => JSON.stringify(value))]),
     ),
     numbers: Object.fromEntries(fields.filter(([, [first]]) => typeof first === 'number')),
   }
@@ -52,11 +52,11 @@ export function bulkApply(
   ): Promise<void> {
     const bulkBody = documents.flatMap((document) => {
       const action = { _id: document.id, version: document.version, version_type: 'external_gte' }
-      return document.body === '' ? [{ delete: action }] : [{ index: action }, sourceOf(document)]
+      return document.body === '' ? [{ delete: action }] : [{ index: action }, toSource(document)]
     })
-    let answer: BulkAnswer
+    let response: BulkResponse
     try {
-      answer = await send<BulkAnswer>({ ...target, bulkBody })
+      response = await send<BulkResponse>({ ...target, bulkBody })
     } catch (error) {
       if (failedWith(error, 413) && documents.length > 1) {
         await write(documents.slice(0, documents.length >> 1), newer)
@@ -66,7 +66,7 @@ export function bulkApply(
       return
     }
     for (const [position, document] of documents.entries()) {
-      const [item] = Object.values(answer?.items?.[position] ?? {})
+      const [item] = Object.values(response?.items?.[position] ?? {})
       if (item === undefined) {
         failures.set(
           document,
@@ -77,7 +77,7 @@ export function bulkApply(
         const [, version] =
           /^.*version conflict, current version \[(\d+)\]/s.exec(item.error.reason) ?? []
         if (item.status === 409 && version !== undefined) newer.set(document.id, Number(version))
-        else failures.set(document, answerError({ status: item.status, error: item.error }, true))
+        else failures.set(document, responseError({ status: item.status, error: item.error }, true))
       }
     }
   }
@@ -87,8 +87,8 @@ export function bulkApply(
     await write(documents, newer)
     return newer
   })
-  return async (given) => {
-    const document = { ...given } // the caller may write the same object again
+  return async (original) => {
+    const document = { ...original } // the caller may write the same object again
     const newer = await apply(document)
     if (failures.has(document)) throw failures.get(document)
     return newer

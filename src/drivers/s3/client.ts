@@ -35,10 +35,10 @@ export interface StoredObject {
 
 export interface S3Objects {
   get(key: string): Promise<StoredObject | undefined>
-  put(key: string, text: string, expected: string | undefined): Promise<PutAnswer>
+  put(key: string, text: string, expected: string | undefined): Promise<PutResult>
 }
 
-export interface PutAnswer {
+export interface PutResult {
   /** The new ETag. It is absent if the precondition failed. */
   readonly etag?: string
   /** After a failed precondition, whether the object exists. */
@@ -60,14 +60,14 @@ export const isDenied = (error: unknown): boolean => isAccessDenied(Object(error
 export function s3Objects(client: S3Client, bucket: string, timing: Timing): S3Objects {
   return {
     async get(key) {
-      const found = await read({ action: 'GetObject', bucket, key }, timing, async (options) => {
+      const object = await read({ action: 'GetObject', bucket, key }, timing, async (options) => {
         const { ETag: etag, Body: body } = await client.getObject(
           { Bucket: bucket, Key: key },
           options,
         )
         return { etag, text: (await body?.transformToString()) ?? '' }
       })
-      return found && { etag: requireEtag(found.etag), text: found.text }
+      return object && { etag: requireEtag(object.etag), text: object.text }
     },
     async put(key, text, expected) {
       const condition = expected === undefined ? { IfNoneMatch: '*' } : { IfMatch: expected }

@@ -51,7 +51,7 @@ export function s3(url: string, options?: Partial<S3Options>): S3Driver
 /** Creates the driver over your `new S3(…)` of `@aws-sdk/client-s3`, which stays open when the node stops. */
 export function s3(client: S3Client, options: S3Options): S3Driver
 export function s3(server: string | S3Client, options?: Partial<S3Options>): S3Driver {
-  const source = typeof server === 'string' ? urlSource(server) : borrowed(server, options)
+  const source = typeof server === 'string' ? urlSource(server) : borrowClient(server, options)
   requireOptions('options of s3()', options)
   const bucket = (options?.bucket ?? source.bucket) as string
   requireText('bucket', bucket, 255)
@@ -89,7 +89,7 @@ export function s3(server: string | S3Client, options?: Partial<S3Options>): S3D
   }
 }
 
-function borrowed(client: S3Client, options: Partial<S3Options> | undefined): BucketSource {
+function borrowClient(client: S3Client, options: Partial<S3Options> | undefined): BucketSource {
   if (client === undefined)
     throw noClientError(
       'client of s3()',

@@ -40,7 +40,7 @@ const notSent =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|^connect E|CERT|UNABLE_TO_VERIFY|did not establish a connection|^CredentialsProviderError|^Region is missing/
 
 /** Whether this one attempt has certainly changed nothing. */
-export function isRefusal(error: unknown): boolean {
+export function isNotApplied(error: unknown): boolean {
   const status = statusOf(error)
   if (status > 0) return (status >= 300 && status < 500) || [501, 503, 507].includes(status)
   const { code, name } = Object(error)
@@ -52,12 +52,12 @@ export function isRefusal(error: unknown): boolean {
 export function describeFailure({ action, bucket, key }: S3Request, cause: unknown): string {
   const status = statusOf(cause)
   const { name, code } = Object(cause)
-  const answer = status >= 300 ? `${status} ${name}: ` : ''
-  return `S3, bucket "${bucket}": ${action} "${key}" failed: ${answer}${errorMessage(cause).trim() || code}`
+  const prefix = status >= 300 ? `${status} ${name}: ` : ''
+  return `S3, bucket "${bucket}": ${action} "${key}" failed: ${prefix}${errorMessage(cause).trim() || code}`
 }
 
 /** The error for a request that has changed nothing. */
-export function refusal(request: S3Request, cause: unknown): HoldfastError {
+export function notAppliedError(request: S3Request, cause: unknown): HoldfastError {
   const status = statusOf(cause)
   const name = `${Object(cause).name}`
   const message = describeFailure(request, cause)

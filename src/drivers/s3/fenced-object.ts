@@ -64,26 +64,29 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   const objects = s3Objects(client, bucket, { timeoutMs })
 
   /** @param onUnknownOutcome Called for a rejected write of which an earlier attempt may have been applied. */
-  async function pass(newText?: string, doubt?: () => void): Promise<string | undefined> {
+  async function fencedAccess(
+    newText?: string,
+    onUnknownOutcome?: () => void,
+  ): Promise<string | undefined> {
     let isKnownToExist = false
     for (let tries = 0; tries < triesMax; tries += 1) {
       // A denial may stand for a missing key. Creating the object shows whether it does.
-      const found = await objects.get(key).catch((error: unknown) => {
+      const object = await objects.get(key).catch((error: unknown) => {
         if (isKnownToExist || !isDenied(error)) throw error
         return undefined
       })
-      const seen = found ? contentOf(key, found.text) : { token: 0n }
-      if (seen.token > token) {
+      const current = object ? parseContent(key, object.text) : { token: 0n }
+      if (current.token > token) {
         const message = `a newer holder has accessed "${key}", so token ${token} is refused`
         throw new LeaseLostError(message, { details: { name: key, token: String(token) } })
       }
-      const text = newText ?? seen.text
-      if (seen.token === token && seen.text === text) return text
+      const text = newText ?? current.text
+      if (current.token === token && current.text === text) return text
       const body = JSON.stringify({ format, token: String(token), text })
-      const { etag, exists, wasRepeated } = await objects.put(key, body, found?.etag)
+      const { etag, exists, wasRepeated } = await objects.put(key, body, object?.etag)
       if (etag !== undefined) return text
       isKnownToExist = exists === true
-      if (wasRepeated) doubt?.()
+      if (wasRepeated) onUnknownOutcome?.()
     }
     throw new StoreBusyError(
       `"${key}" was changed concurrently in each of ${triesMax} attempts; try again`,
@@ -91,16 +94,16 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   }
 
   return {
-    get: () => pass(),
+    get: () => fencedAccess(),
     async set(text) {
       requireLength('text', text, 1_000_000)
-      let isInDoubt = false
+      let mayBeApplied = false
       try {
-        await pass(text, () => {
-          isInDoubt = true
+        await fencedAccess(text, () => {
+          mayBeApplied = true
         })
       } catch (cause) {
-        if (!isInDoubt) throw cause
+        if (!mayBeApplied) throw cause
         throw new OutcomeUnknownError(
           `"${key}" may have been written first: ${errorMessage(cause)}`,
           { cause },
@@ -110,7 +113,7 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   }
 }
 
-function contentOf(key: string, body: string): Content {
+function parseContent(key: string, body: string): Content {
   let stored: { format?: number; token?: string; text?: string } | undefined
   try {
     stored = JSON.parse(body)

@@ -63,12 +63,12 @@ interface Entry {
   /** A random value that gives each write a different ETag. */
   readonly mark: string
 }
-interface Found {
+interface StoredEntry {
   readonly entry: Entry
   readonly etag: string
 }
 
-function entryOf(key: string, text: string): Entry {
+function parseEntry(key: string, text: string): Entry {
   try {
     const entry = JSON.parse(text) as Entry
     BigInt(entry.token)
@@ -88,7 +88,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
   const polls = leasePolls(random)
   const watched = new Map<string, { readonly etag: string; readonly sinceMs: number }>()
   /** This cache only saves a read. Leases that are not in it work too. */
-  const known = new WeakMap<Lease, Found>()
+  const lastSeen = new WeakMap<Lease, StoredEntry>()
 
   /** An object's name has at most 1,024 bytes. */
   const keyOf = (name: string): string => {
@@ -96,21 +96,21 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     return `holdfast/leases/${digest}.json`
   }
   /** @param exists a write has just met the object, so a denial does not stand for a missing key. */
-  async function look(name: string, exists = false): Promise<Found | undefined> {
+  async function readEntry(name: string, exists = false): Promise<StoredEntry | undefined> {
     const key = keyOf(name)
-    const found = await objects.get(key).catch(async (error: unknown) => {
+    const stored = await objects.get(key).catch(async (error: unknown) => {
       if (exists || !isDenied(error)) throw error
       await requireReadable(objects)
       return undefined
     })
-    return found && { entry: entryOf(key, found.text), etag: found.etag }
+    return stored && { entry: parseEntry(key, stored.text), etag: stored.etag }
   }
   /** Writes if the object is unchanged. An SDK retry can conflict with its own first attempt, which `mark` reveals. */
   async function write(
     name: string,
-    before: Found | undefined,
+    before: StoredEntry | undefined,
     change: Omit<Entry, 'mark'>,
-  ): Promise<Found | undefined> {
+  ): Promise<StoredEntry | undefined> {
     const entry = { ...change, mark: random.id('s3-lease') }
     const { etag, exists, wasRepeated } = await objects.put(
       keyOf(name),
@@ -118,22 +118,22 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
       before?.etag,
     )
     if (etag !== undefined) return { entry, etag }
-    const now = await look(name, exists).catch((cause: unknown) => {
+    const current = await readEntry(name, exists).catch((cause: unknown) => {
       if (!wasRepeated) throw cause
       const message = `"${name}" may have been written: ${errorMessage(cause)}`
       throw new OutcomeUnknownError(message, { cause })
     })
-    return now?.entry.mark === entry.mark ? now : undefined
+    return current?.entry.mark === entry.mark ? current : undefined
   }
-  function leaseOf(name: string, found: Found): Lease {
-    const { attemptId, token, validUntilMs } = found.entry
+  function toLease(name: string, stored: StoredEntry): Lease {
+    const { attemptId, token, validUntilMs } = stored.entry
     const lease = { name, attemptId, token: BigInt(token), validUntilMs }
-    known.set(lease, found)
+    lastSeen.set(lease, stored)
     return lease
   }
 
   /** @returns The time until the lease has certainly expired, or 0. */
-  function endsInMs(name: string, { etag, entry }: Found): number {
+  function endsInMs(name: string, { etag, entry }: StoredEntry): number {
     const nowMs = clock.monotonicMs()
     let watch = watched.get(name)
     if (watch?.etag !== etag) {
@@ -146,7 +146,10 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
   }
 
   /** Takes a name that is free, or that its holder passes on. */
-  async function take(request: LeaseRequest, before: Found | undefined): Promise<LeaseAnswer> {
+  async function take(
+    request: LeaseRequest,
+    before: StoredEntry | undefined,
+  ): Promise<LeaseAnswer> {
     const { name, attemptId, ttlMs, holder = '' } = request
     const clockToken = BigInt(Math.floor(clock.wallMs())) * 1_024n
     const next = BigInt(before?.entry.token ?? 0) + 1n
@@ -157,37 +160,44 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     if (!written) return { askAgainInMs: polls.nextInMs(request, ttlMs) }
     watched.delete(name)
     polls.forget(attemptId)
-    return { lease: leaseOf(name, written) }
+    return { lease: toLease(name, written) }
   }
   async function acquire(request: LeaseRequest): Promise<LeaseAnswer> {
-    const found = await look(request.name)
-    if (!found?.entry.isHeld) return take(request, found)
-    if (found.entry.attemptId === request.attemptId) return { lease: leaseOf(request.name, found) }
-    const restMs = endsInMs(request.name, found)
-    if (restMs === 0) return take(request, found)
-    return { askAgainInMs: polls.nextInMs(request, restMs) }
+    const stored = await readEntry(request.name)
+    if (!stored?.entry.isHeld) return take(request, stored)
+    if (stored.entry.attemptId === request.attemptId)
+      return { lease: toLease(request.name, stored) }
+    const remainingMs = endsInMs(request.name, stored)
+    if (remainingMs === 0) return take(request, stored)
+    return { askAgainInMs: polls.nextInMs(request, remainingMs) }
   }
 
-  const isOf = ({ attemptId, token }: Lease, found: Found | undefined): found is Found =>
-    found?.entry.isHeld === true &&
-    found.entry.attemptId === attemptId &&
-    (token === undefined || found.entry.token === String(token))
+  const isHeldBy = (
+    { attemptId, token }: Lease,
+    stored: StoredEntry | undefined,
+  ): stored is StoredEntry =>
+    stored?.entry.isHeld === true &&
+    stored.entry.attemptId === attemptId &&
+    (token === undefined || stored.entry.token === String(token))
   /** Updates the object while the lease owns it. It tries the cached ETag first, and then rereads it. */
-  async function change(lease: Lease, to: Partial<Entry>): Promise<Found | undefined> {
-    const last = known.get(lease)
+  async function change(lease: Lease, to: Partial<Entry>): Promise<StoredEntry | undefined> {
+    const last = lastSeen.get(lease)
     const written = last && (await write(lease.name, last, { ...last.entry, ...to }))
     if (written) return written
-    const found = await look(lease.name)
-    return isOf(lease, found) ? write(lease.name, found, { ...found.entry, ...to }) : undefined
+    const stored = await readEntry(lease.name)
+    return isHeldBy(lease, stored)
+      ? write(lease.name, stored, { ...stored.entry, ...to })
+      : undefined
   }
 
   /** Whether the lease has expired, even if no other process has taken it. */
-  async function hasEnded(lease: Lease): Promise<boolean> {
-    const hasTime = (found: Found): boolean => clock.monotonicMs() < found.entry.validUntilMs
-    const last = known.get(lease)
+  async function hasExpired(lease: Lease): Promise<boolean> {
+    const hasTime = (stored: StoredEntry): boolean =>
+      clock.monotonicMs() < stored.entry.validUntilMs
+    const last = lastSeen.get(lease)
     if (last && hasTime(last)) return false
-    const found = await look(lease.name)
-    return !(isOf(lease, found) && hasTime(found))
+    const stored = await readEntry(lease.name)
+    return !(isHeldBy(lease, stored) && hasTime(stored))
   }
 
   return {
@@ -205,10 +215,10 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
       const leftMs = (lease.validUntilMs - nowMs) / (1 - leaseDriftMargin)
       const ttlMs = Math.max(wantedMs, leftMs)
       const validUntilMs = nowMs + ttlMs * (1 - leaseDriftMargin)
-      const renewed = (await hasEnded(lease))
+      const renewed = (await hasExpired(lease))
         ? undefined
         : await change(lease, { ttlMs, validUntilMs })
-      if (renewed) return leaseOf(lease.name, renewed)
+      if (renewed) return toLease(lease.name, renewed)
       const { name, token } = lease
       throw new LeaseLostError(`"${name}" is no longer held under token ${token}`, {
         details: { name, token },
@@ -217,15 +227,15 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
 
     async release(lease, next) {
       requireLeaseName(lease.name)
-      const ended = await hasEnded(lease)
+      const expired = await hasExpired(lease)
       if (!next) {
         const freed = await change(lease, { isHeld: false })
-        return { held: freed !== undefined && !ended }
+        return { held: freed !== undefined && !expired }
       }
       requireNext(lease, next, capabilities)
-      const found = known.get(lease) ?? (await look(lease.name))
-      const passed = isOf(lease, found) ? await take(next, found) : undefined
-      if (passed?.lease) return { held: !ended, next: passed }
+      const stored = lastSeen.get(lease) ?? (await readEntry(lease.name))
+      const passed = isHeldBy(lease, stored) ? await take(next, stored) : undefined
+      if (passed?.lease) return { held: !expired, next: passed }
       const held = (await change(lease, { isHeld: false })) !== undefined
       return { held, next: await acquire(next) }
     },
@@ -239,9 +249,9 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
 
     async read(name) {
       requireLeaseName(name)
-      const found = await look(name)
-      if (!found?.entry.isHeld) return []
-      return [{ token: BigInt(found.entry.token), holder: found.entry.holder }]
+      const stored = await readEntry(name)
+      if (!stored?.entry.isHeld) return []
+      return [{ token: BigInt(stored.entry.token), holder: stored.entry.holder }]
     },
   }
 }

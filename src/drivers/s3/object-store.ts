@@ -25,26 +25,26 @@ interface BucketClient {
 }
 
 export function s3ObjectStore(
-  given: S3Client,
+  s3Client: S3Client,
   Bucket: string,
   timing: Timing,
 ): ObjectStore & FileSource {
-  const client = given as unknown as BucketClient
+  const client = s3Client as unknown as BucketClient
   if (typeof client.listObjectsV2 !== 'function' || typeof client.deleteObject !== 'function') {
     throw new InvalidArgumentError(
       'client of s3() has no listObjectsV2 and deleteObject; expected `new S3(…)` of @aws-sdk/client-s3',
     )
   }
-  const page = (Prefix: string, more: object) =>
+  const listPage = (Prefix: string, more: object) =>
     read({ action: 'ListBucket', bucket: Bucket, key: Prefix }, timing, (options) =>
       client.listObjectsV2({ Bucket, Prefix, ...more }, options),
     )
-  async function* listed(prefix: string) {
+  async function* listObjects(prefix: string) {
     let ContinuationToken: string | undefined
     do {
-      const answer = await page(prefix, { ContinuationToken })
-      yield* answer?.Contents ?? []
-      ContinuationToken = answer?.NextContinuationToken
+      const response = await listPage(prefix, { ContinuationToken })
+      yield* response?.Contents ?? []
+      ContinuationToken = response?.NextContinuationToken
     } while (ContinuationToken)
   }
   async function get(Key: string, more?: object): Promise<Uint8Array | undefined> {
@@ -57,7 +57,7 @@ export function s3ObjectStore(
       )
     } catch (error) {
       // With `s3:ListBucket` for a prefix only, S3 can deny a missing key. The key itself would be listed first.
-      if (!isDenied(error) || (await page(Key, { MaxKeys: 1 }))?.Contents?.[0]?.Key === Key)
+      if (!isDenied(error) || (await listPage(Key, { MaxKeys: 1 }))?.Contents?.[0]?.Key === Key)
         throw error
       return undefined
     }
@@ -71,11 +71,11 @@ export function s3ObjectStore(
     },
     get: (key) => get(key),
     async *list(folder) {
-      for await (const { Key } of listed(`${folder}/`)) yield Key.slice(folder.length + 1)
+      for await (const { Key } of listObjects(`${folder}/`)) yield Key.slice(folder.length + 1)
     },
     async *find(pattern) {
       const expression = globExpression(pattern)
-      for await (const { Key, Size, ETag } of listed(pattern.replace(/\*.*/s, ''))) {
+      for await (const { Key, Size, ETag } of listObjects(pattern.replace(/\*.*/s, ''))) {
         if (expression.test(Key)) yield { path: Key, sizeBytes: Size, revision: ETag }
       }
     },

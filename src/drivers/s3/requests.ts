@@ -9,8 +9,8 @@ import {
   describeFailure,
   isAbsent,
   isClockSkew,
-  isRefusal,
-  refusal,
+  isNotApplied,
+  notAppliedError,
   removeSecrets,
   type S3Request,
   statusOf,
@@ -33,7 +33,7 @@ const realTimers: Pick<Timers, 'schedule'> = {
   },
 }
 
-export interface Written<Answer> {
+export interface WriteResult<Answer> {
   /** Absent: the precondition did not hold. */
   readonly answer?: Answer
   /** The precondition failed on an object that is there. */
@@ -47,23 +47,23 @@ type Method<Answer> = (input: never, options: CallOptions) => Promise<Answer>
 const conflictsMax = 5
 
 /** Also ends a wait that the SDK does not abort, such as that for credentials. */
-async function within<Answer>(
+async function withDeadline<Answer>(
   request: S3Request,
   { timeoutMs, timers = realTimers }: Timing,
   outcome: 'not-applied' | 'unknown',
   call: (options: CallOptions) => Promise<Answer>,
 ): Promise<Answer> {
-  const late = new AbortController()
+  const timeout = new AbortController()
   let timer: Timer | undefined
   const deadline = new Promise<never>((_, reject) => {
     timer = timers.schedule(timeoutMs, () => {
       const message = describeFailure(request, `no answer within ${timeoutMs} ms`)
       reject(new DeadlineExceededError(outcome, message))
-      late.abort()
+      timeout.abort()
     })
   })
   try {
-    return await Promise.race([deadline, call({ abortSignal: late.signal })])
+    return await Promise.race([deadline, call({ abortSignal: timeout.signal })])
   } finally {
     timer?.cancel()
   }
@@ -75,7 +75,7 @@ export function read<Answer>(
   timing: Timing,
   call: (options: CallOptions) => Promise<Answer>,
 ): Promise<Answer | undefined> {
-  return within(request, timing, 'not-applied', async (options) => {
+  return withDeadline(request, timing, 'not-applied', async (options) => {
     try {
       return await call(options).catch((cause: unknown) => {
         if (!isClockSkew(cause)) throw cause
@@ -85,7 +85,7 @@ export function read<Answer>(
       if (request.action === 'GetObject' && (isAbsent(cause) || statusOf(cause) === 412))
         return undefined
       removeSecrets(cause)
-      throw refusal(request, cause)
+      throw notAppliedError(request, cause)
     }
   })
 }
@@ -95,26 +95,26 @@ export function write<Name extends 'putObject' | 'deleteObject', Answer>(
   request: S3Request,
   timing: Timing,
   [client, method, input]: readonly [Record<Name, Method<Answer>>, Name, object],
-): Promise<Written<Answer>> {
-  return within(request, timing, 'unknown', async (options) => {
-    let isInDoubt = false
+): Promise<WriteResult<Answer>> {
+  return withDeadline(request, timing, 'unknown', async (options) => {
+    let mayBeApplied = false
     let skews = 0
     for (let conflicts = 0; ; conflicts++) {
       const failures: unknown[] = []
       try {
-        const answer = await observed(client, method, failures).call(
+        const answer = await collectFailures(client, method, failures).call(
           client,
           input as never,
           options,
         )
-        return { answer, exists: true, isInDoubt }
+        return { answer, exists: true, isInDoubt: mayBeApplied }
       } catch (cause) {
         const status = statusOf(cause)
         const attempts = Object(cause).$metadata?.attempts ?? 1
         const isUnseen = attempts > Math.max(1, failures.length)
-        isInDoubt ||= isUnseen || ![cause, ...failures].every(isRefusal)
+        mayBeApplied ||= isUnseen || ![cause, ...failures].every(isNotApplied)
         const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
-        if (status === 412 || isGone) return { exists: !isGone, isInDoubt }
+        if (status === 412 || isGone) return { exists: !isGone, isInDoubt: mayBeApplied }
         if (isClockSkew(cause) && skews++ === 0) continue
         if (status === 409 && conflicts < conflictsMax) {
           const { timers = realTimers } = timing
@@ -123,7 +123,7 @@ export function write<Name extends 'putObject' | 'deleteObject', Answer>(
           continue
         }
         removeSecrets(cause)
-        if (!isInDoubt) throw refusal(request, cause)
+        if (!mayBeApplied) throw notAppliedError(request, cause)
         throw new OutcomeUnknownError(
           `${describeFailure(request, cause)}; it may have been applied`,
           { cause },
@@ -143,7 +143,7 @@ interface Command {
  * The SDK retries by itself and throws only the last failure. A middleware on the command collects the others, and
  * leaves the user's client as it is. With a subclass or a wrapper, every retry counts as one that may have been applied.
  */
-function observed<Name extends string, Answer>(
+function collectFailures<Name extends string, Answer>(
   client: Record<Name, Method<Answer>>,
   name: Name,
   failures: unknown[],

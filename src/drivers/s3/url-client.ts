@@ -20,9 +20,9 @@ interface Sdk {
 const timeouts = { connectionTimeout: 5_000, socketTimeout: 30_000 }
 
 /** @throws {InvalidArgumentError} */
-export function urlSource(given: string): BucketSource {
-  const isAws = /^\s*s3:/i.test(given)
-  const url = parseConnectionUrl(given, {
+export function urlSource(address: string): BucketSource {
+  const isAws = /^\s*s3:/i.test(address)
+  const url = parseConnectionUrl(address, {
     driver: 's3()',
     schemes: ['s3', 'https', 'http'],
     example: 's3://bucket?region=eu-west-1, or https://host/bucket',

@@ -4,7 +4,7 @@
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import { shareOf } from '../shared/agreement/lease-order.ts'
-import { type Entry, lineOf } from './line.ts'
+import { parseQueue, type QueueEntry } from './line.ts'
 import { createBelow } from './names.ts'
 import type { SharedSession, ZookeeperSessions } from './sessions.ts'
 
@@ -24,7 +24,7 @@ export interface LeaseAttempts {
   /** Returns the existing attempt, or a new one if its session has expired. */
   enter(request: LeaseRequest): Attempt
   /** Creates the attempt's znode if needed, and returns the queue. This takes one round trip unless a response was lost. */
-  line(attempt: Attempt, request: LeaseRequest): Promise<readonly Entry[]>
+  enqueue(attempt: Attempt, request: LeaseRequest): Promise<readonly QueueEntry[]>
   forget(attemptId: string): void
 }
 
@@ -54,20 +54,20 @@ export function leaseAttempts(
   }
 
   function enter({ attemptId, ttlMs }: LeaseRequest): Attempt {
-    const known = attempts.get(attemptId)
-    if (known !== undefined && !known.session.client.lost.aborted) return known
+    const existing = attempts.get(attemptId)
+    if (existing !== undefined && !existing.session.client.lost.aborted) return existing
     forget(attemptId) // its node went with its session
     const attempt: Attempt = { session: sessions.enter(ttlMs), isDoubtful: false }
     attempts.set(attemptId, attempt)
     return attempt
   }
 
-  async function line(attempt: Attempt, request: LeaseRequest): Promise<readonly Entry[]> {
+  async function enqueue(attempt: Attempt, request: LeaseRequest): Promise<readonly QueueEntry[]> {
     const { name, attemptId, holder = '' } = request
     const { client } = attempt.session
     const folder = folderOf(name)
-    const children = async (): Promise<readonly Entry[]> =>
-      lineOf((await client.children(folder)) ?? [])
+    const children = async (): Promise<readonly QueueEntry[]> =>
+      parseQueue((await client.children(folder)) ?? [])
     if (attempt.isDoubtful) await findNode(attempt, name, attemptId)
     if (attempt.node !== undefined) {
       const entries = await children()
@@ -82,8 +82,11 @@ export function leaseAttempts(
       rememberFolder(folder)
     }
     const creating = createBelow(client, creation, 'container')
-    const [made, entries] = await Promise.all([creating, children()])
-    attempt.node = { name: made.path.slice(folder.length + 1), created: made.stat?.created ?? 0n }
+    const [created, entries] = await Promise.all([creating, children()])
+    attempt.node = {
+      name: created.path.slice(folder.length + 1),
+      created: created.stat?.created ?? 0n,
+    }
     attempt.isDoubtful = false
     // Where the folder had to be made first, the children were read too early.
     return entries.some((entry) => entry.name === attempt.node?.name) ? entries : children()
@@ -94,7 +97,7 @@ export function leaseAttempts(
     const { client } = attempt.session
     const folder = folderOf(name)
     const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
-    const entry = lineOf(names).find((one) => one.attemptId === attemptId)
+    const entry = parseQueue(names).find((other) => other.attemptId === attemptId)
     const stat = entry && (await client.exists(`${folder}/${entry.name}`))
     if (entry && stat?.owner === client.sessionId) {
       attempt.node = { name: entry.name, created: stat.created }
@@ -102,5 +105,5 @@ export function leaseAttempts(
     attempt.isDoubtful = false
   }
 
-  return { get: (attemptId) => attempts.get(attemptId), enter, line, forget }
+  return { get: (attemptId) => attempts.get(attemptId), enter, enqueue, forget }
 }

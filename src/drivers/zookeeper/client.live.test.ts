@@ -15,7 +15,7 @@ import { until } from '../../testing/engines/until.ts'
 import { type ZookeeperClient, zookeeperClient } from './client.ts'
 import { zookeeperLeases } from './leases.ts'
 import { createBelow, rootOf } from './names.ts'
-import { recordEnds } from './record-ends.ts'
+import { recordExpiry } from './record-ends.ts'
 import { zookeeperRecords } from './records.ts'
 import { type ZookeeperSessions, zookeeperSessions } from './sessions.ts'
 
@@ -127,10 +127,10 @@ engineSuite('zookeeper', 'the client of ZooKeeper', () => {
     const expected = await put('deleted')
     await records.put({ space: 'a', key: 'deleted', expected: expected ?? 0n, expiresInMs: 0 })
     await records.add('a', 'sum', { by: 1, id: 'once', retainMs: 1_000 })
-    const client = sessions.lasting()
+    const client = sessions.main()
     const later = { ...runtime.clock, wallMs: () => Date.now() + 3 * 3_600_000 }
-    expect(await recordEnds(root, runtime.clock).sweep(client)).toBe(0)
-    expect(await recordEnds(root, later).sweep(client)).toBe(3)
+    expect(await recordExpiry(root, runtime.clock).sweep(client)).toBe(0)
+    expect(await recordExpiry(root, later).sweep(client)).toBe(3)
     expect((await client.children(`${root}/records/a`))?.toSorted()).toEqual([
       'lasting',
       'long',

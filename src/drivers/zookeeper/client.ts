@@ -15,14 +15,14 @@ import { type Credentials, requireCredentials, requireServers } from '../shared/
 import { requireEnsemble } from './protocol/addresses.ts'
 import { belowChroot, sessionChanges } from './protocol/changes.ts'
 import type { JuteReader, JuteWriter } from './protocol/jute.ts'
-import { unless } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/refusals.ts'
 import {
   type Change,
   type Changed,
   type Node,
+  readStat,
   requestTypes,
   type Stat,
-  statOf,
 } from './protocol/requests.ts'
 import { type SessionSettings, ZookeeperSession } from './protocol/session.ts'
 import type { WatchKind } from './protocol/watches.ts'
@@ -59,7 +59,7 @@ export interface ZookeeperClient {
    * Calls the listener whenever a connection is lost.
    * @returns A function that unsubscribes.
    */
-  onInterruption(told: () => void): () => void
+  onInterruption(listener: () => void): () => void
   close(): Promise<void>
 }
 
@@ -101,22 +101,22 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
   function read<Answer>(
     type: number,
     relative: string,
-    answerOf: (from: JuteReader) => Answer,
+    parse: (from: JuteReader) => Answer,
     watch?: () => void,
   ): Promise<Answer | undefined> {
     const path = belowChroot(chroot, relative)
-    const question = {
+    const request = {
       type,
       path,
       repeatable: true,
       write: (to: JuteWriter) => void to.text(path).bool(watch !== undefined),
-      read: answerOf,
+      read: parse,
       answered(error: number) {
         const kind = watchKindOf(type, error)
         if (watch && kind) session.watches.add(kind, path, watch)
       },
     }
-    return session.ask<Answer | undefined>(question).catch(unless('no-node', undefined))
+    return session.request<Answer | undefined>(request).catch(fallbackOn('no-node', undefined))
   }
 
   return {
@@ -129,16 +129,16 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
     validUntilMs: () => session.validUntilMs(),
     ...sessionChanges(session, chroot, credentials.user !== undefined),
     get: (path, watch) =>
-      read(requestTypes.get, path, (from) => ({ value: from.text(), stat: statOf(from) }), watch),
-    exists: (path, watch) => read(requestTypes.exists, path, statOf, watch),
+      read(requestTypes.get, path, (from) => ({ value: from.text(), stat: readStat(from) }), watch),
+    exists: (path, watch) => read(requestTypes.exists, path, readStat, watch),
     children: (path, watch) => read(requestTypes.children, path, (from) => from.texts(), watch),
     async sync(path) {
       const write = (to: JuteWriter): void => void to.text(belowChroot(chroot, path))
-      await session.ask({ type: requestTypes.sync, repeatable: true, write, read() {} })
+      await session.request({ type: requestTypes.sync, repeatable: true, write, read() {} })
     },
-    onInterruption(told) {
-      session.interrupted.add(told)
-      return () => void session.interrupted.delete(told)
+    onInterruption(listener) {
+      session.interrupted.add(listener)
+      return () => void session.interrupted.delete(listener)
     },
     close: () => session.close(),
   }

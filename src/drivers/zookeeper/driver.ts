@@ -32,17 +32,17 @@ export function zookeeper(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
-    const named = parseServers(withScheme(servers), credentials, {
+    const parsed = parseServers(withScheme(servers), credentials, {
       driver: 'zookeeper()',
       schemes: ['zookeeper', 'zk'],
       example: 'zookeeper://host-1:2181,host-2:2181, optionally with a chroot such as /apps/shop',
       path: /^[^@]*$/,
       portDefault: 2181,
     })
-    const chroot = unescaped(named.url.path)
+    const chroot = unescaped(parsed.url.path)
     return zookeeper(
-      named.addresses.map((address) => address + chroot),
-      named.credentials,
+      parsed.addresses.map((address) => address + chroot),
+      parsed.credentials,
     )
   }
   requireServers('zookeeper', servers)

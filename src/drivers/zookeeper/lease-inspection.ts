@@ -3,8 +3,8 @@ import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { countHolders } from '../shared/agreement/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
-import { lineOf, remove } from './line.ts'
-import { decoded } from './names.ts'
+import { parseQueue, remove } from './line.ts'
+import { decodeName } from './names.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
 /** The number of names checked for each page. The znode of a released name remains for about a minute. */
@@ -18,27 +18,27 @@ export function leaseInspection(
   return {
     async list(prefix, { after = '' } = {}) {
       requireLength('prefix', prefix, 512)
-      const client = sessions.lasting()
+      const client = sessions.main()
       const [, names = []] = await Promise.all([client.sync(root), client.children(root)])
-      const left = names
-        .map(decoded)
+      const remaining = names
+        .map(decodeName)
         .filter((name) => name.startsWith(prefix) && name > after)
         .toSorted()
-      const page = left.slice(0, pageSize)
+      const page = remaining.slice(0, pageSize)
       const stats = await Promise.all(page.map((name) => client.exists(folderOf(name))))
       const held = page.filter((_, index) => (stats[index]?.childrenCount ?? 0) > 0)
-      return { names: held, ...(left.length > pageSize && { next: page.at(-1) ?? '' }) }
+      return { names: held, ...(remaining.length > pageSize && { next: page.at(-1) ?? '' }) }
     },
 
     async evict(name) {
       requireLeaseName(name)
-      const client = sessions.lasting()
+      const client = sessions.main()
       const folder = folderOf(name)
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
-      const line = lineOf(names)
-      const holders = line.slice(0, countHolders(line.map(({ share }) => share)))
+      const queue = parseQueue(names)
+      const holders = queue.slice(0, countHolders(queue.map(({ share }) => share)))
       const removed = await Promise.all(
-        holders.map((one) => remove(client, `${folder}/${one.name}`)),
+        holders.map((holder) => remove(client, `${folder}/${holder.name}`)),
       )
       return removed.includes(true)
     },

@@ -21,11 +21,11 @@ import {
 } from '../shared/lease-arguments.ts'
 import { leaseAttempts } from './attempts.ts'
 import { leaseInspection } from './lease-inspection.ts'
-import { lineOf, remove } from './line.ts'
-import { encoded, rootOf } from './names.ts'
-import { SessionOverError, unlessOver } from './protocol/refusals.ts'
+import { parseQueue, remove } from './line.ts'
+import { encodeName, rootOf } from './names.ts'
+import { fallbackOnExpiry, SessionOverError } from './protocol/refusals.ts'
 import type { ZookeeperSessions } from './sessions.ts'
-import { isWaiting } from './waiting.ts'
+import { startWaiting } from './waiting.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -48,7 +48,7 @@ const askAgainInMs = 30_000
 
 export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string): LeaseStore {
   const root = `${rootOf(namespace)}/leases`
-  const folderOf = (name: string): string => `${root}/${encoded(name)}`
+  const folderOf = (name: string): string => `${root}/${encodeName(name)}`
   const attempts = leaseAttempts(sessions, folderOf)
   const { forget } = attempts
 
@@ -57,7 +57,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     const isFirst = attempts.get(attemptId) === undefined
     for (let tries = 1; ; tries += 1) {
       try {
-        return await ask(request)
+        return await tryAcquire(request)
       } catch (error) {
         if (error instanceof SessionOverError && tries < 3) continue // in a new session
         if (isFirst && outcomeOf(error) !== 'unknown') forget(attemptId)
@@ -66,32 +66,33 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     }
   }
 
-  async function ask(request: LeaseRequest): Promise<LeaseAnswer> {
-    const { name, attemptId, line: place } = request
+  async function tryAcquire(request: LeaseRequest): Promise<LeaseAnswer> {
+    const { name, attemptId, line: waiter } = request
     const attempt = attempts.enter(request)
     const { client } = attempt.session
     const base = await sessions.base(client)
     for (;;) {
-      const line = await attempts.line(attempt, request)
+      const queue = await attempts.enqueue(attempt, request)
       const { node } = attempt
-      const shares = line.map(({ share }) => share)
-      const me = line.findIndex((entry) => entry.name === node?.name)
-      if (node !== undefined && me >= 0 && me < countHolders(shares)) {
+      const shares = queue.map(({ share }) => share)
+      const index = queue.findIndex((entry) => entry.name === node?.name)
+      if (node !== undefined && index >= 0 && index < countHolders(shares)) {
         attempt.waits = undefined
         const token = base + node.created
         attempt.untilMs ??= client.validUntilMs()
         return { lease: { name, attemptId, token, validUntilMs: attempt.untilMs } }
       }
-      if (me < 0) continue // its session has just ended, and the next call says so
-      if (place === undefined) {
+      if (index < 0) continue // its session has just ended, and the next call says so
+      if (waiter === undefined) {
         await withdraw(name, attemptId).catch((cause: unknown) => {
           throw new OutcomeUnknownError(`"${name}" was refused, but is still queued`, { cause })
         })
         return { askAgainInMs: 1_000 }
       }
-      const target = getWaitCondition(shares, me)
-      const before = 'entry' in target ? line[target.entry]?.name : undefined
-      if (await isWaiting(attempt, place, folderOf(name), line, before)) return { askAgainInMs }
+      const target = getWaitCondition(shares, index)
+      const before = 'entry' in target ? queue[target.entry]?.name : undefined
+      if (await startWaiting(attempt, waiter, folderOf(name), queue, before))
+        return { askAgainInMs }
     }
   }
 
@@ -100,11 +101,13 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     if (attempt) attempt.waits = undefined
     const folder = folderOf(name)
     const isAlive = attempt !== undefined && !attempt.session.client.lost.aborted
-    const client = isAlive ? attempt.session.client : sessions.lasting()
+    const client = isAlive ? attempt.session.client : sessions.main()
     let nodes = attempt?.node && !attempt.isDoubtful ? [attempt.node.name] : undefined
     if (nodes === undefined) {
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
-      nodes = lineOf(names).flatMap((one) => (one.attemptId === attemptId ? [one.name] : []))
+      nodes = parseQueue(names).flatMap((entry) =>
+        entry.attemptId === attemptId ? [entry.name] : [],
+      )
     }
     await Promise.all(nodes.map((node) => remove(client, `${folder}/${node}`)))
     forget(attemptId)
@@ -117,7 +120,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     const { node, session } = attempt ?? {}
     if (node === undefined || session === undefined || base + node.created !== token) return false
     const held = await remove(session.client, `${folderOf(name)}/${node.name}`).catch(
-      unlessOver(false),
+      fallbackOnExpiry(false),
     )
     forget(attemptId)
     return held
@@ -138,7 +141,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       requireTtl(ttlMs, capabilities)
       const { node, session } = attempts.get(attemptId) ?? {}
       const path = `${folderOf(name)}/${node?.name}`
-      const stat = await session?.client.exists(path).catch(unlessOver(undefined))
+      const stat = await session?.client.exists(path).catch(fallbackOnExpiry(undefined))
       if (session && stat && (await sessions.base()) + stat.created === token) {
         const { lost } = session.client
         if (!lost.aborted) return { ...lease, validUntilMs: session.client.validUntilMs() }
@@ -154,16 +157,16 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       if (next === undefined) return { held: await release(lease) }
       requireNext(lease, next, capabilities)
       await sessions.base()
-      const isSame =
+      const isSameSession =
         attempts.get(lease.attemptId)?.session.client === attempts.enter(next).session.client
       const releasing = release(lease)
       // A session's requests run in order, so within one session both can be pipelined.
-      if (!isSame) await releasing
-      const [released, answer] = await Promise.allSettled([releasing, acquire(next)])
+      if (!isSameSession) await releasing
+      const [released, acquired] = await Promise.allSettled([releasing, acquire(next)])
       if (released.status === 'rejected') throw released.reason
-      if (answer.status === 'fulfilled') return { held: released.value, next: answer.value }
-      const words = `"${next.name}" was released, but not handed over`
-      throw new OutcomeUnknownError(words, { cause: answer.reason })
+      if (acquired.status === 'fulfilled') return { held: released.value, next: acquired.value }
+      const message = `"${next.name}" was released, but not handed over`
+      throw new OutcomeUnknownError(message, { cause: acquired.reason })
     },
 
     async withdraw(name, attemptId) {
@@ -175,12 +178,12 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     async read(name) {
       requireLeaseName(name)
       const base = await sessions.base()
-      const client = sessions.lasting()
+      const client = sessions.main()
       const folder = folderOf(name)
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
-      const line = lineOf(names)
-      const holders = line.slice(0, countHolders(line.map(({ share }) => share)))
-      const nodes = await Promise.all(holders.map((one) => client.get(`${folder}/${one.name}`)))
+      const queue = parseQueue(names)
+      const holders = queue.slice(0, countHolders(queue.map(({ share }) => share)))
+      const nodes = await Promise.all(holders.map((entry) => client.get(`${folder}/${entry.name}`)))
       return nodes
         .flatMap((node) => (node ? [{ token: base + node.stat.created, holder: node.value }] : []))
         .toReversed()

@@ -4,9 +4,9 @@
 
 import type { Share } from '../shared/agreement/lease-order.ts'
 import type { ZookeeperClient } from './client.ts'
-import { unless } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/refusals.ts'
 
-export interface Entry {
+export interface QueueEntry {
   /** The name of the znode. */
   readonly name: string
   readonly share: Share
@@ -14,15 +14,15 @@ export interface Entry {
   readonly number: number
 }
 
-export function lineOf(names: readonly string[]): readonly Entry[] {
+export function parseQueue(names: readonly string[]): readonly QueueEntry[] {
   const entries = names.flatMap((name) => {
     const [, share = '', attemptId = '', number = ''] =
       /^(\d+)\.([\w-]+)\.(-?\d+)$/.exec(name) ?? []
     return share === '' ? [] : [{ name, share: Number(share), attemptId, number: Number(number) }]
   })
   // The 32-bit sequence number wraps after 2^31 entries, so the sort compares the difference.
-  return entries.toSorted((one, other) => (one.number - other.number) | 0)
+  return entries.toSorted((left, right) => (left.number - right.number) | 0)
 }
 
 export const remove = (client: ZookeeperClient, path: string): Promise<boolean> =>
-  client.change({ delete: path, version: -1 }).then(() => true, unless('no-node', false))
+  client.change({ delete: path, version: -1 }).then(() => true, fallbackOn('no-node', false))

@@ -14,17 +14,17 @@
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { ZookeeperClient } from './client.ts'
-import { unless } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/refusals.ts'
 import type { Change, Changed, NodeKind } from './protocol/requests.ts'
 
 /** Dots are escaped, because `.` and `..` are not valid znode names. */
-export const encoded = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
-export const decoded = (name: string): string => decodeURIComponent(name)
+export const encodeName = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
+export const decodeName = (name: string): string => decodeURIComponent(name)
 
 /** The parent of all namespaces, which may belong to different users. */
 const top = '/holdfast'
 
-export const rootOf = (namespace: string): string => `${top}/${encoded(namespace)}`
+export const rootOf = (namespace: string): string => `${top}/${encodeName(namespace)}`
 
 type Creation = Extract<Change, { readonly create: string }>
 
@@ -35,8 +35,8 @@ export async function createBelow(
   parent: NodeKind = 'persistent',
 ): Promise<Changed> {
   for (let tries = 1; ; tries += 1) {
-    const made = await client.change(creation).catch(unless('no-node', undefined))
-    if (made !== undefined) return made
+    const created = await client.change(creation).catch(fallbackOn('no-node', undefined))
+    if (created !== undefined) return created
     // The server may delete an empty container before its child is created.
     if (tries > 3) throw new OutcomeUnknownError(`ZooKeeper does not keep ${creation.create}`)
     await ensure(client, creation.create.slice(0, creation.create.lastIndexOf('/')), parent)
@@ -49,7 +49,7 @@ export async function ensure(
   kind: NodeKind = 'persistent',
 ): Promise<void> {
   await createBelow(client, { create: path, value: '', kind, shared: path === top }).catch(
-    unless('node-exists', undefined),
+    fallbackOn('node-exists', undefined),
   )
 }
 
@@ -63,10 +63,10 @@ export async function numberBase(
   clock: Pick<Clock, 'wallMs'>,
 ): Promise<bigint> {
   const path = `${rootOf(namespace)}/base`
-  const known = await client.get(path)
-  if (known) return BigInt(known.value)
+  const existing = await client.get(path)
+  if (existing) return BigInt(existing.value)
   const value = String(BigInt(Math.floor(clock.wallMs())) * 1_024n)
-  await createBelow(client, { create: path, value }).catch(unless('node-exists', undefined))
+  await createBelow(client, { create: path, value }).catch(fallbackOn('node-exists', undefined))
   await client.sync(path)
   const stored = await client.get(path)
   if (stored === undefined)

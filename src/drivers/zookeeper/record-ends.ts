@@ -10,7 +10,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { reportSweep } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
-import { unless } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/refusals.ts'
 import type { Change, Node } from './protocol/requests.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
@@ -20,17 +20,17 @@ export interface RecordText {
   readonly value: string
 }
 
-export const textOf = ({ endsMs, value }: RecordText): string => `${endsMs} ${value}`
+export const encodeRecord = ({ endsMs, value }: RecordText): string => `${endsMs} ${value}`
 
-export function recordText({ value }: Node): RecordText {
+export function decodeRecord({ value }: Node): RecordText {
   const blank = value.indexOf(' ')
   return { endsMs: Number(value.slice(0, blank)), value: value.slice(blank + 1) }
 }
 
-export interface RecordEnds {
-  isOver(record: Pick<RecordText, 'endsMs'>): boolean
+export interface RecordExpiry {
+  isExpired(record: Pick<RecordText, 'endsMs'>): boolean
   /** Returns the index entry, which must be created atomically with the write. */
-  listed(client: ZookeeperClient, endsMs: number, path: string): Promise<Change>
+  indexEntry(client: ZookeeperClient, endsMs: number, path: string): Promise<Change>
   /** @returns how many records were deleted. */
   sweep(client: ZookeeperClient): Promise<number>
 }
@@ -40,13 +40,13 @@ const sweepEveryMs = 600_000
 /** Deletions in flight, so that other requests of the session do not wait long. */
 const batchSize = 100
 
-export function recordEnds(root: string, clock: Clock): RecordEnds {
+export function recordExpiry(root: string, clock: Clock): RecordExpiry {
   const lists = `${root}/ends`
   const hours = new Set<number>()
 
   /** A rewritten record has a newer index entry. A tombstone (`endsMs` of 1) does not store when it was deleted. */
-  function hasEndedLongAgo(node: Node, entry: Node): boolean {
-    const { endsMs } = recordText(node)
+  function isSweepable(node: Node, entry: Node): boolean {
+    const { endsMs } = decodeRecord(node)
     if (endsMs === 1) return node.stat.modified <= entry.stat.created
     return endsMs !== 0 && endsMs <= clock.wallMs() - hourMs
   }
@@ -56,11 +56,11 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
     const entry = await client.get(path)
     if (entry === undefined) return false // another process has swept it
     const node = entry.value === '' ? undefined : await client.get(entry.value)
-    const isDead = node !== undefined && hasEndedLongAgo(node, entry)
+    const isDead = node !== undefined && isSweepable(node, entry)
     if (isDead) {
-      await client.change({ delete: entry.value, version: node.stat.version }).catch(unlessChanged)
+      await client.change({ delete: entry.value, version: node.stat.version }).catch(ignoreConflict)
     }
-    await client.change({ delete: path, version: -1 }).catch(unlessChanged)
+    await client.change({ delete: path, version: -1 }).catch(ignoreConflict)
     return isDead
   }
 
@@ -72,14 +72,14 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
       const deleted = await Promise.all(batch.map((name) => sweepEntry(client, `${list}/${name}`)))
       total += deleted.filter(Boolean).length
     }
-    await client.change({ delete: list, version: -1 }).catch(unlessChanged)
+    await client.change({ delete: list, version: -1 }).catch(ignoreConflict)
     return total
   }
 
-  const ends: RecordEnds = {
-    isOver: ({ endsMs }) => endsMs !== 0 && endsMs <= clock.wallMs(),
+  const expiry: RecordExpiry = {
+    isExpired: ({ endsMs }) => endsMs !== 0 && endsMs <= clock.wallMs(),
 
-    async listed(client, endsMs, path) {
+    async indexEntry(client, endsMs, path) {
       const hour = Math.ceil(endsMs / hourMs)
       if (!hours.has(hour)) {
         await ensure(client, `${lists}/${hour}`)
@@ -106,12 +106,12 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
       return total
     },
   }
-  return ends
+  return expiry
 }
 
 /** @returns A function to call after each write with an expiry. From the first call on, this process sweeps every ten minutes. */
 export function sweeper(
-  ends: RecordEnds,
+  expiry: RecordExpiry,
   sessions: ZookeeperSessions,
   { clock, tasks, timers }: Pick<Runtime, 'clock' | 'tasks' | 'timers'>,
 ): () => void {
@@ -124,9 +124,9 @@ export function sweeper(
     if (sessions.closed.aborted) return
     timer?.cancel()
     dueMs = Number.POSITIVE_INFINITY
-    const client = sessions.lasting()
+    const client = sessions.main()
     tasks.spawn('zookeeper-sweep', async () => {
-      await reportSweep(outage, ends.sweep(client))
+      await reportSweep(outage, expiry.sweep(client))
       if (sessions.closed.aborted) return
       dueMs = clock.monotonicMs() + sweepEveryMs
       timer = timers.schedule(sweepEveryMs, start, { background: true })
@@ -137,4 +137,4 @@ export function sweeper(
   }
 }
 
-const unlessChanged = unless(['no-node', 'other-version', 'not-empty'], undefined)
+const ignoreConflict = fallbackOn(['no-node', 'other-version', 'not-empty'], undefined)

@@ -4,12 +4,12 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
-import { unless } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/refusals.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { type RecordEnds, recordText } from './record-ends.ts'
+import { decodeRecord, type RecordExpiry } from './record-ends.ts'
 
 /** A node as it was when this process last saw it, without a large value. */
-export interface KnownNode {
+export interface CachedNode {
   readonly stat: Pick<Stat, 'version' | 'modified'>
   readonly endsMs: number
   /** If its value is a number that this process has written. */
@@ -17,8 +17,8 @@ export interface KnownNode {
 }
 
 export interface RecordNodes {
-  known(path: string): KnownNode | undefined
-  remember(path: string, node: KnownNode): void
+  cached(path: string): CachedNode | undefined
+  remember(path: string, node: CachedNode): void
   forget(path: string): void
   read(client: ZookeeperClient, path: string): Promise<Node | undefined>
   /** Writes the znode, and indexes its expiry if it has one. */
@@ -27,46 +27,47 @@ export interface RecordNodes {
   create(client: ZookeeperClient, path: string, text: string, endsMs: number): Promise<Stat>
 }
 
-const knownMax = 1_000
+const cacheSizeMax = 1_000
 /** Shorter than the hour for which an expired znode remains, so that a recreated znode never matches the cache. */
-const knownMsMax = 1_800_000
+const cacheTtlMs = 1_800_000
 
 export function recordNodes(
-  ends: RecordEnds,
+  expiry: RecordExpiry,
   { clock }: Pick<Runtime, 'clock'>,
   sweepIfDue: () => void,
 ): RecordNodes {
-  const known = new Map<string, KnownNode & { readonly atMs: number }>()
+  const cache = new Map<string, CachedNode & { readonly atMs: number }>()
 
   const nodes: RecordNodes = {
-    known(path) {
-      const node = known.get(path)
-      return node && clock.monotonicMs() - node.atMs < knownMsMax ? node : undefined
+    cached(path) {
+      const node = cache.get(path)
+      return node && clock.monotonicMs() - node.atMs < cacheTtlMs ? node : undefined
     },
 
     remember(path, { stat: { version, modified }, ...text }) {
-      known.delete(path)
-      known.set(path, { stat: { version, modified }, ...text, atMs: clock.monotonicMs() })
-      const [oldest = ''] = known.keys()
-      if (known.size > knownMax) known.delete(oldest)
+      cache.delete(path)
+      cache.set(path, { stat: { version, modified }, ...text, atMs: clock.monotonicMs() })
+      const [oldest = ''] = cache.keys()
+      if (cache.size > cacheSizeMax) cache.delete(oldest)
     },
 
-    forget: (path) => void known.delete(path),
+    forget: (path) => void cache.delete(path),
 
     async read(client, path) {
       const [, node] = await Promise.all([client.sync(path), client.get(path)])
-      if (node) nodes.remember(path, { stat: node.stat, endsMs: recordText(node).endsMs })
-      else known.delete(path)
+      if (node) nodes.remember(path, { stat: node.stat, endsMs: decodeRecord(node).endsMs })
+      else cache.delete(path)
       return node
     },
 
     async write(client, change, endsMs) {
       const path = 'create' in change ? change.create : 'set' in change ? change.set : ''
       const listedMs = endsMs === 1 ? clock.wallMs() : endsMs
-      const changes = endsMs === 0 ? [change] : [change, await ends.listed(client, listedMs, path)]
-      const [done] =
+      const changes =
+        endsMs === 0 ? [change] : [change, await expiry.indexEntry(client, listedMs, path)]
+      const [result] =
         changes.length > 1 ? await client.changeAll(changes) : [await client.change(change)]
-      const stat = done?.stat as Stat
+      const stat = result?.stat as Stat
       nodes.remember(path, { stat, endsMs })
       if (endsMs !== 0) sweepIfDue()
       return stat
@@ -75,8 +76,8 @@ export function recordNodes(
     async create(client, path, text, endsMs) {
       const creating = (): Promise<Stat> =>
         nodes.write(client, { create: path, value: text }, endsMs)
-      const made = await creating().catch(unless('no-node', undefined))
-      if (made) return made
+      const created = await creating().catch(fallbackOn('no-node', undefined))
+      if (created) return created
       await ensure(client, path.slice(0, path.lastIndexOf('/')))
       return creating()
     },

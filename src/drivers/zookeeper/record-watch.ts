@@ -24,11 +24,11 @@ export function recordWatch(
   async function arm(): Promise<void> {
     while (!signal.aborted) {
       try {
-        const stat = await sessions.lasting().exists(path, changed)
+        const stat = await sessions.main().exists(path, changed)
         outage.recovered()
-        const isNews = seen !== (stat?.modified ?? 0n)
+        const hasChanged = seen !== (stat?.modified ?? 0n)
         seen = stat?.modified ?? 0n
-        if (isNews && !signal.aborted) wake()
+        if (hasChanged && !signal.aborted) wake()
         return
       } catch (error) {
         if ((error as { code?: string }).code === 'closed') return

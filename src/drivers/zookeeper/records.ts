@@ -25,10 +25,10 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../shared/record-arguments.ts'
-import { createBelow, decoded, encoded, ensure, rootOf } from './names.ts'
-import { NodeRefusedError, unless } from './protocol/refusals.ts'
+import { createBelow, decodeName, encodeName, ensure, rootOf } from './names.ts'
+import { fallbackOn, NodeRefusedError } from './protocol/refusals.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { recordEnds, recordText, sweeper, textOf } from './record-ends.ts'
+import { decodeRecord, encodeRecord, recordExpiry, sweeper } from './record-ends.ts'
 import { recordNodes } from './record-nodes.ts'
 import { recordWatch } from './record-watch.ts'
 import type { ZookeeperSessions } from './sessions.ts'
@@ -46,7 +46,7 @@ const capabilities: RecordCapabilities = {
 
 /** The limit of attempts when other processes write concurrently. */
 const triesMax = 100
-const conflict = { baseMs: 2, capMs: 100, jitter: 'full' } as const
+const conflictBackoff = { baseMs: 2, capMs: 100, jitter: 'full' } as const
 
 export function zookeeperRecords(
   sessions: ZookeeperSessions,
@@ -54,59 +54,59 @@ export function zookeeperRecords(
 ): RecordStore {
   const { clock, timers, random } = runtime
   const root = rootOf(namespace)
-  const ends = recordEnds(root, clock)
-  const inTurn = serializeByKey()
-  const sweepIfDue = sweeper(ends, sessions, runtime)
-  const nodes = recordNodes(ends, runtime, sweepIfDue)
+  const expiry = recordExpiry(root, clock)
+  const serialize = serializeByKey()
+  const sweepIfDue = sweeper(expiry, sessions, runtime)
+  const nodes = recordNodes(expiry, runtime, sweepIfDue)
   const { read, write, remember } = nodes
-  const additions = openOnce(() => ensure(sessions.lasting(), `${root}/additions`))
-  const folderOf = (space: string): string => `${root}/records/${encoded(space)}`
-  const pathOf = (space: string, key: string): string => `${folderOf(space)}/${encoded(key)}`
-  const wakeOf = (space: string): string => `${root}/wakes/${encoded(space)}`
+  const additions = openOnce(() => ensure(sessions.main(), `${root}/additions`))
+  const folderOf = (space: string): string => `${root}/records/${encodeName(space)}`
+  const pathOf = (space: string, key: string): string => `${folderOf(space)}/${encodeName(key)}`
+  const wakePath = (space: string): string => `${root}/wakes/${encodeName(space)}`
 
   /** Creates the parent znodes early, so that even the first addition with an id takes one round trip. */
-  async function prepared(): Promise<void> {
-    const client = sessions.lasting()
+  async function prepareAdditions(): Promise<void> {
+    const client = sessions.main()
     await additions()
-    await ends.listed(client, clock.wallMs() + retainMsDefault, '')
+    await expiry.indexEntry(client, clock.wallMs() + retainMsDefault, '')
   }
 
-  async function put(given: RecordWrite): Promise<bigint | undefined> {
-    const { space, key, expected, value, expiresInMs } = given
+  async function put(request: RecordWrite): Promise<bigint | undefined> {
+    const { space, key, expected, value, expiresInMs } = request
     const base = await sessions.base()
-    const client = sessions.lasting()
+    const client = sessions.main()
     const path = pathOf(space, key)
-    const endOf = (beforeMs: number): number => {
+    const expiryFor = (beforeMs: number): number => {
       if (expiresInMs === undefined) return beforeMs
       return expiresInMs === 0 ? 1 : Math.ceil(clock.wallMs()) + expiresInMs
     }
     if (expected === 'absent') {
-      const text = { endsMs: endOf(0), value: value ?? '' }
-      const made = await nodes
-        .create(client, path, textOf(text), text.endsMs)
-        .catch(unless('node-exists', undefined))
-      if (made) return base + made.modified
+      const text = { endsMs: expiryFor(0), value: value ?? '' }
+      const created = await nodes
+        .create(client, path, encodeRecord(text), text.endsMs)
+        .catch(fallbackOn('node-exists', undefined))
+      if (created) return base + created.modified
       const node = await read(client, path)
-      if (node && !ends.isOver(recordText(node))) return undefined
-      const change = { set: path, value: textOf(text), version: node?.stat.version ?? -1 }
+      if (node && !expiry.isExpired(decodeRecord(node))) return undefined
+      const change = { set: path, value: encodeRecord(text), version: node?.stat.version ?? -1 }
       const set = write(client, change, text.endsMs)
-      const stat = await set.catch(unless(['other-version', 'no-node'], undefined))
+      const stat = await set.catch(fallbackOn(['other-version', 'no-node'], undefined))
       return stat && base + stat.modified
     }
-    let seen = nodes.known(path)
+    let seen = nodes.cached(path)
     let present = value
     if (value === undefined || seen?.stat.modified !== expected - base) {
       const node = await read(client, path)
       if (node === undefined || node.stat.modified !== expected - base) return undefined
-      seen = { stat: node.stat, endsMs: recordText(node).endsMs }
-      present ??= recordText(node).value
+      seen = { stat: node.stat, endsMs: decodeRecord(node).endsMs }
+      present ??= decodeRecord(node).value
     }
-    if (ends.isOver(seen)) return undefined
-    const endsMs = endOf(seen.endsMs)
-    const text = textOf({ endsMs, value: endsMs === 1 ? '' : (present ?? '') })
+    if (expiry.isExpired(seen)) return undefined
+    const endsMs = expiryFor(seen.endsMs)
+    const text = encodeRecord({ endsMs, value: endsMs === 1 ? '' : (present ?? '') })
     const change = { set: path, value: text, version: seen.stat.version }
     const stat = await write(client, change, endsMs).catch(
-      unless(['other-version', 'no-node'], undefined),
+      fallbackOn(['other-version', 'no-node'], undefined),
     )
     if (stat === undefined) nodes.forget(path)
     return stat && base + stat.modified
@@ -114,37 +114,40 @@ export function zookeeperRecords(
 
   async function add(space: string, key: string, addition: Addition): Promise<bigint | undefined> {
     const { id, retainMs = retainMsDefault } = addition
-    const client = sessions.lasting()
+    const client = sessions.main()
     const path = pathOf(space, key)
-    const remembered = `${root}/additions/${encoded(`${space}\0${key}\0${id ?? ''}`)}`
-    let answered: Node | undefined
+    const dedupePath = `${root}/additions/${encodeName(`${space}\0${key}\0${id ?? ''}`)}`
+    let dedupeNode: Node | undefined
     for (let tries = 1; tries <= triesMax; tries += 1) {
       // If this process made the last addition, the cached value saves a round trip.
-      const last = tries === 1 ? nodes.known(path) : undefined
-      const isLast = last?.sum !== undefined
-      const node = isLast ? undefined : await read(client, path)
-      if (!isLast && id !== undefined) answered = await client.get(remembered)
-      if (answered && !ends.isOver(recordText(answered))) return BigInt(recordText(answered).value)
-      const before = isLast ? { endsMs: last.endsMs, value: last.sum } : node && recordText(node)
-      const present = before && !ends.isOver(before) ? before : undefined
+      const last = tries === 1 ? nodes.cached(path) : undefined
+      const isCached = last?.sum !== undefined
+      const node = isCached ? undefined : await read(client, path)
+      if (!isCached && id !== undefined) dedupeNode = await client.get(dedupePath)
+      if (dedupeNode && !expiry.isExpired(decodeRecord(dedupeNode)))
+        return BigInt(decodeRecord(dedupeNode).value)
+      const before = isCached
+        ? { endsMs: last.endsMs, value: last.sum }
+        : node && decodeRecord(node)
+      const present = before && !expiry.isExpired(before) ? before : undefined
       const sum = applyAddition(key, present?.value, addition)
-      if (sum === undefined && isLast) continue
+      if (sum === undefined && isCached) continue
       if (sum === undefined) return undefined
       const endsMs = present?.endsMs ?? 0
-      const value = textOf({ endsMs, value: String(sum) })
-      const version = isLast ? last.stat.version : node?.stat.version
+      const value = encodeRecord({ endsMs, value: String(sum) })
+      const version = isCached ? last.stat.version : node?.stat.version
       const changes: Change[] = [
         version === undefined ? { create: path, value } : { set: path, value, version },
       ]
       if (id !== undefined) {
         const endMs = Math.ceil(clock.wallMs()) + retainMs
-        const answer = textOf({ endsMs: endMs, value: String(sum) })
-        const { version: old } = answered?.stat ?? {}
+        const answer = encodeRecord({ endsMs: endMs, value: String(sum) })
+        const { version: old } = dedupeNode?.stat ?? {}
         changes.push(
           old === undefined
-            ? { create: remembered, value: answer }
-            : { set: remembered, value: answer, version: old },
-          await ends.listed(client, endMs, remembered),
+            ? { create: dedupePath, value: answer }
+            : { set: dedupePath, value: answer, version: old },
+          await expiry.indexEntry(client, endMs, dedupePath),
         )
       }
       try {
@@ -156,7 +159,7 @@ export function zookeeperRecords(
         if (!(error instanceof NodeRefusedError)) throw error
         if (error.reason === 'no-node') await ensure(client, folderOf(space))
       }
-      await sleep(timers, backoffMs(conflict, random, 'zookeeper-add', tries))
+      await sleep(timers, backoffMs(conflictBackoff, random, 'zookeeper-add', tries))
     }
     throw new StoreBusyError(
       `"${key}" of ${space} was changed concurrently in each of ${triesMax} attempts; try again`,
@@ -169,18 +172,18 @@ export function zookeeperRecords(
     async get(space, key) {
       requireRecordName(space, key)
       const base = await sessions.base()
-      const node = await read(sessions.lasting(), pathOf(space, key))
-      if (node === undefined || ends.isOver(recordText(node))) return undefined
-      return { key, value: recordText(node).value, version: base + node.stat.modified }
+      const node = await read(sessions.main(), pathOf(space, key))
+      if (node === undefined || expiry.isExpired(decodeRecord(node))) return undefined
+      return { key, value: decodeRecord(node).value, version: base + node.stat.modified }
     },
 
-    async put(given) {
-      requireWrite(given, capabilities)
-      const version = await put(given)
-      const { space, wakes } = given
+    async put(request) {
+      requireWrite(request, capabilities)
+      const version = await put(request)
+      const { space, wakes } = request
       if (wakes && version !== undefined) {
-        const path = wakeOf(space)
-        const client = sessions.lasting()
+        const path = wakePath(space)
+        const client = sessions.main()
         const wake = client.change({ set: path, value: '', version: -1 })
         const first = (): Promise<unknown> => createBelow(client, { create: path, value: '' })
         wake.catch(first).catch(() => {}) // notifications are best-effort
@@ -191,8 +194,8 @@ export function zookeeperRecords(
     async add(space, key, addition) {
       requireRecordName(space, key)
       requireAddition(addition)
-      await prepared()
-      return inTurn(`${space}\0${key}`, () => add(space, key, addition))
+      await prepareAdditions()
+      return serialize(`${space}\0${key}`, () => add(space, key, addition))
     },
 
     async take(space, options) {
@@ -203,22 +206,22 @@ export function zookeeperRecords(
     async list(space, { after = '', limit }) {
       requirePage(space, { after, limit })
       const base = await sessions.base()
-      const client = sessions.lasting()
+      const client = sessions.main()
       const folder = folderOf(space)
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
       const from = Buffer.from(after)
       const keys = names
-        .map((name) => ({ name, bytes: Buffer.from(decoded(name)) }))
+        .map((name) => ({ name, bytes: Buffer.from(decodeName(name)) }))
         .filter(({ bytes }) => bytes.compare(from) > 0)
-        .toSorted((one, other) => one.bytes.compare(other.bytes))
+        .toSorted((left, right) => left.bytes.compare(right.bytes))
       const records: StoredRecord[] = []
       while (keys.length > 0 && records.length < limit) {
-        const some = keys.splice(0, limit - records.length)
-        const nodes = await Promise.all(some.map(({ name }) => client.get(`${folder}/${name}`)))
+        const batch = keys.splice(0, limit - records.length)
+        const nodes = await Promise.all(batch.map(({ name }) => client.get(`${folder}/${name}`)))
         for (const [index, node] of nodes.entries()) {
-          if (node === undefined || ends.isOver(recordText(node))) continue
-          const key = decoded(some[index]?.name ?? '')
-          const { value } = recordText(node)
+          if (node === undefined || expiry.isExpired(decodeRecord(node))) continue
+          const key = decodeName(batch[index]?.name ?? '')
+          const { value } = decodeRecord(node)
           records.push({ key, value, version: base + node.stat.modified })
         }
       }
@@ -227,7 +230,7 @@ export function zookeeperRecords(
 
     watch(space, wake) {
       requireName('space', space, 100)
-      return recordWatch(sessions, runtime, wakeOf(space), wake)
+      return recordWatch(sessions, runtime, wakePath(space), wake)
     },
   }
 }

@@ -14,9 +14,9 @@ import { unreported } from '../shared/connection/outages.ts'
 import { type Credentials, zookeeper, zookeeperClient } from './index.ts'
 import { createBelow } from './names.ts'
 import { requireEnsemble } from './protocol/addresses.ts'
-import { type Access, permissions, requestTypes, writeChange } from './protocol/requests.ts'
+import { type Acl, permissions, requestTypes, writeChange } from './protocol/requests.ts'
 import { ZookeeperSession } from './protocol/session.ts'
-import { recordEnds } from './record-ends.ts'
+import { recordExpiry } from './record-ends.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()
@@ -25,7 +25,7 @@ afterAll(() => runtime.close())
 const hourMs = 3_600_000
 const record = { space: 'a', key: 'b', value: '1', expected: 'absent' } as const
 const login = (user: string) => ({ user, password: 'secret' })
-function only(user: string, granted: number): Access {
+function only(user: string, granted: number): Acl {
   const digest = createHash('sha1').update(`${user}:secret`).digest('base64')
   return [{ permissions: granted, scheme: 'digest', id: `${user}:${digest}` }]
 }
@@ -46,7 +46,7 @@ engineSuite('zookeeper', 'a shared ZooKeeper', () => {
     onTestFinished(client.close)
     return client
   }
-  async function createAsAdmin(nodes: Readonly<Record<string, Access>>): Promise<void> {
+  async function createAsAdmin(nodes: Readonly<Record<string, Acl>>): Promise<void> {
     const settings = {
       sessionMs: 30_000,
       orLess: true,
@@ -60,7 +60,7 @@ engineSuite('zookeeper', 'a shared ZooKeeper', () => {
     })
     for (const [create, access] of Object.entries(nodes)) {
       const change = { create, value: '' }
-      await session.ask({
+      await session.request({
         type: requestTypes.create,
         write: (to) => void writeChange(to, change, access),
         read() {},
@@ -184,7 +184,7 @@ engineSuite('zookeeper', 'a shared ZooKeeper', () => {
       const expected = (await records.put(record)) ?? 0n
       await records.put({ ...record, expected, expiresInMs })
       time.aheadMs += 2_000
-      const ends = recordEnds('/holdfast/shop', own.clock)
+      const ends = recordExpiry('/holdfast/shop', own.clock)
       expect(await ends.sweep(clientOf(chroot))).toBe(0)
       time.aheadMs += 3 * hourMs
       expect(await ends.sweep(clientOf(chroot))).toBe(1)

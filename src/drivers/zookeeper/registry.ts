@@ -10,8 +10,8 @@ import { registrySession, requireSession } from '../shared/registry-session.ts'
 import { watchRegistry } from '../shared/registry-watch.ts'
 import type { ZookeeperClient } from './client.ts'
 import { remove } from './line.ts'
-import { createBelow, decoded, encoded, ensure, rootOf } from './names.ts'
-import { unless, unlessOver } from './protocol/refusals.ts'
+import { createBelow, decodeName, encodeName, ensure, rootOf } from './names.ts'
+import { fallbackOn, fallbackOnExpiry } from './protocol/refusals.ts'
 import type { Node } from './protocol/requests.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
@@ -26,7 +26,7 @@ const capabilities: RegistryCapabilities = {
 
 const entriesMax = 10_000
 /** Watches report changes. Polling only detects a connection that died silently. */
-const lookEveryMs = 20_000
+const pollEveryMs = 20_000
 
 export interface ZookeeperRegistryOptions {
   readonly namespace: string
@@ -38,7 +38,7 @@ export function zookeeperRegistry(
   { namespace, runtime }: ZookeeperRegistryOptions,
 ): Registry {
   const root = `${rootOf(namespace)}/registry`
-  const pathOf = (key: string): string => `${root}/${encoded(key)}`
+  const pathOf = (key: string): string => `${root}/${encodeName(key)}`
 
   function requirePrefix(prefix: string): void {
     requireLength('prefix', prefix, 512)
@@ -56,21 +56,21 @@ export function zookeeperRegistry(
       const client = sessions.open(ttlMs)
       const place = { create: `${rootOf(namespace)}/sessions/`, value: owner }
       const creation = { ...place, kind: 'ephemeral-sequential' } as const
-      const made = await createBelow(client, creation).catch(async (error: unknown) => {
+      const created = await createBelow(client, creation).catch(async (error: unknown) => {
         await client.close()
         throw error
       })
-      const incarnation = base + (made.stat?.created ?? 0n)
-      const isMine = (node: Node | undefined): boolean => node?.stat.owner === client.sessionId
+      const incarnation = base + (created.stat?.created ?? 0n)
+      const isOwned = (node: Node | undefined): boolean => node?.stat.owner === client.sessionId
 
       async function register(key: string, value: string): Promise<'registered' | 'taken'> {
         const path = pathOf(key)
         const text = `${incarnation} ${value}`
         const creating = createBelow(client, { create: path, value: text, kind: 'ephemeral' })
-        if (await creating.catch(unless('node-exists', undefined))) return 'registered'
+        if (await creating.catch(fallbackOn('node-exists', undefined))) return 'registered'
         const node = await client.get(path)
         if (node === undefined) return register(key, value) // it has gone meanwhile
-        if (!isMine(node)) return 'taken'
+        if (!isOwned(node)) return 'taken'
         await client.change({ set: path, value: text, version: -1 })
         return 'registered'
       }
@@ -79,11 +79,13 @@ export function zookeeperRegistry(
         runtime,
         { incarnation, ttlMs, sentMs },
         {
-          keepAlive: () => client.exists(root).then(() => true, unlessOver(false)),
-          register: (key, value) => register(key, value).catch(unlessOver('over' as const)),
+          keepAlive: () => client.exists(root).then(() => true, fallbackOnExpiry(false)),
+          register: (key, value) => register(key, value).catch(fallbackOnExpiry('over' as const)),
           async deregister(key) {
-            const node = await client.get(pathOf(key)).catch(unlessOver(undefined))
-            return isMine(node) && (await remove(client, pathOf(key)).catch(unlessOver(false)))
+            const node = await client.get(pathOf(key)).catch(fallbackOnExpiry(undefined))
+            return (
+              isOwned(node) && (await remove(client, pathOf(key)).catch(fallbackOnExpiry(false)))
+            )
           },
           close: client.close,
         },
@@ -92,33 +94,35 @@ export function zookeeperRegistry(
 
     async list(prefix) {
       requirePrefix(prefix)
-      const client = sessions.lasting()
+      const client = sessions.main()
       const [, names = []] = await Promise.all([client.sync(root), client.children(root)])
-      const wanted = names.filter((name) => decoded(name).startsWith(prefix)).slice(0, entriesMax)
-      const nodes = await Promise.all(wanted.map((name) => client.get(`${root}/${name}`)))
-      return nodes.flatMap((node, index) => (node ? [entryOf(wanted[index] ?? '', node)] : []))
+      const matching = names
+        .filter((name) => decodeName(name).startsWith(prefix))
+        .slice(0, entriesMax)
+      const nodes = await Promise.all(matching.map((name) => client.get(`${root}/${name}`)))
+      return nodes.flatMap((node, index) => (node ? [parseEntry(matching[index] ?? '', node)] : []))
     },
 
     watch(prefix, signal) {
       requirePrefix(prefix)
-      const { look, subscribe } = registryCopy(sessions, root, prefix)
-      return watchRegistry(runtime, { poll: look, subscribe, everyMs: lookEveryMs, signal })
+      const { poll, subscribe } = registryCache(sessions, root, prefix)
+      return watchRegistry(runtime, { poll, subscribe, everyMs: pollEveryMs, signal })
     },
   }
 }
 
-function entryOf(name: string, { value }: Node): RegistryEntry {
+function parseEntry(name: string, { value }: Node): RegistryEntry {
   const blank = value.indexOf(' ')
   const incarnation = BigInt(value.slice(0, blank))
-  return { key: decoded(name), value: value.slice(blank + 1), incarnation }
+  return { key: decodeName(name), value: value.slice(blank + 1), incarnation }
 }
 
-interface RegistryCopy {
-  look(): Promise<readonly RegistryEntry[]>
+interface RegistryCache {
+  poll(): Promise<readonly RegistryEntry[]>
   subscribe(changed: () => void): () => void
 }
 
-function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string): RegistryCopy {
+function registryCache(sessions: ZookeeperSessions, root: string, prefix: string): RegistryCache {
   const entries = new Map<string, RegistryEntry>()
   /** Names of nodes that have changed since they were read. */
   const stale = new Set<string>()
@@ -128,15 +132,15 @@ function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string)
   let stop = (): void => {}
 
   async function useClient(): Promise<ZookeeperClient> {
-    const present = sessions.lasting()
-    if (present === client) return present
+    const current = sessions.main()
+    if (current === client) return current
     stop()
-    client = present
-    stop = present.onInterruption(() => changed())
+    client = current
+    stop = current.onInterruption(() => changed())
     areNamesStale = true
     for (const name of entries.keys()) stale.add(name)
-    await ensure(present, root)
-    return present
+    await ensure(current, root)
+    return current
   }
 
   async function readNames(from: ZookeeperClient): Promise<void> {
@@ -145,9 +149,9 @@ function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string)
       areNamesStale = true
       changed()
     })
-    const wanted = new Set(names?.filter((name) => decoded(name).startsWith(prefix)))
-    for (const name of entries.keys()) if (!wanted.has(name)) entries.delete(name)
-    for (const name of wanted) if (!entries.has(name)) stale.add(name)
+    const matching = new Set(names?.filter((name) => decodeName(name).startsWith(prefix)))
+    for (const name of entries.keys()) if (!matching.has(name)) entries.delete(name)
+    for (const name of matching) if (!entries.has(name)) stale.add(name)
   }
 
   async function readEntry(from: ZookeeperClient, name: string): Promise<void> {
@@ -156,12 +160,12 @@ function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string)
       stale.add(name)
       changed()
     })
-    if (node) entries.set(name, entryOf(name, node))
+    if (node) entries.set(name, parseEntry(name, node))
     else entries.delete(name)
   }
 
   return {
-    async look() {
+    async poll() {
       try {
         const from = await useClient()
         await from.sync(root) // fails if ZooKeeper is unreachable
@@ -173,8 +177,8 @@ function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string)
         throw error
       }
     },
-    subscribe(tell) {
-      changed = tell
+    subscribe(listener) {
+      changed = listener
       return () => {
         changed = () => {}
         stop()

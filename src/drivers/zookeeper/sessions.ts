@@ -10,20 +10,20 @@ import type { Credentials } from '../shared/credentials.ts'
 import { sessionClient, type ZookeeperClient } from './client.ts'
 import { numberBase } from './names.ts'
 import { requireEnsemble } from './protocol/addresses.ts'
-import { sureShare } from './protocol/session.ts'
+import { safeSessionFraction } from './protocol/session.ts'
 
 export interface ZookeeperSessions {
   /** Opens a session that is safe for `ttlMs` after each heartbeat. */
   open(ttlMs: number): ZookeeperClient
   /** The session for reads and persistent znodes. */
-  lasting(): ZookeeperClient
+  main(): ZookeeperClient
   /** Takes a reference to the shared session for this TTL. It closes some time after its last user leaves. */
   enter(ttlMs: number): SharedSession
   /**
    * The offset of tokens, versions and incarnations.
    * @param client The session for the first read.
    */
-  base(through?: ZookeeperClient): Promise<bigint>
+  base(client?: ZookeeperClient): Promise<bigint>
   readonly outages: Outages
   /** Aborts at `close`. */
   readonly closed: AbortSignal
@@ -36,9 +36,9 @@ export interface SharedSession {
 }
 
 /** The longest session that servers allow by default. */
-const lastingSessionMs = 40_000
+const mainSessionMs = 40_000
 
-export interface ZookeeperPlace {
+export interface SessionsOptions {
   readonly runtime: Runtime
   readonly namespace: string
   readonly servers: readonly string[]
@@ -46,10 +46,10 @@ export interface ZookeeperPlace {
   readonly outages?: Outages
 }
 
-export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
-  const { runtime, namespace, servers, credentials, outages = unreported } = place
+export function zookeeperSessions(options: SessionsOptions): ZookeeperSessions {
+  const { runtime, namespace, servers, credentials, outages = unreported } = options
   const shared = new Map<number, SharedSession & { enter(): void }>()
-  let lasting: ZookeeperClient | undefined
+  let main: ZookeeperClient | undefined
   let base: Promise<bigint> | undefined
   const closed = new AbortController()
 
@@ -64,9 +64,10 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
       isBackground: true,
     })
   }
-  const open = (ttlMs: number): ZookeeperClient => openClient(Math.ceil(ttlMs / sureShare), false)
+  const open = (ttlMs: number): ZookeeperClient =>
+    openClient(Math.ceil(ttlMs / safeSessionFraction), false)
 
-  function shareable(ttlMs: number): SharedSession & { enter(): void } {
+  function openShared(ttlMs: number): SharedSession & { enter(): void } {
     const client = open(ttlMs)
     let users = 0
     let isClosing = false
@@ -94,22 +95,21 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
     open,
     outages,
     closed: closed.signal,
-    lasting() {
-      if (lasting === undefined || lasting.lost.aborted)
-        lasting = openClient(lastingSessionMs, true)
-      return lasting
+    main() {
+      if (main === undefined || main.lost.aborted) main = openClient(mainSessionMs, true)
+      return main
     },
     enter(ttlMs) {
       let session = shared.get(ttlMs)
       if (session === undefined || session.client.lost.aborted) {
-        session = shareable(ttlMs)
+        session = openShared(ttlMs)
         shared.set(ttlMs, session)
       }
       session.enter()
       return session
     },
-    base(through) {
-      base ??= numberBase(through ?? sessions.lasting(), namespace, runtime.clock).catch(
+    base(client) {
+      base ??= numberBase(client ?? sessions.main(), namespace, runtime.clock).catch(
         (error: unknown) => {
           base = undefined
           throw error
@@ -120,7 +120,7 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
     async close() {
       closed.abort()
       const all = [...shared.values()].map(({ client }) => client)
-      if (lasting) all.push(lasting)
+      if (main) all.push(main)
       shared.clear()
       await Promise.all(all.map((client) => client.close()))
     },

@@ -1,37 +1,37 @@
 /** Waits for a lease by watching the znode that must be deleted first. */
 import type { PlaceInLine } from '../../ports/lease-store.ts'
 import type { Attempt } from './attempts.ts'
-import { type Entry, lineOf } from './line.ts'
+import { parseQueue, type QueueEntry } from './line.ts'
 
 /**
  * @param predecessor The znode to watch. Without it, any change of the queue wakes the waiter.
  * @returns `false` if the queue has already changed.
  */
-export async function isWaiting(
+export async function startWaiting(
   attempt: Attempt,
   line: PlaceInLine,
   folder: string,
-  entries: readonly Entry[],
-  before: string | undefined,
+  entries: readonly QueueEntry[],
+  predecessor: string | undefined,
 ): Promise<boolean> {
-  const what = before ?? entries.map(({ name }) => name).join()
+  const what = predecessor ?? entries.map(({ name }) => name).join()
   if (attempt.waits?.what === what) {
     attempt.waits.line = line
     return true
   }
   const waits = { line, what }
   attempt.waits = waits
-  const changed = (): void => {
+  const onChange = (): void => {
     if (attempt.waits !== waits) return
     attempt.waits = undefined
     waits.line.wake()
   }
   const { client } = attempt.session
-  if (before !== undefined) {
-    if (await client.get(`${folder}/${before}`, changed)) return true
+  if (predecessor !== undefined) {
+    if (await client.get(`${folder}/${predecessor}`, onChange)) return true
   } else {
-    const present = lineOf((await client.children(folder, changed)) ?? [])
-    if (present.map(({ name }) => name).join() === what) return true
+    const current = parseQueue((await client.children(folder, onChange)) ?? [])
+    if (current.map(({ name }) => name).join() === what) return true
   }
   if (attempt.waits === waits) attempt.waits = undefined
   return false

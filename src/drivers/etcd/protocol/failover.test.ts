@@ -4,18 +4,18 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
 import { failover } from './failover.ts'
 import type { Gateway } from './gateway.ts'
-import { refusalOf } from './refusals.ts'
+import { classifyGrpcError } from './refusals.ts'
 
 it.each([
-  ['auth/authenticate', refusalOf(3, 'authentication failed, invalid user ID or password')],
-  ['kv/range', refusalOf(7, 'permission denied')],
+  ['auth/authenticate', classifyGrpcError(3, 'authentication failed, invalid user ID or password')],
+  ['kv/range', classifyGrpcError(7, 'permission denied')],
 ])('a live server that refuses %s has not recovered', (refused, refusal) =>
   withNode(async ({ node: { runtime } }) => {
     const events: string[] = []
     const observer = { event: (name: string) => void events.push(name) }
     let isRefusing = true
     const gateway: Gateway = {
-      ask: async ({ method }) => (isRefusing && method === refused ? refusal : { json: {} }),
+      request: async ({ method }) => (isRefusing && method === refused ? refusal : { json: {} }),
       async *stream() {},
       close() {},
     }
@@ -23,8 +23,8 @@ it.each([
       ...{ user: 'app', password: 'secret' },
       outage: trackOutage({ runtime, observer }, { task: 'etcd' }),
     })
-    const read = () => asking.ask({ method: 'kv/range', body: {} })
-    asking.streaming(() => {})
+    const read = () => asking.request({ method: 'kv/range', body: {} })
+    asking.trackStream(() => {})
     await expect(read()).rejects.toBe(refusal.error)
     await sleep(runtime.timers, 10_000)
     expect(events).toEqual(['backgroundFailed'])

@@ -13,10 +13,10 @@ import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Gateway } from './gateway.ts'
-import type { Refusal } from './refusals.ts'
-import type { Question, Reply } from './transport.ts'
+import type { EtcdFailure } from './refusals.ts'
+import type { EtcdRequest, Reply } from './transport.ts'
 
-export interface Call extends Pick<Question, 'method' | 'body'> {
+export interface Call extends Pick<EtcdRequest, 'method' | 'body'> {
   readonly timeoutMs?: number
   /** Whether the call is safe to retry. */
   readonly repeatable?: boolean
@@ -27,26 +27,26 @@ export interface Failover {
   readonly serversCount: number
   isClosed(): boolean
   /** The server in use. `moves` increases with each failover. */
-  present(): { readonly server: URL; readonly moves: number }
+  current(): { readonly server: URL; readonly moves: number }
   /** Switches to the next server, unless another caller has already done so. */
   moveFrom(moves: number): void
   /**
    * Registers a stream.
    * @returns A function to call when the stream ends.
    */
-  streaming(dead: () => void): () => void
+  trackStream(onFailover: () => void): () => void
   /** The authentication token, if a user is configured. */
   token(): Promise<string | undefined>
   /** The next request logs in again, unless that has happened since this token was issued. */
   forgetToken(token: string | undefined): void
-  ask(call: Call): Promise<object>
+  request(call: Call): Promise<object>
   close(): void
 }
 
 /** Longer than a change of leader takes with etcd's own settings. */
-export const answerWithinMs = 4_000
+export const responseTimeoutMs = 4_000
 /** While streams are open, the client probes a server that has not replied for this long. */
-const silentMsMax = 2_500
+const probeAfterMs = 2_500
 const loginsMax = 2
 
 /** @param first The index of the first server to use, which spreads clients over the servers. */
@@ -59,7 +59,7 @@ export function failover(
 ): Failover {
   let moves = first
   let isClosed = false
-  let answers = 0
+  let replyCount = 0
   let login: Promise<string | undefined> | undefined
   let issued: string | undefined
   let isLoggedIn = false
@@ -73,7 +73,7 @@ export function failover(
     if (from !== moves) return
     moves += 1
     login = undefined
-    for (const dead of [...streams]) dead()
+    for (const onFailover of [...streams]) onFailover()
   }
 
   function token(): Promise<string | undefined> {
@@ -84,7 +84,7 @@ export function failover(
       repeatable: true,
     }
     if (login === undefined) isLoggedIn = false
-    login ??= ask(call, false).then(
+    login ??= send(call, false).then(
       (json) => {
         issued = (json as { token?: string }).token
         isLoggedIn = true
@@ -105,85 +105,89 @@ export function failover(
     if (isLoggedIn && old === issued) login = undefined
   }
 
-  async function ask(call: Call, withToken: boolean): Promise<object> {
-    const { method, body, timeoutMs = answerWithinMs, repeatable = false } = call
+  async function send(call: Call, withToken: boolean): Promise<object> {
+    const { method, body, timeoutMs = responseTimeoutMs, repeatable = false } = call
     for (let tries = 1, logins = 0; ; ) {
       if (isClosed) throw new ClosedError('the etcd client was closed')
       const from = moves
-      const known = withToken ? await token() : undefined
-      const question = { server: serverAt(from), method, body, token: known, timeoutMs }
-      const answer = await (withToken ? gateway.ask(question) : askForToken(gateway, question))
-      if ('json' in answer) {
-        answers += 1
+      const authToken = withToken ? await token() : undefined
+      const request = { server: serverAt(from), method, body, token: authToken, timeoutMs }
+      const reply = await (withToken ? gateway.request(request) : requestToken(gateway, request))
+      if ('json' in reply) {
+        replyCount += 1
         if (method === denied || method.startsWith('kv/')) denied = undefined
         if (denied === undefined) outage.recovered()
-        return answer.json
+        return reply.json
       }
-      if (answer.elsewhere) moveFrom(from)
-      if (answer.login && withToken && user !== undefined && logins < loginsMax) {
-        forgetToken(known)
+      if (reply.elsewhere) moveFrom(from)
+      if (reply.login && withToken && user !== undefined && logins < loginsMax) {
+        forgetToken(authToken)
         logins += 1
-      } else if (tries < servers.length && mayRepeat(answer, repeatable)) {
+      } else if (tries < servers.length && mayRetry(reply, repeatable)) {
         tries += 1
       } else {
-        const isDenied = answer.error instanceof ConfigurationError
+        const isDenied = reply.error instanceof ConfigurationError
         if (isDenied) denied = method
-        if (answer.elsewhere || isDenied) outage.failed(answer.error)
-        throw answer.error
+        if (reply.elsewhere || isDenied) outage.failed(reply.error)
+        throw reply.error
       }
     }
   }
 
   function probeLater(): void {
     if (probe !== undefined || streams.size === 0 || isClosed) return
-    const before = answers
-    const look = async (): Promise<void> => {
+    const before = replyCount
+    const checkHealth = async (): Promise<void> => {
       const from = moves
-      if (answers === before) {
-        const question = { server: serverAt(from), method: 'maintenance/status', body: {} } as const
-        const known = await token().catch(() => undefined) // `send` has reported it
-        const answer = await gateway.ask({ ...question, token: known, timeoutMs: answerWithinMs })
-        if ('error' in answer && answer.elsewhere) {
-          outage.failed(answer.error)
+      if (replyCount === before) {
+        const request = { server: serverAt(from), method: 'maintenance/status', body: {} } as const
+        const authToken = await token().catch(() => undefined) // `send` has reported it
+        const reply = await gateway.request({
+          ...request,
+          token: authToken,
+          timeoutMs: responseTimeoutMs,
+        })
+        if ('error' in reply && reply.elsewhere) {
+          outage.failed(reply.error)
           moveFrom(from)
         } else if (denied === undefined) outage.recovered()
       }
       probe = undefined
       probeLater()
     }
-    probe = timers.schedule(silentMsMax, () => void look(), { background: true })
+    probe = timers.schedule(probeAfterMs, () => void checkHealth(), { background: true })
   }
 
   return {
     gateway,
     serversCount: servers.length,
     isClosed: () => isClosed,
-    present: () => ({ server: serverAt(moves), moves }),
+    current: () => ({ server: serverAt(moves), moves }),
     moveFrom,
-    streaming(dead) {
-      streams.add(dead)
+    trackStream(onFailover) {
+      streams.add(onFailover)
       probeLater()
-      return () => void streams.delete(dead)
+      return () => void streams.delete(onFailover)
     },
     token,
     forgetToken,
-    ask: (call) => ask(call, true),
+    request: (call) => send(call, true),
     close() {
       isClosed = true
       probe?.cancel()
-      for (const dead of [...streams]) dead()
+      for (const onFailover of [...streams]) onFailover()
       gateway.close()
     },
   }
 }
 
 /** etcd 3.4 takes the basic authentication of a URL for an invalid token, even in a login. */
-async function askForToken(gateway: Gateway, question: Question): Promise<Reply> {
-  const answer = await gateway.ask(question)
-  if ('json' in answer || !answer.login || question.server.username === '') return answer
-  const server = Object.assign(new URL(question.server), { username: '', password: '' })
-  return gateway.ask({ ...question, server })
+async function requestToken(gateway: Gateway, request: EtcdRequest): Promise<Reply> {
+  const reply = await gateway.request(request)
+  if ('json' in reply || !reply.login || request.server.username === '') return reply
+  const server = Object.assign(new URL(request.server), { username: '', password: '' })
+  return gateway.request({ ...request, server })
 }
 
-const mayRepeat = ({ error, elsewhere }: Refusal, repeatable: boolean): boolean =>
+const mayRetry = ({ error, elsewhere }: EtcdFailure, repeatable: boolean): boolean =>
   elsewhere === true && (repeatable || error.outcome !== 'unknown')

@@ -12,14 +12,14 @@ import { loadTls } from '../../../runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import { grpcTransport } from './grpc-transport.ts'
 import { jsonTransport } from './json-transport.ts'
-import type { Refusal } from './refusals.ts'
-import type { Attempt, Question, Reply, Transport } from './transport.ts'
+import type { EtcdFailure } from './refusals.ts'
+import type { Attempt, EtcdRequest, Reply, Transport } from './transport.ts'
 
 export interface Gateway {
   /** @returns the message, or why there is none. Never throws. */
-  ask(question: Question): Promise<Reply>
+  request(request: EtcdRequest): Promise<Reply>
   /** Yields messages until `signal` aborts or an error arrives. `timeoutMs` applies to the first message. */
-  stream(question: Question, signal: AbortSignal): AsyncGenerator<Reply, void>
+  stream(request: EtcdRequest, signal: AbortSignal): AsyncGenerator<Reply, void>
   close(): void
 }
 
@@ -39,7 +39,7 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
     if (isClosed) throw new Error('the client was closed')
   }
 
-  function begin({ timeoutMs }: Question, background: boolean) {
+  function begin({ timeoutMs }: EtcdRequest, background: boolean) {
     const ended = new AbortController()
     const { signal } = ended
     const attempt: Attempt = { signal, tls: undefined, hasLeft: false, problem: undefined }
@@ -47,33 +47,33 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
     return { attempt, ended, timer: timers.schedule(timeoutMs, giveUp, { background }) }
   }
 
-  async function call(transport: Transport, question: Question): Promise<Reply> {
-    const { attempt, ended, timer } = begin(question, false)
+  async function call(transport: Transport, request: EtcdRequest): Promise<Reply> {
+    const { attempt, ended, timer } = begin(request, false)
     try {
       await prepare(attempt)
-      return await untilAborted(transport.call(question, attempt), attempt.signal)
+      return await untilAborted(transport.call(request, attempt), attempt.signal)
     } catch (cause) {
-      const lost = lostOf(question, attempt, cause)
+      const failure = classifyTransportError(request, attempt, cause)
       ended.abort(cause)
-      return lost
+      return failure
     } finally {
       timer.cancel()
     }
   }
 
-  async function* listen(question: Question, signal: AbortSignal): AsyncGenerator<Reply, void> {
-    const { attempt, ended, timer } = begin(question, true)
+  async function* listen(request: EtcdRequest, signal: AbortSignal): AsyncGenerator<Reply, void> {
+    const { attempt, ended, timer } = begin(request, true)
     const end = (): void => ended.abort(new Error('the stream was ended'))
     signal.addEventListener('abort', end, { once: true })
     try {
       if (signal.aborted) return
       await prepare(attempt)
-      for await (const reply of transportTo(question.server).stream(question, attempt)) {
+      for await (const reply of transportTo(request.server).stream(request, attempt)) {
         timer.cancel()
         yield reply
       }
     } catch (cause) {
-      if (!signal.aborted) yield lostOf(question, attempt, cause)
+      if (!signal.aborted) yield classifyTransportError(request, attempt, cause)
     } finally {
       timer.cancel()
       signal.removeEventListener('abort', end)
@@ -82,30 +82,33 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
   }
 
   /** Tries gRPC with a request that changes nothing. @returns the refusal, if gRPC does not work either. */
-  async function switchToGrpc(question: Question, refusal: Refusal): Promise<Refusal | undefined> {
-    const { server } = question
-    const reply = await call(grpc, { ...question, method: 'maintenance/status', body: {} })
+  async function switchToGrpc(
+    request: EtcdRequest,
+    refusal: EtcdFailure,
+  ): Promise<EtcdFailure | undefined> {
+    const { server } = request
+    const reply = await call(grpc, { ...request, method: 'maintenance/status', body: {} })
     if ('json' in reply || !reply.isLost) return void overGrpc.add(server.origin)
-    const words = `${refusal.error.message}; gRPC failed too (${reply.error.message})`
+    const message = `${refusal.error.message}; gRPC failed too (${reply.error.message})`
     const Failure = reply.isLost === 'silence' ? UnavailableError : ConfigurationError
-    return { error: new Failure(words, { cause: reply.error }), elsewhere: true }
+    return { error: new Failure(message, { cause: reply.error }), elsewhere: true }
   }
 
   return {
-    async ask(question) {
-      const reply = await call(transportTo(question.server), question)
+    async request(request) {
+      const reply = await call(transportTo(request.server), request)
       if ('json' in reply || !reply.needsGrpc) return reply
-      return (await switchToGrpc(question, reply)) ?? call(grpc, question)
+      return (await switchToGrpc(request, reply)) ?? call(grpc, request)
     },
 
-    async *stream(question, signal) {
-      for await (const reply of listen(question, signal)) {
+    async *stream(request, signal) {
+      for await (const reply of listen(request, signal)) {
         if ('json' in reply) {
           yield reply
           continue
         }
-        const refusal = reply.needsGrpc ? await switchToGrpc(question, reply) : reply
-        if (refusal === undefined) yield* listen(question, signal)
+        const refusal = reply.needsGrpc ? await switchToGrpc(request, reply) : reply
+        if (refusal === undefined) yield* listen(request, signal)
         else yield refusal
         return
       }
@@ -119,21 +122,25 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
   }
 }
 
-function lostOf({ server }: Question, attempt: Attempt, thrown: unknown): Refusal {
+function classifyTransportError(
+  { server }: EtcdRequest,
+  attempt: Attempt,
+  thrown: unknown,
+): EtcdFailure {
   const { signal, hasLeft, problem } = attempt
   const cause: unknown = signal.aborted ? signal.reason : thrown
   if (cause instanceof ConfigurationError) return { error: cause } // the certificates
-  const words = `etcd at ${server.host}`
+  const message = `etcd at ${server.host}`
   if (isHttp2Only(cause)) {
-    return { error: new ConfigurationError(`${words} does not accept HTTP/1.1`), needsGrpc: true }
+    return { error: new ConfigurationError(`${message} does not accept HTTP/1.1`), needsGrpc: true }
   }
   const mayWantTls = server.protocol === 'http:' && Object(cause).code === 'ECONNRESET'
   const advice = mayWantTls ? '; if that port has TLS, use https://' : ''
-  const why = `${problem?.() ?? errorMessage(cause)}${advice}`
+  const reason = `${problem?.() ?? errorMessage(cause)}${advice}`
   const error =
     hasLeft && !isCertificateAlert(cause)
-      ? new OutcomeUnknownError(`${words} did not answer: ${why}`, { cause })
-      : new UnavailableError(`${words} could not be reached: ${why}`, { cause })
+      ? new OutcomeUnknownError(`${message} did not answer: ${reason}`, { cause })
+      : new UnavailableError(`${message} could not be reached: ${reason}`, { cause })
   return { error, elsewhere: true, isLost: signal.aborted ? 'silence' : 'failure' }
 }
 

@@ -7,7 +7,7 @@ import type { Method } from './transport.ts'
 const header: Message = { header: [1, () => ({ revision: [3, 'int64'] })] }
 const keys: Message = { key: [1, 'bytes'], range_end: [2, 'bytes'] }
 const lease: Message = { ID: [1, 'int64'] }
-const granted: Message = { ...header, ID: [2, 'int64'], TTL: [3, 'int64'] }
+const leaseResponse: Message = { ...header, ID: [2, 'int64'], TTL: [3, 'int64'] }
 
 const keyValue: Message = {
   key: [1, 'bytes'],
@@ -25,7 +25,7 @@ const range: Message = {
   min_create_revision: [12, 'int64'],
   max_create_revision: [13, 'int64'],
 }
-const found: Message = { ...header, kvs: [2, () => keyValue, 'repeated'] }
+const rangeResponse: Message = { ...header, kvs: [2, () => keyValue, 'repeated'] }
 
 const comparison: Message = {
   result: [1, ['EQUAL', 'GREATER', 'LESS']],
@@ -47,15 +47,15 @@ const transaction: Message = {
   success: [2, () => operation, 'repeated'],
   failure: [3, () => operation, 'repeated'],
 }
-const operated: Message = {
-  response_range: [1, () => found],
+const operationResponse: Message = {
+  response_range: [1, () => rangeResponse],
   response_delete_range: [3, () => ({ deleted: [2, 'int64'] })],
-  response_txn: [4, () => transacted],
+  response_txn: [4, () => transactionResponse],
 }
-const transacted: Message = {
+const transactionResponse: Message = {
   ...header,
   succeeded: [2, 'bool'],
-  responses: [3, () => operated, 'repeated'],
+  responses: [3, () => operationResponse, 'repeated'],
 }
 
 const watch: Message = {
@@ -63,7 +63,7 @@ const watch: Message = {
   start_revision: [3, 'int64'],
   filters: [5, ['NOPUT', 'NODELETE'], 'repeated'],
 }
-const watched: Message = {
+const watchResponse: Message = {
   ...header,
   created: [3, 'bool'],
   canceled: [4, 'bool'],
@@ -75,10 +75,10 @@ const watched: Message = {
 export type GrpcMethod = readonly [path: string, request: Message, response: Message]
 
 export const grpcMethods: Readonly<Record<Method, GrpcMethod>> = {
-  'kv/range': ['KV/Range', range, found],
-  'kv/txn': ['KV/Txn', transaction, transacted],
-  'lease/grant': ['Lease/LeaseGrant', { TTL: [1, 'int64'] }, granted],
-  'lease/keepalive': ['Lease/LeaseKeepAlive', lease, granted],
+  'kv/range': ['KV/Range', range, rangeResponse],
+  'kv/txn': ['KV/Txn', transaction, transactionResponse],
+  'lease/grant': ['Lease/LeaseGrant', { TTL: [1, 'int64'] }, leaseResponse],
+  'lease/keepalive': ['Lease/LeaseKeepAlive', lease, leaseResponse],
   'lease/revoke': ['Lease/LeaseRevoke', lease, header],
   'auth/authenticate': [
     'Auth/Authenticate',
@@ -86,5 +86,5 @@ export const grpcMethods: Readonly<Record<Method, GrpcMethod>> = {
     { ...header, token: [2, 'string'] },
   ],
   'maintenance/status': ['Maintenance/Status', {}, header],
-  watch: ['Watch/Watch', { create_request: [1, () => watch] }, watched],
+  watch: ['Watch/Watch', { create_request: [1, () => watch] }, watchResponse],
 }

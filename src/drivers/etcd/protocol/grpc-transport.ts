@@ -7,9 +7,9 @@ import type { TLSSocket } from 'node:tls'
 import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { grpcMethods } from './grpc-messages.ts'
-import { frameOf, messagesIn } from './protobuf.ts'
-import { refusalOf } from './refusals.ts'
-import type { Attempt, Question, Reply, Transport } from './transport.ts'
+import { encodeFrame, readMessages } from './protobuf.ts'
+import { classifyGrpcError } from './refusals.ts'
+import type { Attempt, EtcdRequest, Reply, Transport } from './transport.ts'
 
 interface Channel {
   readonly session: ClientHttp2Session
@@ -24,10 +24,10 @@ export function grpcTransport(): Transport {
   const sessions = new Set<ClientHttp2Session>()
 
   function channelTo({ origin, protocol }: URL, tls: Partial<Tls> | undefined): Channel {
-    const known = current.get(origin)
-    const isOpen = known !== undefined && !known.session.closed && !known.session.destroyed
-    if (isOpen && known.tls?.cert === tls?.cert && known.tls?.ca === tls?.ca) return known
-    known?.session.close()
+    const cached = current.get(origin)
+    const isOpen = cached !== undefined && !cached.session.closed && !cached.session.destroyed
+    if (isOpen && cached.tls?.cert === tls?.cert && cached.tls?.ca === tls?.ca) return cached
+    cached?.session.close()
     const session = connect(origin, { ...tls })
     session.setMaxListeners(0) // each request waits for the connection
     session.on('error', () => {}) // each of its requests fails with the error
@@ -40,15 +40,15 @@ export function grpcTransport(): Transport {
     return channel
   }
 
-  async function* stream(question: Question, attempt: Attempt): AsyncGenerator<Reply, void> {
-    const channel = channelTo(question.server, attempt.tls)
+  async function* stream(request: EtcdRequest, attempt: Attempt): AsyncGenerator<Reply, void> {
+    const channel = channelTo(request.server, attempt.tls)
     const { session } = channel
     channel.requests += 1
     session.ref()
     try {
       attempt.problem = channel.problem
       if (session.connecting) await once(session, 'connect', { signal: attempt.signal })
-      yield* exchange(session, question, attempt)
+      yield* exchange(session, request, attempt)
     } finally {
       channel.requests -= 1
       if (channel.requests === 0) session.unref()
@@ -58,12 +58,12 @@ export function grpcTransport(): Transport {
 
   return {
     stream,
-    async call(question, attempt) {
+    async call(request, attempt) {
       // After a timeout the connection may be dead without a sign, so later requests get a new one.
-      const { session } = channelTo(question.server, attempt.tls)
+      const { session } = channelTo(request.server, attempt.tls)
       attempt.signal.addEventListener('abort', () => session.close(), { once: true })
       let first: Reply | undefined
-      for await (const reply of stream(question, attempt)) first ??= reply
+      for await (const reply of stream(request, attempt)) first ??= reply
       if (first === undefined) throw new TypeError('its reply has no message')
       return first
     },
@@ -75,11 +75,11 @@ export function grpcTransport(): Transport {
 
 async function* exchange(
   session: ClientHttp2Session,
-  { method, body, token }: Question,
+  { method, body, token }: EtcdRequest,
   attempt: Attempt,
 ): AsyncGenerator<Reply, void> {
-  const [path, asked, answered] = grpcMethods[method]
-  const frame = frameOf(asked, body)
+  const [path, requestType, responseType] = grpcMethods[method]
+  const frame = encodeFrame(requestType, body)
   const headers = {
     ':method': 'POST',
     ':path': `/etcdserverpb.${path}`,
@@ -92,19 +92,19 @@ async function* exchange(
   request.on('error', () => {}) // the loop below throws it, and after the loop the reply is complete
   attempt.hasLeft = true
   // A failure without a message has its status in the headers.
-  let ending: IncomingHttpHeaders = {}
-  const keep = (received: IncomingHttpHeaders): void => {
-    ending = received
+  let lastHeaders: IncomingHttpHeaders = {}
+  const onHeaders = (received: IncomingHttpHeaders): void => {
+    lastHeaders = received
   }
-  request.on('response', keep).on('trailers', keep).end(frame)
+  request.on('response', onHeaders).on('trailers', onHeaders).end(frame)
   try {
-    for await (const json of messagesIn(request, answered)) yield { json }
+    for await (const json of readMessages(request, responseType)) yield { json }
   } catch (error) {
     if (request.rstCode === constants.NGHTTP2_REFUSED_STREAM) attempt.hasLeft = false
     // A server that refuses a request before its end may reset the stream after the status.
-    if (Number(ending['grpc-status'] ?? 0) === 0) throw error
+    if (Number(lastHeaders['grpc-status'] ?? 0) === 0) throw error
   }
-  const { 'grpc-status': status, 'grpc-message': message = '' } = ending
+  const { 'grpc-status': status, 'grpc-message': message = '' } = lastHeaders
   if (status === undefined) throw new TypeError('its reply has no gRPC status')
-  if (status !== '0') yield refusalOf(Number(status), `${message}`)
+  if (status !== '0') yield classifyGrpcError(Number(status), `${message}`)
 }

@@ -5,7 +5,7 @@
  *     call         { error: TEXT, code }               { message, code }
  *     stream       { error: { message, grpc_code } }   { error: { message, code } }
  */
-import { httpRefusalOf, refusalOf } from './refusals.ts'
+import { classifyGrpcError, classifyHttpError } from './refusals.ts'
 import { type Reply, replyBytesMax, requireReplySize } from './transport.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -14,7 +14,7 @@ type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 const isObject = (value: unknown): value is Json =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-function objectIn(text: string): Json | undefined {
+function parseObject(text: string): Json | undefined {
   try {
     const json: unknown = JSON.parse(text)
     return isObject(json) ? json : undefined
@@ -24,23 +24,23 @@ function objectIn(text: string): Json | undefined {
 }
 
 /** @param text the body of a call, or one line of a stream. @throws if a success is not a message of etcd. */
-export function replyOf(status: number, text: string): Reply {
-  const json = objectIn(text) ?? {}
+export function parseReply(status: number, text: string): Reply {
+  const json = parseObject(text) ?? {}
   const failure = isObject(json.error) ? json.error : json
   const code = failure.grpc_code ?? failure.code
   const message = failure.message ?? failure.error
   // A proxy's JSON may have an HTTP status as its code.
   if (typeof code === 'number' && code <= 16 && typeof message === 'string') {
-    return refusalOf(code, message)
+    return classifyGrpcError(code, message)
   }
-  if (status !== 200) return httpRefusalOf(status, text)
+  if (status !== 200) return classifyHttpError(status, text)
   const result = isObject(json.result) ? json.result : json
   if (isObject(result.header)) return { json: result }
   throw new TypeError('its reply is not a message of etcd')
 }
 
 /** @throws if there are more than `bytesMax` bytes. */
-export async function textOf(chunks: Chunks, bytesMax: number = replyBytesMax): Promise<string> {
+export async function readText(chunks: Chunks, bytesMax: number = replyBytesMax): Promise<string> {
   const parts: Uint8Array[] = []
   let length = 0
   for await (const chunk of chunks) {
@@ -52,7 +52,7 @@ export async function textOf(chunks: Chunks, bytesMax: number = replyBytesMax): 
 }
 
 /** The last line needs no line feed. @throws if a line has more than `bytesMax` bytes. */
-export async function* linesOf(
+export async function* readLines(
   chunks: Chunks,
   bytesMax: number = replyBytesMax,
 ): AsyncGenerator<string, void> {

@@ -5,8 +5,8 @@ import { Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
 import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
 import type { TLSSocket } from 'node:tls'
 import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
-import { linesOf, replyOf, textOf } from './json-replies.ts'
-import { type Attempt, type Question, requireReplySize, type Transport } from './transport.ts'
+import { parseReply, readLines, readText } from './json-replies.ts'
+import { type Attempt, type EtcdRequest, requireReplySize, type Transport } from './transport.ts'
 
 /** Connections for calls to one server; more calls wait for one of them. Streams have their own. */
 const connectionsMax = 64
@@ -17,7 +17,7 @@ export function jsonTransport(): Transport {
   const secure = { calls: new HttpsAgent(pool), streams: new HttpsAgent() }
 
   function send(
-    { server, method, body, token }: Question,
+    { server, method, body, token }: EtcdRequest,
     attempt: Attempt,
     kind: 'calls' | 'streams',
   ): Promise<IncomingMessage> {
@@ -50,20 +50,20 @@ export function jsonTransport(): Transport {
   }
 
   return {
-    async call(question, attempt) {
-      const response = await send(question, attempt, 'calls')
+    async call(etcdRequest, attempt) {
+      const response = await send(etcdRequest, attempt, 'calls')
       requireReplySize(Number(response.headers['content-length'] ?? 0))
-      const text = await textOf(response)
+      const text = await readText(response)
       // A renewal is a stream, of which only the first line matters.
-      const [first = ''] = question.method === 'lease/keepalive' ? text.split('\n', 1) : [text]
-      return replyOf(response.statusCode ?? 0, first)
+      const [first = ''] = etcdRequest.method === 'lease/keepalive' ? text.split('\n', 1) : [text]
+      return parseReply(response.statusCode ?? 0, first)
     },
 
-    async *stream(question, attempt) {
-      const response = await send(question, attempt, 'streams')
+    async *stream(etcdRequest, attempt) {
+      const response = await send(etcdRequest, attempt, 'streams')
       const { statusCode = 0 } = response
-      if (statusCode !== 200) yield replyOf(statusCode, await textOf(response))
-      else for await (const line of linesOf(response)) yield replyOf(statusCode, line)
+      if (statusCode !== 200) yield parseReply(statusCode, await readText(response))
+      else for await (const line of readLines(response)) yield parseReply(statusCode, line)
     },
 
     close() {

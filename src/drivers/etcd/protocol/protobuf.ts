@@ -21,7 +21,7 @@ function varint(value: number | bigint): Buffer {
   return Buffer.from([...bytes, Number(rest)])
 }
 
-function wireValueOf(kind: Kind, value: unknown): bigint | Buffer {
+function toWireValue(kind: Kind, value: unknown): bigint | Buffer {
   if (typeof kind === 'function') return encode(kind(), value as object)
   if (typeof kind !== 'string') return BigInt(kind.indexOf(value as string))
   if (kind === 'int64' || kind === 'bool') return BigInt(value as string | boolean)
@@ -31,8 +31,8 @@ function wireValueOf(kind: Kind, value: unknown): bigint | Buffer {
 function encode(message: Message, json: object): Buffer {
   const parts = Object.entries(json).flatMap(([name, values]) => {
     const [number, kind] = message[name] as Field
-    return [values].flat().flatMap((one) => {
-      const value = wireValueOf(kind, one)
+    return [values].flat().flatMap((item) => {
+      const value = toWireValue(kind, item)
       if (typeof value === 'bigint') return [varint(number * 8 + wire.varint), varint(value)]
       return [varint(number * 8 + wire.bytes), varint(value.length), value]
     })
@@ -40,7 +40,7 @@ function encode(message: Message, json: object): Buffer {
   return Buffer.concat(parts)
 }
 
-export function frameOf(message: Message, json: object): Buffer {
+export function encodeFrame(message: Message, json: object): Buffer {
   const body = encode(message, json)
   const head = Buffer.alloc(headBytes)
   head.writeUInt32BE(body.length, 1)
@@ -49,7 +49,7 @@ export function frameOf(message: Message, json: object): Buffer {
 
 const malformed = (): Error => new TypeError('its reply is not a message of etcd')
 
-function* fieldsIn(bytes: Buffer): Generator<readonly [number, bigint | Buffer]> {
+function* readFields(bytes: Buffer): Generator<readonly [number, bigint | Buffer]> {
   let at = 0
   function readVarint(): bigint {
     for (let value = 0n, shift = 0n; shift < 70n && at < bytes.length; shift += 7n) {
@@ -75,7 +75,7 @@ function* fieldsIn(bytes: Buffer): Generator<readonly [number, bigint | Buffer]>
   }
 }
 
-function jsonValueOf(kind: Kind, value: bigint | Buffer, depth: number): unknown {
+function toJsonValue(kind: Kind, value: bigint | Buffer, depth: number): unknown {
   if (typeof value === 'bigint') {
     if (kind === 'int64') return String(BigInt.asIntN(64, value))
     if (kind === 'bool') return value !== 0n
@@ -90,13 +90,13 @@ function jsonValueOf(kind: Kind, value: bigint | Buffer, depth: number): unknown
 
 function decode(message: Message, bytes: Buffer, depth: number): object {
   if (depth > depthMax) throw malformed()
-  const known = Object.entries(message)
+  const fields = Object.entries(message)
   const json: Record<string, unknown> = {}
-  for (const [number, value] of fieldsIn(bytes)) {
-    const field = known.find(([, [candidate]]) => candidate === number)
+  for (const [number, value] of readFields(bytes)) {
+    const field = fields.find(([, [candidate]]) => candidate === number)
     if (field === undefined) continue
     const [name, [, kind, label]] = field
-    const read = jsonValueOf(kind, value, depth)
+    const read = toJsonValue(kind, value, depth)
     if (label === undefined) json[name] = read
     else if (Array.isArray(json[name])) json[name].push(read)
     else json[name] = [read]
@@ -105,7 +105,7 @@ function decode(message: Message, bytes: Buffer, depth: number): object {
 }
 
 /** @throws if a frame is malformed, compressed, incomplete, or declares more than `bytesMax` bytes. */
-export async function* messagesIn(
+export async function* readMessages(
   chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
   message: Message,
   bytesMax: number = replyBytesMax,

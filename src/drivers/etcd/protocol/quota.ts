@@ -6,13 +6,13 @@ import { OutcomeUnknownError } from '../../../errors.ts'
 import type { NoSpaceError } from './refusals.ts'
 import type { KeyRange, Operation, Transaction, TransactionAnswer } from './transaction.ts'
 
-const leavesOf = (operation: Operation): readonly Operation[] =>
+const flattenOperations = (operation: Operation): readonly Operation[] =>
   'success' in operation
-    ? [...operation.success, ...(operation.failure ?? [])].flatMap(leavesOf)
+    ? [...operation.success, ...(operation.failure ?? [])].flatMap(flattenOperations)
     : [operation]
 
-export const onlyReads = (transaction: Transaction): boolean =>
-  leavesOf(transaction).every((operation) => 'get' in operation)
+export const isReadOnly = (transaction: Transaction): boolean =>
+  flattenOperations(transaction).every((operation) => 'get' in operation)
 
 /**
  * @param before a revision from before the transaction was sent.
@@ -24,9 +24,11 @@ export async function failureAtQuota(
   before: bigint,
   get: (keys: KeyRange) => Promise<TransactionAnswer>,
 ): Promise<Error> {
-  const operations = leavesOf(transaction)
-  const keys = new Set(operations.flatMap((one) => ('put' in one ? [one.put] : [])))
-  const deletes = operations.some((one) => 'delete' in one)
+  const operations = flattenOperations(transaction)
+  const keys = new Set(
+    operations.flatMap((operation) => ('put' in operation ? [operation.put] : [])),
+  )
+  const deletes = operations.some((operation) => 'delete' in operation)
   const reads = await Promise.allSettled([...keys].map((key) => get({ key })))
   const isUntouched = reads.every((read) => {
     if (read.status === 'rejected') return false
@@ -34,6 +36,6 @@ export async function failureAtQuota(
     return (deletes ? revision : (answers[0]?.found[0]?.modified ?? 0n)) <= before
   })
   if (isUntouched) return refusal
-  const words = `${refusal.message}. This write may have been applied`
-  return new OutcomeUnknownError(words, { cause: refusal })
+  const message = `${refusal.message}. This write may have been applied`
+  return new OutcomeUnknownError(message, { cause: refusal })
 }

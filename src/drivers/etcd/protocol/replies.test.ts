@@ -8,11 +8,11 @@ import {
   runs,
 } from '../../../../tests/drivers/reply-properties.ts'
 import { grpcMethods } from './grpc-messages.ts'
-import { linesOf, replyOf, textOf } from './json-replies.ts'
-import { frameOf, messagesIn } from './protobuf.ts'
+import { parseReply, readLines, readText } from './json-replies.ts'
+import { encodeFrame, readMessages } from './protobuf.ts'
 import { failureAtQuota } from './quota.ts'
 import { NoSpaceError } from './refusals.ts'
-import { readReply, transactionAnswerOf } from './transaction.ts'
+import { parseTransactionResult, readReply } from './transaction.ts'
 import { replyBytesMax } from './transport.ts'
 
 async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
@@ -40,8 +40,8 @@ describe('the JSON gateway', () => {
     const lines = fc.array(fc.string({ unit: 'grapheme', minLength: 1 }))
     const property = fc.asyncProperty(lines, cuts, async (sent, places) => {
       const chunks = chunksOf(Buffer.from(sent.join('\n')), places)
-      expect(await all(linesOf(chunks))).toEqual(sent)
-      expect(await textOf(chunks)).toBe(sent.join('\n'))
+      expect(await all(readLines(chunks))).toEqual(sent)
+      expect(await readText(chunks)).toBe(sent.join('\n'))
     })
     await fc.assert(property, runs)
   })
@@ -49,8 +49,10 @@ describe('the JSON gateway', () => {
   it('never takes a truncated message for a reply', () => {
     const property = fc.property(transacted, fc.nat(), (json, at) => {
       const text = JSON.stringify(json)
-      expect(replyOf(200, text)).toEqual({ json })
-      expect(() => replyOf(200, text.slice(0, at % text.length))).toThrow('not a message of etcd')
+      expect(parseReply(200, text)).toEqual({ json })
+      expect(() => parseReply(200, text.slice(0, at % text.length))).toThrow(
+        'not a message of etcd',
+      )
     })
     fc.assert(property, runs)
   })
@@ -58,7 +60,7 @@ describe('the JSON gateway', () => {
   it('makes a short refusal of any failed response, with an unknown outcome for 5xx', () => {
     const body = fc.oneof(garbage.map(String), fc.json(), fc.constant('<p>\n'.repeat(10_000)))
     const property = fc.property(fc.integer({ min: 300, max: 599 }), body, (status, text) => {
-      const reply = replyOf(status, text)
+      const reply = parseReply(status, text)
       const message = expect.stringMatching(new RegExp(`^[^\n]{0,50}HTTP ${status}[^\n]{0,450}$`))
       expect(reply).toMatchObject({ error: { message } })
       expect('error' in reply && reply.error.outcome === 'unknown').toBe(status >= 500)
@@ -69,7 +71,7 @@ describe('the JSON gateway', () => {
   it('gives fields of the wrong type an unknown outcome', () => {
     const wrong = fc.constantFrom<unknown>('x', '1.5', {}, [1, 2])
     const property = fc.property(transacted, wrong, (json, revision) => {
-      const read = () => readReply(transactionAnswerOf, { ...json, header: { revision } })
+      const read = () => readReply(parseTransactionResult, { ...json, header: { revision } })
       expect(read).toThrow(expect.objectContaining({ outcome: 'unknown' }))
     })
     fc.assert(property, runs)
@@ -78,8 +80,8 @@ describe('the JSON gateway', () => {
   it('stops reading at the limit', async () => {
     const count = { chunks: 0 }
     const flood = () => endless(Buffer.alloc(0), Buffer.alloc(100, 'x'), count)
-    await expect(all(linesOf(flood(), 1_000))).rejects.toThrow('more than 1000 bytes')
-    await expect(textOf(flood(), 1_000)).rejects.toThrow('more than 1000 bytes')
+    await expect(all(readLines(flood(), 1_000))).rejects.toThrow('more than 1000 bytes')
+    await expect(readText(flood(), 1_000)).rejects.toThrow('more than 1000 bytes')
     expect(count.chunks).toBe(2 * 11)
   })
 
@@ -90,7 +92,7 @@ describe('the JSON gateway', () => {
     [200, { error: { code: 14, message: 'etcdserver: no leader' } }],
   ])('reads the error of status %i in %j', (status, json) => {
     const error = { code: 'unavailable', message: 'etcd refused: no leader' }
-    expect(replyOf(status, JSON.stringify(json))).toMatchObject({ error, elsewhere: true })
+    expect(parseReply(status, JSON.stringify(json))).toMatchObject({ error, elsewhere: true })
   })
 })
 
@@ -98,13 +100,13 @@ describe('gRPC', () => {
   const [, , message] = grpcMethods['kv/txn']
   const stream = fc.array(transacted, { minLength: 1, maxLength: 3 })
   const bytesOf = (sent: readonly object[]) =>
-    Buffer.concat(sent.map((one) => frameOf(message, one)))
+    Buffer.concat(sent.map((one) => encodeFrame(message, one)))
 
   it('gives the same messages from any chunks, and refuses a truncated one', async () => {
     const property = fc.asyncProperty(stream, cuts, fc.nat(9), async (sent, places, missing) => {
       const bytes = bytesOf(sent)
-      expect(await all(messagesIn(chunksOf(bytes, places), message))).toEqual(sent)
-      const truncated = all(messagesIn([bytes.subarray(0, -1 - missing)], message))
+      expect(await all(readMessages(chunksOf(bytes, places), message))).toEqual(sent)
+      const truncated = all(readMessages([bytes.subarray(0, -1 - missing)], message))
       await expect(truncated).rejects.toThrow('not a message of etcd')
     })
     await fc.assert(property, runs)
@@ -112,8 +114,8 @@ describe('gRPC', () => {
 
   it('reads damaged bytes as typed fields, or says that they are malformed', async () => {
     const property = fc.asyncProperty(stream, cuts, garbage, async (sent, places, noise) => {
-      await all(messagesIn([damaged(bytesOf(sent), places, noise)], message)).then(
-        (read) => read.map((json) => readReply(transactionAnswerOf, json)),
+      await all(readMessages([damaged(bytesOf(sent), places, noise)], message)).then(
+        (read) => read.map((json) => readReply(parseTransactionResult, json)),
         (error: Error) => expect(error.message).toMatch(/^its reply /),
       )
     })
@@ -125,7 +127,7 @@ describe('gRPC', () => {
     const property = fc.asyncProperty(length, async (declared) => {
       const [head, count] = [Buffer.alloc(5), { chunks: 0 }]
       head.writeUInt32BE(declared, 1)
-      await expect(all(messagesIn(endless(head, head, count), message))).rejects.toThrow(
+      await expect(all(readMessages(endless(head, head, count), message))).rejects.toThrow(
         'more than',
       )
       expect(count.chunks).toBe(0)

@@ -140,7 +140,7 @@ export function readReply<Json, Answer>(read: (json: Json) => Answer, json: obje
   }
 }
 
-export function keyValueOf(json: KeyValueJson): KeyValue {
+export function parseKeyValue(json: KeyValueJson): KeyValue {
   return {
     key: text(json.key),
     value: text(json.value),
@@ -150,14 +150,14 @@ export function keyValueOf(json: KeyValueJson): KeyValue {
   }
 }
 
-export function transactionAnswerOf(json: TransactionJson): TransactionAnswer {
+export function parseTransactionResult(json: TransactionJson): TransactionAnswer {
   return {
     succeeded: json.succeeded ?? false,
     revision: BigInt(json.header?.revision ?? 0),
-    answers: (json.responses ?? []).map((one) => ({
-      found: (one.response_range?.kvs ?? []).map(keyValueOf),
-      deleted: Number(one.response_delete_range?.deleted ?? 0),
-      ...(one.response_txn && { inner: transactionAnswerOf(one.response_txn) }),
+    answers: (json.responses ?? []).map((response) => ({
+      found: (response.response_range?.kvs ?? []).map(parseKeyValue),
+      deleted: Number(response.response_delete_range?.deleted ?? 0),
+      ...(response.response_txn && { inner: parseTransactionResult(response.response_txn) }),
     })),
   }
 }

@@ -2,7 +2,7 @@
  * The interface of the two transports, the JSON gateway and gRPC. Both exchange messages in the gateway's JSON form.
  */
 import type { Tls } from '../../shared/credentials.ts'
-import type { Refusal } from './refusals.ts'
+import type { EtcdFailure } from './refusals.ts'
 
 export type Method =
   | 'kv/range'
@@ -14,7 +14,7 @@ export type Method =
   | 'maintenance/status'
   | 'watch'
 
-export interface Question {
+export interface EtcdRequest {
   readonly server: URL
   readonly method: Method
   readonly body: object
@@ -22,7 +22,7 @@ export interface Question {
   readonly timeoutMs: number
 }
 
-export type Reply = { readonly json: object } | Refusal
+export type Reply = { readonly json: object } | EtcdFailure
 
 /** One request. The transport records in it how far the request got. */
 export interface Attempt {
@@ -36,8 +36,8 @@ export interface Attempt {
 
 /** An error from the server is a reply. Both methods throw if there is no readable reply. */
 export interface Transport {
-  call(question: Question, attempt: Attempt): Promise<Reply>
-  stream(question: Question, attempt: Attempt): AsyncGenerator<Reply, void>
+  call(request: EtcdRequest, attempt: Attempt): Promise<Reply>
+  stream(request: EtcdRequest, attempt: Attempt): AsyncGenerator<Reply, void>
   close(): void
 }
 

@@ -4,13 +4,13 @@
  */
 import { isHoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { answerWithinMs, type Failover } from './failover.ts'
-import { type Refusal, refusalOf } from './refusals.ts'
+import { type Failover, responseTimeoutMs } from './failover.ts'
+import { classifyGrpcError, type EtcdFailure } from './refusals.ts'
 import {
   type KeyRange,
   type KeyValue,
   type KeyValueJson,
-  keyValueOf,
+  parseKeyValue,
   rangeJson,
   readReply,
 } from './transaction.ts'
@@ -33,14 +33,14 @@ export interface EtcdChanges {
   readonly deleted: readonly string[]
 }
 
-interface Watched {
+interface WatchOptions {
   readonly keys: KeyRange
   readonly from: WatchStart
   readonly signal: AbortSignal
   readonly outage: Outage
 }
 
-interface WatchLine {
+interface WatchResponse {
   readonly header?: { readonly revision?: string }
   readonly created?: boolean
   readonly canceled?: boolean
@@ -51,29 +51,35 @@ interface WatchLine {
 
 export async function* watchChanges(
   failover: Failover,
-  { keys, from, signal, outage }: Watched,
+  { keys, from, signal, outage }: WatchOptions,
 ): AsyncGenerator<EtcdChanges, void> {
   let next = from.revision
   let hasLoggedInAgain = false
   for (let failures = 0; !signal.aborted && !failover.isClosed(); ) {
-    const { server, moves } = failover.present()
+    const { server, moves } = failover.current()
     const stream = new AbortController()
     const abort = (): void => stream.abort()
     signal.addEventListener('abort', abort, { once: true })
-    const ended = failover.streaming(abort)
+    const untrack = failover.trackStream(abort)
     let token: string | undefined
-    let refusal: Refusal | undefined
+    let failure: EtcdFailure | undefined
     try {
       token = await failover.token()
-      const body = { create_request: requestOf(keys, next, from) }
-      const question = { server, method: 'watch', body, token, timeoutMs: answerWithinMs } as const
-      for await (const reply of failover.gateway.stream(question, stream.signal)) {
-        refusal = refusalIn(reply)
-        if (refusal !== undefined) throw refusal.error
+      const body = { create_request: toWatchRequest(keys, next, from) }
+      const request = {
+        server,
+        method: 'watch',
+        body,
+        token,
+        timeoutMs: responseTimeoutMs,
+      } as const
+      for await (const reply of failover.gateway.stream(request, stream.signal)) {
+        failure = findFailure(reply)
+        if (failure !== undefined) throw failure.error
         failures = 0
         hasLoggedInAgain = false
         outage.recovered()
-        const changes = 'json' in reply ? readReply(changesOf, reply.json) : undefined
+        const changes = 'json' in reply ? readReply(parseChanges, reply.json) : undefined
         if (changes === undefined) continue
         next = changes.revision + 1n
         yield changes
@@ -82,50 +88,50 @@ export async function* watchChanges(
     } catch (error) {
       if (error instanceof HistoryGoneError) throw error
       // etcd 3.4 cancels a watch with an expired token as "permission denied".
-      const needsLogin = refusal?.login || refusal?.error.code === 'configuration'
+      const needsLogin = failure?.login || failure?.error.code === 'configuration'
       if (needsLogin && !hasLoggedInAgain) {
         hasLoggedInAgain = true
         failover.forgetToken(token)
         continue
       }
       failures += 1
-      const isPassing = isHoldfastError(error) && error.outcome !== 'invalid'
-      if (!isPassing || failures > failover.serversCount) {
+      const isTransient = isHoldfastError(error) && error.outcome !== 'invalid'
+      if (!isTransient || failures > failover.serversCount) {
         if (!signal.aborted) outage.failed(error)
         throw error
       }
       failover.moveFrom(moves)
     } finally {
       signal.removeEventListener('abort', abort)
-      ended()
+      untrack()
       abort()
     }
   }
 }
 
-function requestOf(keys: KeyRange, revision: bigint, { only }: WatchStart): object {
+function toWatchRequest(keys: KeyRange, revision: bigint, { only }: WatchStart): object {
   const filters = only && { filters: [only === 'deletions' ? 'NOPUT' : 'NODELETE'] }
   return { ...rangeJson(keys), start_revision: String(revision), ...filters }
 }
 
-function refusalIn(reply: Reply): Refusal | undefined {
+function findFailure(reply: Reply): EtcdFailure | undefined {
   if (!('json' in reply)) return reply
-  const { canceled, compact_revision = '0', cancel_reason } = reply.json as WatchLine
+  const { canceled, compact_revision = '0', cancel_reason } = reply.json as WatchResponse
   if (compact_revision !== '0') return { error: new HistoryGoneError(compact_revision) }
   return canceled
-    ? refusalOf(undefined, `${cancel_reason ?? 'the watch was cancelled'}`)
+    ? classifyGrpcError(undefined, `${cancel_reason ?? 'the watch was cancelled'}`)
     : undefined
 }
 
 /** @returns `undefined` for a message that only confirms the watch. */
-function changesOf({ header, events = [] }: WatchLine): EtcdChanges | undefined {
+function parseChanges({ header, events = [] }: WatchResponse): EtcdChanges | undefined {
   if (events.length === 0) return undefined
   // A key can come twice in one line: the last event counts.
   const last = [...new Map(events.map((event) => [event.kv.key, event])).values()]
   return {
     revision: BigInt(events.at(-1)?.kv.mod_revision ?? header?.revision ?? 0),
-    put: last.filter(({ type }) => type !== 'DELETE').map(({ kv }) => keyValueOf(kv)),
-    deleted: last.filter(({ type }) => type === 'DELETE').map(({ kv }) => keyValueOf(kv).key),
+    put: last.filter(({ type }) => type !== 'DELETE').map(({ kv }) => parseKeyValue(kv)),
+    deleted: last.filter(({ type }) => type === 'DELETE').map(({ kv }) => parseKeyValue(kv).key),
   }
 }
 

@@ -2,20 +2,20 @@
  * Writes of a session below its chroot, and the access lists of the nodes that they create.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import { NodeRefusedError, unless } from './refusals.ts'
+import { fallbackOn, NodeRefusedError } from './refusals.ts'
 import {
-  type Access,
-  accessOf,
-  allChangedOf,
+  type Acl,
   type Change,
   type Changed,
-  changedOf,
   pathOf,
   permissions,
+  readAcl,
+  readChangeResult,
+  readMultiResults,
   requestTypes,
   typeOf,
-  writeAll,
   writeChange,
+  writeMulti,
 } from './requests.ts'
 import type { ZookeeperSession } from './session.ts'
 
@@ -24,8 +24,8 @@ export interface Changes {
   changeAll(changes: readonly Change[]): Promise<readonly Changed[]>
 }
 
-const anybody: Access = [{ permissions: permissions.all, scheme: 'world', id: 'anyone' }]
-const creator: Access = [{ permissions: permissions.all, scheme: 'auth', id: '' }]
+const openAcl: Acl = [{ permissions: permissions.all, scheme: 'world', id: 'anyone' }]
+const creatorAcl: Acl = [{ permissions: permissions.all, scheme: 'auth', id: '' }]
 
 export const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'))
 export const belowChroot = (chroot: string, path: string): string =>
@@ -36,41 +36,46 @@ export function sessionChanges(
   chroot: string,
   isLoggedIn: boolean,
 ): Changes {
-  const access = isLoggedIn ? creator : anybody
+  const access = isLoggedIn ? creatorAcl : openAcl
 
-  function absolute(change: Change): Change {
+  function toAbsolute(change: Change): Change {
     const path = belowChroot(chroot, pathOf(change))
     if ('create' in change) return { ...change, create: chroot + change.create }
     return 'set' in change ? { ...change, set: path } : { ...change, delete: path }
   }
-  const relative = ({ path, stat }: Changed): Changed => ({
+  const toRelative = ({ path, stat }: Changed): Changed => ({
     path: path.slice(chroot.length) || '/',
     stat,
   })
 
   /** The creator gets all rights. Those who may create in the parent may create in the new node, and nothing else is opened. */
-  async function sharedAccess(path: string): Promise<Access> {
+  async function sharedAccess(path: string): Promise<Acl> {
     const parent = parentOf(path) || '/'
-    const question = { type: requestTypes.getAccess, path: parent, repeatable: true }
+    const request = { type: requestTypes.getAccess, path: parent, repeatable: true }
     const inherited = await session
-      .ask({ ...question, write: (to) => void to.text(parent), read: accessOf })
+      .request({ ...request, write: (to) => void to.text(parent), read: readAcl })
       .catch((error: unknown) => {
         if (error instanceof ConfigurationError) return [] // the parent is not readable
         throw error
       })
     const { create, read } = permissions
     // Servers show a digest as `user:x` to all but administrators.
-    const creators = inherited.filter((one) => one.permissions & create && !one.id.endsWith(':x'))
-    const kept = creators.map((one) => ({ ...one, permissions: one.permissions & (create | read) }))
-    return [...creator, ...kept]
+    const creators = inherited.filter(
+      (entry) => entry.permissions & create && !entry.id.endsWith(':x'),
+    )
+    const kept = creators.map((entry) => ({
+      ...entry,
+      permissions: entry.permissions & (create | read),
+    }))
+    return [...creatorAcl, ...kept]
   }
 
-  function send(change: Change, granted: Access): Promise<Changed> {
-    return session.ask({
+  function send(change: Change, granted: Acl): Promise<Changed> {
+    return session.request({
       type: typeOf(change),
       path: pathOf(change),
       write: (to) => void writeChange(to, change, granted),
-      read: (from) => relative(changedOf(from, change)),
+      read: (from) => toRelative(readChangeResult(from, change)),
     })
   }
 
@@ -88,23 +93,23 @@ export function sessionChanges(
       if (!(error instanceof NodeRefusedError && error.reason === 'no-node') || !parent) throw error
     }
     const creation = { create: parent, value: '', shared: true }
-    await writeWithParent(creation).catch(unless('node-exists', undefined))
+    await writeWithParent(creation).catch(fallbackOn('node-exists', undefined))
     return write(change)
   }
 
   return {
-    change(given) {
-      const change = absolute(given)
+    change(input) {
+      const change = toAbsolute(input)
       const isAtTop = 'create' in change && parentOf(change.create) === chroot
       return isAtTop ? writeWithParent(change) : write(change)
     },
-    changeAll(given) {
-      const changes = given.map(absolute)
-      return session.ask({
+    changeAll(input) {
+      const changes = input.map(toAbsolute)
+      return session.request({
         type: requestTypes.multi,
         path: changes[0] && pathOf(changes[0]),
-        write: (to) => void writeAll(to, changes, access),
-        read: (from, zxid) => allChangedOf(from, changes, zxid).map(relative),
+        write: (to) => void writeMulti(to, changes, access),
+        read: (from, zxid) => readMultiResults(from, changes, zxid).map(toRelative),
       })
     },
   }

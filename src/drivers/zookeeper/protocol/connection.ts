@@ -58,9 +58,9 @@ export function openConnection(
     socket.on('close', () => {
       timer.cancel()
       if (isOpen) return listener.closed(failure)
-      const why = problem?.() ?? (failure ? errorMessage(failure) : 'it closed the connection')
-      const words = `ZooKeeper at ${host}:${port} could not be reached: ${why}`
-      reject(new UnavailableError(words, { cause: failure }))
+      const reason = problem?.() ?? (failure ? errorMessage(failure) : 'it closed the connection')
+      const message = `ZooKeeper at ${host}:${port} could not be reached: ${reason}`
+      reject(new UnavailableError(message, { cause: failure }))
     })
     socket.on(
       'data',

@@ -8,8 +8,8 @@ export const messageBytesMax = 67_108_864
 
 /** @returns A function that takes the next bytes. It ignores input after an error. */
 export function frameSplitter(
-  message: (bytes: Buffer) => void,
-  broken: (error: Error) => void,
+  onMessage: (bytes: Buffer) => void,
+  onError: (error: Error) => void,
 ): (bytes: Buffer) => void {
   let chunks: Buffer[] = []
   let length = 0
@@ -24,10 +24,10 @@ export function frameSplitter(
     for (needed = 4; rest.length >= 4; needed = 4) {
       const declared = rest.readInt32BE()
       isBroken = declared < 0 || declared > messageBytesMax
-      if (isBroken) return broken(lengthError(declared))
+      if (isBroken) return onError(lengthError(declared))
       needed += declared
       if (rest.length < needed) break
-      message(rest.subarray(4, needed))
+      onMessage(rest.subarray(4, needed))
       rest = rest.subarray(needed)
     }
     chunks = [rest]
@@ -36,7 +36,7 @@ export function frameSplitter(
 }
 
 function lengthError(declared: number): Error {
-  const words = `ZooKeeper announced a response of ${declared} bytes`
-  if (declared < 0) return new UnavailableError(words)
-  return new LimitExceededError(`${words}; expected at most ${messageBytesMax}`)
+  const summary = `ZooKeeper announced a response of ${declared} bytes`
+  if (declared < 0) return new UnavailableError(summary)
+  return new LimitExceededError(`${summary}; expected at most ${messageBytesMax}`)
 }

@@ -35,21 +35,21 @@ export class NodeRefusedError extends UnavailableError {
 export class SessionOverError extends UnavailableError {}
 
 /** Returns a `catch` handler that turns the expected errors into `fallback`. */
-export function unless<Answer>(
+export function fallbackOn<Answer>(
   expected: Reason | readonly Reason[],
-  answer: Answer,
+  fallback: Answer,
 ): (error: unknown) => Answer {
   const reasonsExpected = [expected].flat()
   return (error) => {
-    if (error instanceof NodeRefusedError && reasonsExpected.includes(error.reason)) return answer
+    if (error instanceof NodeRefusedError && reasonsExpected.includes(error.reason)) return fallback
     throw error
   }
 }
 
 /** Returns a `catch` handler that turns an expired session into `fallback`. */
-export function unlessOver<Answer>(answer: Answer): (error: unknown) => Answer {
+export function fallbackOnExpiry<Answer>(fallback: Answer): (error: unknown) => Answer {
   return (error) => {
-    if (error instanceof SessionOverError) return answer
+    if (error instanceof SessionOverError) return fallback
     throw error
   }
 }
@@ -64,35 +64,35 @@ const loginRequired = -124
 export const refusesSession = (code: number): boolean =>
   code === loginFailed || code === loginRequired
 
-export function refusalOf(code: number, path?: string): HoldfastError {
+export function errorForCode(code: number, path?: string): HoldfastError {
   const reason = (reasons as Readonly<Record<number, Reason | undefined>>)[code]
   if (reason !== undefined) return new NodeRefusedError(reason)
-  const words = `ZooKeeper refused ${path ? `${JSON.stringify(path.slice(0, 200))} ` : ''}with code ${code}`
+  const message = `ZooKeeper refused ${path ? `${JSON.stringify(path.slice(0, 200))} ` : ''}with code ${code}`
   switch (code) {
     case -8:
     case -114:
-      return new InvalidArgumentError(`${words}: the arguments or the access list are wrong`)
+      return new InvalidArgumentError(`${message}: the arguments or the access list are wrong`)
     case -6:
       return new ConfigurationError(
-        `${words}: it lacks this operation; expected ZooKeeper 3.5.5 or newer`,
+        `${message}: it lacks this operation; expected ZooKeeper 3.5.5 or newer`,
       )
     case -102:
       return new ConfigurationError(
-        `${words}: this user lacks the permission; check the login and the ACLs of that znode and its parent`,
+        `${message}: this user lacks the permission; check the login and the ACLs of that znode and its parent`,
       )
     case loginFailed:
-      return new ConfigurationError(`${words}: it does not accept the digest login`)
+      return new ConfigurationError(`${message}: it does not accept the digest login`)
     case loginRequired:
       return new ConfigurationError(
-        `${words}: it requires SASL or another login (sessionRequireClientSASLAuth, enforce.auth.schemes); ` +
+        `${message}: it requires SASL or another login (sessionRequireClientSASLAuth, enforce.auth.schemes); ` +
           'this driver has no SASL, and logs in with digest (user, password) or x509 (tls)',
       )
     case sessionExpired:
       return new SessionOverError('the session of ZooKeeper has expired')
     case -125:
-      return new LimitExceededError(`${words}: the hard quota of znodes or bytes is used up`)
+      return new LimitExceededError(`${message}: the hard quota of znodes or bytes is used up`)
     case -127:
-      return new StoreBusyError(`${words}: it is overloaded, and has throttled the request`)
+      return new StoreBusyError(`${message}: it is overloaded, and has throttled the request`)
     // System and marshalling errors, a lost connection and timeouts can follow the write.
     case -1:
     case -2:
@@ -103,13 +103,13 @@ export function refusalOf(code: number, path?: string): HoldfastError {
     case -122:
       return new OutcomeUnknownError(`ZooKeeper failed with code ${code}`)
     default:
-      return new UnavailableError(words)
+      return new UnavailableError(message)
   }
 }
 
 /** For a request whose connection ended before its response. */
-export function unanswered(isRead: boolean, sizeBytes: number): HoldfastError {
+export function noResponseError(isRead: boolean, sizeBytes: number): HoldfastError {
   const hint = `; a server closes the connection if a request exceeds its jute.maxbuffer, and this one had ${sizeBytes} bytes`
-  const words = `ZooKeeper did not answer${sizeBytes > 10_000 ? hint : ''}`
-  return isRead ? new UnavailableError(words) : new OutcomeUnknownError(words)
+  const message = `ZooKeeper did not answer${sizeBytes > 10_000 ? hint : ''}`
+  return isRead ? new UnavailableError(message) : new OutcomeUnknownError(message)
 }

@@ -11,7 +11,7 @@ import { isHoldfastError } from '../../../errors.ts'
 import { requireEnsemble } from './addresses.ts'
 import { frameSplitter, messageBytesMax } from './frames.ts'
 import { JuteReader, JuteWriter } from './jute.ts'
-import { accessOf, allChangedOf, changedOf, requestTypes } from './requests.ts'
+import { readAcl, readChangeResult, readMultiResults, requestTypes } from './requests.ts'
 
 function split(chunks: readonly Buffer[]) {
   const result = { read: [] as Buffer[], faults: [] as string[] }
@@ -65,11 +65,15 @@ const responses = fc.tuple(fc.nat(3), text, fc.array(text)).map(([kind, path, na
   const entry = { permissions: 31, scheme: 'digest', id: path }
   const forms: (() => readonly [JuteWriter, (from: JuteReader) => unknown, unknown])[] = [
     () => [to.texts(names), (from) => from.texts(), names],
-    () => [stat(to.text(path)), (from) => changedOf(from, { create: '/a', value: '' }), changed],
-    () => [to.int(1).int(31).text('digest').text(path), accessOf, [entry]],
+    () => [
+      stat(to.text(path)),
+      (from) => readChangeResult(from, { create: '/a', value: '' }),
+      changed,
+    ],
+    () => [to.int(1).int(31).text('digest').text(path), readAcl, [entry]],
     () => [
       stat(to.int(requestTypes.set).bool(false).int(0)),
-      (from) => allChangedOf(from, [{ set: path, value: '', version: 1 }], 8n),
+      (from) => readMultiResults(from, [{ set: path, value: '', version: 1 }], 8n),
       [changed],
     ],
   ]

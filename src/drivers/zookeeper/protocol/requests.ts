@@ -2,7 +2,7 @@
  * Requests of ZooKeeper's protocol and how their answers are read.
  */
 import type { JuteReader, JuteWriter } from './jute.ts'
-import { refusalOf } from './refusals.ts'
+import { errorForCode } from './refusals.ts'
 
 /** What is known of a node. Numbers of transactions (`zxid`) grow over the whole store. */
 export interface Stat {
@@ -50,7 +50,7 @@ export type Read = { readonly kind: 'exists' | 'get' | 'children'; readonly path
 export const pathOf = (change: Change): string =>
   'create' in change ? change.create : 'set' in change ? change.set : change.delete
 
-export type Access = readonly {
+export type Acl = readonly {
   readonly permissions: number
   readonly scheme: string
   readonly id: string
@@ -58,10 +58,10 @@ export type Access = readonly {
 
 export const permissions = { read: 1, create: 4, all: 31 } as const
 
-export function accessOf(from: JuteReader): Access {
-  const access: Access[number][] = []
-  for (let left = from.int(); left > 0; left -= 1) {
-    access.push({ permissions: from.int(), scheme: from.text(), id: from.text() })
+export function readAcl(reader: JuteReader): Acl {
+  const access: Acl[number][] = []
+  for (let left = reader.int(); left > 0; left -= 1) {
+    access.push({ permissions: reader.int(), scheme: reader.text(), id: reader.text() })
   }
   return access
 }
@@ -97,25 +97,25 @@ export function typeOf(change: Change): number {
   return change.kind === 'container' ? requestTypes.createContainer : requestTypes.create
 }
 
-export function writeChange(to: JuteWriter, change: Change, access: Access): JuteWriter {
-  if ('delete' in change) return to.text(change.delete).int(change.version)
-  if ('set' in change) return to.text(change.set).text(change.value).int(change.version)
-  to.text(change.create).text(change.value).int(access.length)
-  for (const { permissions, scheme, id } of access) to.int(permissions).text(scheme).text(id)
-  return to.int(flags[change.kind ?? 'persistent'])
+export function writeChange(writer: JuteWriter, change: Change, access: Acl): JuteWriter {
+  if ('delete' in change) return writer.text(change.delete).int(change.version)
+  if ('set' in change) return writer.text(change.set).text(change.value).int(change.version)
+  writer.text(change.create).text(change.value).int(access.length)
+  for (const { permissions, scheme, id } of access) writer.int(permissions).text(scheme).text(id)
+  return writer.int(flags[change.kind ?? 'persistent'])
 }
 
-export function statOf(from: JuteReader): Stat {
-  const [created, modified] = [from.long(), from.long()]
-  from.long() // when it was created
-  from.long() // when it was written
-  const version = from.int()
-  from.int() // changes of its children
-  from.int() // changes of its access list
-  const owner = from.long()
-  from.int() // length of its value
-  const childrenCount = from.int()
-  from.long() // the last transaction that changed its children
+export function readStat(reader: JuteReader): Stat {
+  const [created, modified] = [reader.long(), reader.long()]
+  reader.long() // when it was created
+  reader.long() // when it was written
+  const version = reader.int()
+  reader.int() // changes of its children
+  reader.int() // changes of its access list
+  const owner = reader.long()
+  reader.int() // length of its value
+  const childrenCount = reader.int()
+  reader.long() // the last transaction that changed its children
   return { created, modified, version, owner, childrenCount }
 }
 
@@ -125,23 +125,27 @@ export interface Changed {
   readonly stat: Stat | undefined
 }
 
-export function changedOf(from: JuteReader, change: Change): Changed {
+export function readChangeResult(reader: JuteReader, change: Change): Changed {
   if ('delete' in change) return { path: change.delete, stat: undefined }
-  if ('set' in change) return { path: change.set, stat: statOf(from) }
-  return { path: from.text(), stat: statOf(from) }
+  if ('set' in change) return { path: change.set, stat: readStat(reader) }
+  return { path: reader.text(), stat: readStat(reader) }
 }
 
-export function writeAll(to: JuteWriter, changes: readonly Change[], access: Access): JuteWriter {
+export function writeMulti(
+  writer: JuteWriter,
+  changes: readonly Change[],
+  access: Acl,
+): JuteWriter {
   for (const change of changes) {
-    to.int(typeOf(change)).bool(false).int(-1)
-    writeChange(to, change, access)
+    writer.int(typeOf(change)).bool(false).int(-1)
+    writeChange(writer, change, access)
   }
-  return to.int(-1).bool(true).int(-1)
+  return writer.int(-1).bool(true).int(-1)
 }
 
 const failedType = -1
 /** The code of a change that was aborted because another one failed. */
-const fellWithOther = -2
+const abortedCode = -2
 
 /** Within a multi, servers return only the path for a create. */
 const plainCreateType = 1
@@ -150,29 +154,29 @@ const plainCreateType = 1
  * @param zxid The zxid of the response, which is that of the transaction.
  * @throws The error of the change that aborted it.
  */
-export function allChangedOf(
-  from: JuteReader,
+export function readMultiResults(
+  reader: JuteReader,
   changes: readonly Change[],
   zxid: bigint,
 ): Changed[] {
-  const done: Changed[] = []
+  const results: Changed[] = []
   let refusal: Error | undefined
   for (const change of changes) {
-    const type = from.int()
-    from.bool()
-    from.int()
+    const type = reader.int()
+    reader.bool()
+    reader.int()
     if (type === plainCreateType) {
       const stat = { created: zxid, modified: zxid, version: 0, owner: 0n, childrenCount: 0 }
-      done.push({ path: from.text(), stat })
+      results.push({ path: reader.text(), stat })
       continue
     }
     if (type !== failedType) {
-      done.push(changedOf(from, change))
+      results.push(readChangeResult(reader, change))
       continue
     }
-    const code = from.int()
-    if (code !== 0 && code !== fellWithOther) refusal ??= refusalOf(code, pathOf(change))
+    const code = reader.int()
+    if (code !== 0 && code !== abortedCode) refusal ??= errorForCode(code, pathOf(change))
   }
   if (refusal !== undefined) throw refusal
-  return done
+  return results
 }

@@ -28,20 +28,20 @@ import type { Ensemble } from './addresses.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'
 import { JuteReader, JuteWriter } from './jute.ts'
 import {
-  refusalOf,
+  errorForCode,
+  noResponseError,
   refusesSession,
   SessionOverError,
   sessionExpired,
   sessionMoved,
-  unanswered,
 } from './refusals.ts'
 import { requestTypes } from './requests.ts'
 import { type Watches, watchTable } from './watches.ts'
 
 /** The fraction of the session timeout during which no server can expire the session. */
-export const sureShare = 0.75
+export const safeSessionFraction = 0.75
 
-export interface ZookeeperQuestion<Answer> {
+export interface ZookeeperRequest<Answer> {
   readonly type: number
   /** For errors. */
   readonly path?: string | undefined
@@ -53,14 +53,14 @@ export interface ZookeeperQuestion<Answer> {
   answered?(error: number): void
 }
 
-interface Pending extends ZookeeperQuestion<unknown> {
+interface PendingRequest extends ZookeeperRequest<unknown> {
   /** The request fails if there is no connection by this time. */
   readonly untilMs: number
   xid: number
   sentMs: number
   sends: number
   sizeBytes: number
-  resolve(answer: never): void
+  resolve(response: never): void
   reject(error: Error): void
 }
 
@@ -99,8 +99,8 @@ export class ZookeeperSession {
   private timeoutMs: number
   private lastZxid = 0n
   private lastXid = 0
-  private waiting: Pending[] = []
-  private inFlight: Pending[] = []
+  private waiting: PendingRequest[] = []
+  private inFlight: PendingRequest[] = []
   /** The send time of the last message that got a response. */
   private heardMs = 0
   private lastSentMs = 0
@@ -131,28 +131,28 @@ export class ZookeeperSession {
 
   /** A local monotonic time, counted from before the last confirmed message was sent. */
   validUntilMs(): number {
-    return this.heardMs + this.timeoutMs * sureShare * (1 - leaseDriftMargin)
+    return this.heardMs + this.timeoutMs * safeSessionFraction * (1 - leaseDriftMargin)
   }
 
-  ask<Answer>(question: ZookeeperQuestion<Answer>): Promise<Answer> {
-    const answer = new Promise<Answer>((resolve, reject) => {
+  request<Answer>(request: ZookeeperRequest<Answer>): Promise<Answer> {
+    const response = new Promise<Answer>((resolve, reject) => {
       const { signal } = this.over
-      if (signal.aborted) return reject(overError(signal.reason))
+      if (signal.aborted) return reject(sessionEndedError(signal.reason))
       const untilMs = this.nowMs() + connectWithinMs
       const unsent = { untilMs, xid: 0, sentMs: 0, sends: 0, sizeBytes: 0 }
-      const pending: Pending = { ...question, ...unsent, resolve, reject }
+      const pending: PendingRequest = { ...request, ...unsent, resolve, reject }
       if (this.isGreeted) this.send(pending)
       else this.waiting.push(pending)
     })
-    return this.hold.during(answer)
+    return this.hold.during(response)
   }
 
   /** Ends the session at the server, and with it its ephemeral nodes. Safe to repeat. */
   async close(): Promise<void> {
     if (this.over.signal.aborted) return
     const { close: type } = requestTypes
-    const goodbye = { type, write() {}, read() {} }
-    if (this.isGreeted) await this.ask(goodbye).catch(() => {}) // it expires by itself
+    const closeRequest = { type, write() {}, read() {} }
+    if (this.isGreeted) await this.request(closeRequest).catch(() => {}) // it expires by itself
     this.end(new ClosedError('the session of ZooKeeper was closed'))
   }
 
@@ -172,8 +172,8 @@ export class ZookeeperSession {
     if (reason instanceof UnavailableError) this.settings.outage.failed(reason)
     this.over.abort(reason)
     this.connection?.end()
-    this.disconnected()
-    for (const pending of this.waiting.splice(0)) pending.reject(overError(reason))
+    this.onDisconnect()
+    for (const pending of this.waiting.splice(0)) pending.reject(sessionEndedError(reason))
     this.watches.end()
   }
 
@@ -223,34 +223,34 @@ export class ZookeeperSession {
     if (this.over.signal.aborted) return connection.end()
     this.connection = connection
     this.lastSentMs = this.nowMs()
-    const greeting = new JuteWriter().int(0).long(this.lastZxid).int(sessionMs).long(this.id)
-    connection.send(greeting.bytes(this.password).bool(false).frame())
+    const handshake = new JuteWriter().int(0).long(this.lastZxid).int(sessionMs).long(this.id)
+    connection.send(handshake.bytes(this.password).bool(false).frame())
     const timer = timers.schedule(timeoutMs, () => this.isGreeted || connection.end())
     const cause = await isClosed
     timer.cancel()
-    const wasGreeted = this.isGreeted
+    const wasConnected = this.isGreeted
     // The response that was too long belongs to the oldest request.
     const isTooLong = cause instanceof LimitExceededError && this.inFlight[0]?.repeatable
     if (isTooLong) this.inFlight.shift()?.reject(cause)
-    this.disconnected()
-    if (wasGreeted) return
+    this.onDisconnect()
+    if (wasConnected) return
     const hint = 'check its quorum, its maxClientCnxns, and whether this port needs tls'
     throw new UnavailableError(`ZooKeeper at ${server.host} did not answer; ${hint}`, { cause })
   }
 
-  private greeted(from: JuteReader): void {
+  private onHandshake(from: JuteReader): void {
     from.int()
     const timeoutMs = from.int()
     const id = from.long()
     if (timeoutMs <= 0) {
-      this.end(refusalOf(sessionExpired))
+      this.end(errorForCode(sessionExpired))
       return
     }
     const { sessionMs, orLess, credentials } = this.settings
     if (timeoutMs < sessionMs && !orLess) {
-      const most = Math.floor(timeoutMs * sureShare)
-      const words = `this ZooKeeper does not allow such a long session; expected a TTL of at most ${most} ms`
-      this.end(new ConfigurationError(`${words} (its setting maxSessionTimeout)`))
+      const ttlMaxMs = Math.floor(timeoutMs * safeSessionFraction)
+      const message = `this ZooKeeper does not allow such a long session; expected a TTL of at most ${ttlMaxMs} ms`
+      this.end(new ConfigurationError(`${message} (its setting maxSessionTimeout)`))
       return
     }
     this.id = id
@@ -264,11 +264,11 @@ export class ZookeeperSession {
       const login = new JuteWriter().int(loginXid).int(requestTypes.login).int(0).text('digest')
       this.connection?.send(login.text(`${user}:${password}`).frame())
     }
-    for (const one of this.watches.rearm(this.lastZxid)) this.connection?.send(one.frame())
+    for (const item of this.watches.rearm(this.lastZxid)) this.connection?.send(item.frame())
     for (const pending of this.waiting.splice(0)) this.send(pending)
   }
 
-  private send(pending: Pending): void {
+  private send(pending: PendingRequest): void {
     this.lastXid = (this.lastXid % 0x7fff_ffff) + 1
     pending.xid = this.lastXid
     pending.sentMs = this.nowMs()
@@ -286,7 +286,7 @@ export class ZookeeperSession {
     try {
       const from = new JuteReader(bytes)
       if (!this.isGreeted) {
-        this.greeted(from)
+        this.onHandshake(from)
         return
       }
       const xid = from.int()
@@ -298,20 +298,20 @@ export class ZookeeperSession {
         return
       }
       if (refusesSession(error) || (xid === loginXid && error !== 0)) {
-        for (const { reject } of this.inFlight.splice(0)) reject(refusalOf(error))
-        this.end(refusalOf(error))
+        for (const { reject } of this.inFlight.splice(0)) reject(errorForCode(error))
+        this.end(errorForCode(error))
       } else if (xid === pingXid) {
         this.heardMs = Math.max(this.heardMs, this.pingMs ?? 0)
         this.pingMs = undefined
       } else if (xid !== watchesXid && xid !== loginXid) {
-        this.answer(xid, error, from, zxid)
+        this.onResponse(xid, error, from, zxid)
       }
     } catch {
       this.connection?.end() // the message is malformed
     }
   }
 
-  private answer(xid: number, error: number, from: JuteReader, zxid: bigint): void {
+  private onResponse(xid: number, error: number, from: JuteReader, zxid: bigint): void {
     const pending = this.inFlight.shift()
     if (pending?.xid !== xid) {
       if (pending) this.inFlight.unshift(pending)
@@ -320,10 +320,10 @@ export class ZookeeperSession {
     }
     this.heardMs = Math.max(this.heardMs, pending.sentMs)
     pending.answered?.(error)
-    if (error === sessionExpired) this.end(refusalOf(error))
+    if (error === sessionExpired) this.end(errorForCode(error))
     if (error === sessionMoved) this.connection?.end()
     if (error !== 0) {
-      pending.reject(refusalOf(error, pending.path))
+      pending.reject(errorForCode(error, pending.path))
       return
     }
     try {
@@ -334,18 +334,19 @@ export class ZookeeperSession {
     }
   }
 
-  private disconnected(): void {
+  private onDisconnect(): void {
     if (this.connection === undefined) return
     this.connection = undefined
     this.isGreeted = false
     this.pingMs = undefined
     const lost = this.inFlight.splice(0)
-    const isRepeated = ({ repeatable, sends }: Pending) => repeatable === true && sends < sendsMax
+    const isRepeated = ({ repeatable, sends }: PendingRequest) =>
+      repeatable === true && sends < sendsMax
     this.waiting = [...lost.filter(isRepeated), ...this.waiting]
-    for (const one of lost) {
-      if (!isRepeated(one)) one.reject(unanswered(one.repeatable === true, one.sizeBytes))
+    for (const item of lost) {
+      if (!isRepeated(item)) item.reject(noResponseError(item.repeatable === true, item.sizeBytes))
     }
-    for (const tell of [...this.interrupted]) tell()
+    for (const listener of [...this.interrupted]) listener()
   }
 
   /** A stopped server keeps its connections open, so silence is the only sign. */
@@ -367,7 +368,7 @@ export class ZookeeperSession {
       this.end(new UnavailableError(`no server of ZooKeeper could be reached${this.lastFailure}`))
       return
     }
-    const isLate = ({ untilMs }: Pending): boolean => untilMs < nowMs
+    const isLate = ({ untilMs }: PendingRequest): boolean => untilMs < nowMs
     const late = this.waiting.filter(isLate)
     this.waiting = this.waiting.filter((pending) => !isLate(pending))
     for (const { reject } of late)
@@ -385,7 +386,7 @@ export class ZookeeperSession {
 }
 
 /** The error for a request that was never sent. */
-function overError(reason: unknown): Error {
+function sessionEndedError(reason: unknown): Error {
   if (isHoldfastError(reason)) return reason
   return new ClosedError('the ZooKeeper session has ended', { cause: reason })
 }

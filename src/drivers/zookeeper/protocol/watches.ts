@@ -20,7 +20,7 @@ export interface Watches {
 }
 
 /** By the type of the event: created, deleted, changed, children changed. */
-const concerned: readonly (readonly WatchKind[])[] = [
+const kindsByEvent: readonly (readonly WatchKind[])[] = [
   [],
   ['data', 'exist'],
   ['data', 'exist', 'child'],
@@ -37,23 +37,23 @@ export function watchTable(): Watches {
     child: new Map(),
   }
 
-  function call(kind: WatchKind, path: string): void {
-    const all = kinds[kind].get(path)
+  function fire(kind: WatchKind, path: string): void {
+    const listeners = kinds[kind].get(path)
     kinds[kind].delete(path)
-    for (const changed of all ?? []) changed()
+    for (const changed of listeners ?? []) changed()
   }
 
   return {
     add(kind, path, changed) {
-      const all = kinds[kind].get(path) ?? new Set()
-      all.add(changed)
-      kinds[kind].set(path, all)
+      const listeners = kinds[kind].get(path) ?? new Set()
+      listeners.add(changed)
+      kinds[kind].set(path, listeners)
     },
     notify(event) {
       const type = event.int()
       event.int() // the state of the connection, which we know
       const path = event.text()
-      for (const kind of concerned[type] ?? []) call(kind, path)
+      for (const kind of kindsByEvent[type] ?? []) fire(kind, path)
     },
     rearm(lastZxid) {
       const messages: JuteWriter[] = []
@@ -65,17 +65,17 @@ export function watchTable(): Watches {
             chars += path.length
             return chars > rearmedCharsMax
           })
-          const some = paths.splice(0, stop < 0 ? paths.length : Math.max(1, stop))
+          const batch = paths.splice(0, stop < 0 ? paths.length : Math.max(1, stop))
           const head = new JuteWriter().int(-8).int(requestTypes.setWatches).long(lastZxid)
-          head.texts(kind === 'data' ? some : []).texts(kind === 'exist' ? some : [])
-          messages.push(head.texts(kind === 'child' ? some : []))
+          head.texts(kind === 'data' ? batch : []).texts(kind === 'exist' ? batch : [])
+          messages.push(head.texts(kind === 'child' ? batch : []))
         }
       }
       return messages
     },
     end() {
       for (const kind of ['data', 'exist', 'child'] as const) {
-        for (const path of [...kinds[kind].keys()]) call(kind, path)
+        for (const path of [...kinds[kind].keys()]) fire(kind, path)
       }
     },
   }
