@@ -14,10 +14,10 @@ import {
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
+import { NoSpaceError } from './protocol/errors.ts'
 import { failover, responseTimeoutMs } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
 import { failureAtQuota, isReadOnly } from './protocol/quota.ts'
-import { NoSpaceError } from './protocol/refusals.ts'
 import {
   getJson,
   type KeyRange,

@@ -23,10 +23,10 @@ import {
 import type { EtcdClient } from './client.ts'
 import { leaseInspection } from './lease-inspection.ts'
 import { leaseKeys, parseHolder, parseShare } from './lease-keys.ts'
+import { leaseWaits } from './lease-waits.ts'
 import { keyPrefix, numberBase } from './names.ts'
 import type { Condition, Operation, TransactionAnswer } from './protocol/transaction.ts'
 import { type EtcdSession, etcdSessions } from './sessions.ts'
-import { leaseWaits } from './waiting.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',

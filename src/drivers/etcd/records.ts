@@ -32,7 +32,7 @@ import {
   type Transaction,
   type TransactionAnswer,
 } from './protocol/transaction.ts'
-import { encodeRecord, type LiveRecord, recordExpiry } from './record-ends.ts'
+import { encodeRecord, type LiveRecord, recordExpiry } from './record-expiry.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 1_000_000,

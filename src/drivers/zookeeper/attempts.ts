@@ -4,9 +4,9 @@
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import { shareOf } from '../shared/agreement/lease-order.ts'
-import { parseQueue, type QueueEntry } from './line.ts'
 import { createBelow } from './names.ts'
 import type { SharedSession, ZookeeperSessions } from './sessions.ts'
+import { parseQueue, type QueueEntry } from './wait-queue.ts'
 
 export interface Attempt {
   readonly session: SharedSession

@@ -15,7 +15,7 @@ import { until } from '../../testing/engines/until.ts'
 import { type ZookeeperClient, zookeeperClient } from './client.ts'
 import { zookeeperLeases } from './leases.ts'
 import { createBelow, rootOf } from './names.ts'
-import { recordExpiry } from './record-ends.ts'
+import { recordExpiry } from './record-expiry.ts'
 import { zookeeperRecords } from './records.ts'
 import { type ZookeeperSessions, zookeeperSessions } from './sessions.ts'
 

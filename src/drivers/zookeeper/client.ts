@@ -14,8 +14,8 @@ import { unreported } from '../shared/connection/outages.ts'
 import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
 import { requireEnsemble } from './protocol/addresses.ts'
 import { belowChroot, sessionChanges } from './protocol/changes.ts'
+import { fallbackOn } from './protocol/errors.ts'
 import type { JuteReader, JuteWriter } from './protocol/jute.ts'
-import { fallbackOn } from './protocol/refusals.ts'
 import {
   type Change,
   type Changed,

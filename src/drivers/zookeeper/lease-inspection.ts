@@ -3,9 +3,9 @@ import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { countHolders } from '../shared/agreement/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
-import { parseQueue, remove } from './line.ts'
 import { decodeName } from './names.ts'
 import type { ZookeeperSessions } from './sessions.ts'
+import { parseQueue, remove } from './wait-queue.ts'
 
 /** The number of names checked for each page. The znode of a released name remains for about a minute. */
 const pageSize = 200

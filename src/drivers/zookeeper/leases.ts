@@ -21,11 +21,11 @@ import {
 } from '../shared/lease-arguments.ts'
 import { leaseAttempts } from './attempts.ts'
 import { leaseInspection } from './lease-inspection.ts'
-import { parseQueue, remove } from './line.ts'
+import { startWaiting } from './lease-waits.ts'
 import { encodeName, rootOf } from './names.ts'
-import { fallbackOnExpiry, SessionOverError } from './protocol/refusals.ts'
+import { fallbackOnExpiry, SessionOverError } from './protocol/errors.ts'
 import type { ZookeeperSessions } from './sessions.ts'
-import { startWaiting } from './waiting.ts'
+import { parseQueue, remove } from './wait-queue.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',

@@ -14,7 +14,7 @@
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { ZookeeperClient } from './client.ts'
-import { fallbackOn } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/errors.ts'
 import type { Change, Changed, NodeKind } from './protocol/requests.ts'
 
 /** Dots are escaped, because `.` and `..` are not valid znode names. */

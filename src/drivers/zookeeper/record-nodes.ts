@@ -4,9 +4,9 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
-import { fallbackOn } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/errors.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { decodeRecord, type RecordExpiry } from './record-ends.ts'
+import { decodeRecord, type RecordExpiry } from './record-expiry.ts'
 
 /** A node as it was when this process last saw it, without a large value. */
 export interface CachedNode {

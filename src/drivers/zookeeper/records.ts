@@ -26,9 +26,9 @@ import {
   retainMsDefault,
 } from '../shared/record-arguments.ts'
 import { createBelow, decodeName, encodeName, ensure, rootOf } from './names.ts'
-import { fallbackOn, NodeRefusedError } from './protocol/refusals.ts'
+import { fallbackOn, NodeRefusedError } from './protocol/errors.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { decodeRecord, encodeRecord, recordExpiry, sweeper } from './record-ends.ts'
+import { decodeRecord, encodeRecord, recordExpiry, sweeper } from './record-expiry.ts'
 import { recordNodes } from './record-nodes.ts'
 import { recordWatch } from './record-watch.ts'
 import type { ZookeeperSessions } from './sessions.ts'

@@ -16,7 +16,7 @@ import { createBelow } from './names.ts'
 import { requireEnsemble } from './protocol/addresses.ts'
 import { type Acl, permissions, requestTypes, writeChange } from './protocol/requests.ts'
 import { ZookeeperSession } from './protocol/session.ts'
-import { recordExpiry } from './record-ends.ts'
+import { recordExpiry } from './record-expiry.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

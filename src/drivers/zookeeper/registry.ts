@@ -9,11 +9,11 @@ import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
 import { watchRegistry } from '../shared/registry-watch.ts'
 import type { ZookeeperClient } from './client.ts'
-import { remove } from './line.ts'
 import { createBelow, decodeName, encodeName, ensure, rootOf } from './names.ts'
-import { fallbackOn, fallbackOnExpiry } from './protocol/refusals.ts'
+import { fallbackOn, fallbackOnExpiry } from './protocol/errors.ts'
 import type { Node } from './protocol/requests.ts'
 import type { ZookeeperSessions } from './sessions.ts'
+import { remove } from './wait-queue.ts'
 
 const capabilities: RegistryCapabilities = {
   ttlMinMs: 1_000,

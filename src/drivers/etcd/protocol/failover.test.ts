@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
+import { classifyGrpcError } from './errors.ts'
 import { failover } from './failover.ts'
 import type { Gateway } from './gateway.ts'
-import { classifyGrpcError } from './refusals.ts'
 
 it.each([
   ['auth/authenticate', classifyGrpcError(3, 'authentication failed, invalid user ID or password')],

@@ -12,8 +12,8 @@ import {
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
+import type { EtcdFailure } from './errors.ts'
 import type { Gateway } from './gateway.ts'
-import type { EtcdFailure } from './refusals.ts'
 import type { EtcdRequest, Reply } from './transport.ts'
 
 export interface Call extends Pick<EtcdRequest, 'method' | 'body'> {

@@ -10,9 +10,9 @@ import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
+import type { EtcdFailure } from './errors.ts'
 import { grpcTransport } from './grpc-transport.ts'
 import { jsonTransport } from './json-transport.ts'
-import type { EtcdFailure } from './refusals.ts'
 import type { Attempt, EtcdRequest, Reply, Transport } from './transport.ts'
 
 export interface Gateway {

@@ -6,9 +6,9 @@ import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders }
 import type { TLSSocket } from 'node:tls'
 import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
+import { classifyGrpcError } from './errors.ts'
 import { grpcMethods } from './grpc-messages.ts'
 import { encodeFrame, readMessages } from './protobuf.ts'
-import { classifyGrpcError } from './refusals.ts'
 import type { Attempt, EtcdRequest, Reply, Transport } from './transport.ts'
 
 interface Channel {

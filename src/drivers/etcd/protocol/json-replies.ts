@@ -5,7 +5,7 @@
  *     call         { error: TEXT, code }               { message, code }
  *     stream       { error: { message, grpc_code } }   { error: { message, code } }
  */
-import { classifyGrpcError, classifyHttpError } from './refusals.ts'
+import { classifyGrpcError, classifyHttpError } from './errors.ts'
 import { type Reply, replyBytesMax, requireReplySize } from './transport.ts'
 
 type Json = Readonly<Record<string, unknown>>

@@ -3,7 +3,7 @@
  * transaction that crosses the quota while it is being committed, and gives the same error (`quotaApplierV3`).
  */
 import { OutcomeUnknownError } from '../../../errors.ts'
-import type { NoSpaceError } from './refusals.ts'
+import type { NoSpaceError } from './errors.ts'
 import type { KeyRange, Operation, Transaction, TransactionAnswer } from './transaction.ts'
 
 const flattenOperations = (operation: Operation): readonly Operation[] =>

@@ -7,11 +7,11 @@ import {
   garbage,
   runs,
 } from '../../../../tests/drivers/reply-properties.ts'
+import { NoSpaceError } from './errors.ts'
 import { grpcMethods } from './grpc-messages.ts'
 import { parseReply, readLines, readText } from './json-replies.ts'
 import { encodeFrame, readMessages } from './protobuf.ts'
 import { failureAtQuota } from './quota.ts'
-import { NoSpaceError } from './refusals.ts'
 import { parseTransactionResult, readReply } from './transaction.ts'
 import { replyBytesMax } from './transport.ts'
 

@@ -2,7 +2,7 @@
  * The interface of the two transports, the JSON gateway and gRPC. Both exchange messages in the gateway's JSON form.
  */
 import type { Tls } from '../../shared/credentials.ts'
-import type { EtcdFailure } from './refusals.ts'
+import type { EtcdFailure } from './errors.ts'
 
 export type Method =
   | 'kv/range'

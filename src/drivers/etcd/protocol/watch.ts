@@ -4,8 +4,8 @@
  */
 import { isHoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { classifyGrpcError, type EtcdFailure } from './errors.ts'
 import { type Failover, responseTimeoutMs } from './failover.ts'
-import { classifyGrpcError, type EtcdFailure } from './refusals.ts'
 import {
   type KeyRange,
   type KeyValue,

@@ -1,8 +1,9 @@
 /**
  * Requests of ZooKeeper's protocol and how their answers are read.
  */
+
+import { errorForCode } from './errors.ts'
 import type { JuteReader, JuteWriter } from './jute.ts'
-import { errorForCode } from './refusals.ts'
 
 /** What is known of a node. Numbers of transactions (`zxid`) grow over the whole store. */
 export interface Stat {

@@ -26,7 +26,6 @@ import { type ProcessHold, processHold } from '../../shared/connection/process-h
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Ensemble } from './addresses.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'
-import { JuteReader, JuteWriter } from './jute.ts'
 import {
   errorForCode,
   noResponseError,
@@ -34,7 +33,8 @@ import {
   SessionOverError,
   sessionExpired,
   sessionMoved,
-} from './refusals.ts'
+} from './errors.ts'
+import { JuteReader, JuteWriter } from './jute.ts'
 import { requestTypes } from './requests.ts'
 import { type Watches, watchTable } from './watches.ts'
 

@@ -4,7 +4,7 @@
 
 import type { Share } from '../shared/agreement/lease-order.ts'
 import type { ZookeeperClient } from './client.ts'
-import { fallbackOn } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/errors.ts'
 
 export interface QueueEntry {
   /** The name of the znode. */

@@ -10,7 +10,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { reportSweep } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
-import { fallbackOn } from './protocol/refusals.ts'
+import { fallbackOn } from './protocol/errors.ts'
 import type { Change, Node } from './protocol/requests.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
