@@ -1,16 +1,14 @@
 /**
- * Takes the pictures of `docs/guides/lab.md` from the built page: `node scripts/lab-pictures.mjs`. It needs Chromium
- * and a font for Chinese.
+ * Takes the pictures of `docs/guides/lab.md` from the built page: `node scripts/lab-pictures.mjs`. It needs Chromium.
  */
+import { writeFileSync } from 'node:fs'
 import { chromium } from 'playwright-core'
 
 /** `presses`: of the tour's button. `backMs`: then back so far, to a moment with messages on their way. */
 const pictures = [
   { name: 'shelf', address: '#all', height: 730 },
   { name: 'raft-light', address: '#raft', presses: 12, backMs: 30 },
-  { name: 'raft-dark', address: '?theme=dark#raft', presses: 12, backMs: 30 },
   { name: 'cap', address: '#cap', presses: 12, height: 570 },
-  { name: 'phone', address: '?lang=zh&theme=dark#ring', presses: 3, width: 390, height: 960 },
 ]
 
 const browser = await chromium.launch({
@@ -20,7 +18,6 @@ for (const { name, address, presses = 0, backMs, width = 1_360, height = 926 } o
   const page = await browser.newPage({
     reducedMotion: 'reduce',
     viewport: { width, height: 960 },
-    deviceScaleFactor: 1.5,
   })
   await page.goto(new URL(`../dist/lab/index.html${address}`, import.meta.url).href)
   await page.waitForSelector('main:not(:has(.preview:empty))')
@@ -31,10 +28,13 @@ for (const { name, address, presses = 0, backMs, width = 1_360, height = 926 } o
     await slider.fill(String((await slider.inputValue()) - backMs))
     await slider.blur()
   }
-  await page.screenshot({
-    path: `docs/images/lab/${name}.png`,
-    clip: { x: 0, y: 0, width, height },
+  const session = await page.context().newCDPSession(page)
+  const { data } = await session.send('Page.captureScreenshot', {
+    format: 'webp',
+    quality: 80,
+    clip: { x: 0, y: 0, width, height, scale: 1 },
   })
+  writeFileSync(`docs/images/lab/${name}.webp`, data, 'base64')
   await page.close()
 }
 await browser.close()
