@@ -2,7 +2,7 @@
  * Builds the complete package in `dist`, and the shop in `build`.
  *
  *   --if-stale             only what tests need, and only if a source is newer than the last build
- *   --if-stale --complete  also what only the packed package needs: the chunks for Node, CommonJS and the embedded files
+ *   --if-stale --complete  also what only the packed package needs: see `package/assemble.mjs`
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -16,8 +16,15 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { buildChunks, forwardEntries, redirected } from './build-chunks.mjs'
 import { writeLabPage } from './lab-page.mjs'
+import {
+  chunkName,
+  entryFiles,
+  programs,
+  replaceFolder,
+  scenarioRegistry,
+  typeEntryFiles,
+} from './package/layout.mjs'
 import { transpile } from './transpile.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -53,11 +60,26 @@ function prune(folder, builtAtMs) {
   }
 }
 
+/** In a quick build, each entry point of `dist/esm` only re-exports the single modules. */
+function forwardEntries() {
+  const forward = (extension) => (path) => [
+    chunkName(path) + extension,
+    `export * from "../${path}";\n`,
+  ]
+  replaceFolder(join(dist, 'esm'), [
+    ...entryFiles.map(forward('.js')),
+    ...typeEntryFiles.map(forward('.d.ts')),
+  ])
+  // The CommonJS loader runs chunks only.
+  rmSync(join(dist, 'cjs'), { recursive: true, force: true })
+}
+
+const overwritten = ['index.js', ...programs, scenarioRegistry]
 const always = !process.argv.includes('--if-stale')
 if (always || stale()) {
   const startedAtMs = Date.now() - 1_000
-  transpile(root, { changedOnly: !always, overwritten: redirected })
-  forwardEntries(dist)
+  transpile(root, { changedOnly: !always, overwritten })
+  forwardEntries()
   const tsdown = join(root, 'node_modules', 'tsdown', 'dist', 'run.mjs')
   execFileSync(process.execPath, [tsdown, '--no-clean', '--log-level=warn'], {
     cwd: root,
@@ -71,9 +93,7 @@ if (always || stale()) {
 
 if ((always || process.argv.includes('--complete')) && readFileSync(stamp, 'utf8') !== 'complete') {
   // An interrupted run may have replaced the programs already.
-  transpile(root, { changedOnly: true, overwritten: redirected })
-  await (await import('./embed-files.mjs')).embedFiles(dist)
-  await (await import('./build-commonjs.mjs')).buildCommonJs(dist)
-  await buildChunks(dist)
+  transpile(root, { changedOnly: true, overwritten })
+  await (await import('./package/assemble.mjs')).assemblePackage(dist)
   writeFileSync(stamp, 'complete')
 }

@@ -3,41 +3,30 @@
  * they are up to date and built.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join, posix } from 'node:path'
-import { chunkName } from './build-chunks.mjs'
-import { entryPoints } from './house.mjs'
+import { dirname, join } from 'node:path'
+import { chunkName, entries } from './package/layout.mjs'
 import { root } from './sources.mjs'
 
 /**
  * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node since 20.19 and
- * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. The CommonJS build is for the rest, above all Jest.
- * Node gets the ES modules as chunks, which load faster. So does Deno, whose `require` resolves as Node's does. Bundlers
- * and Bun get the single modules.
+ * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. `dist/cjs` is for the rest, above all Jest.
  */
-const target = (folder) => {
-  const [esm, cjs] = ['dist', 'dist/cjs'].map((build) => `./${posix.join(build, folder, 'index')}`)
-  const single = Object.fromEntries(['module', 'bun'].map((name) => [name, `${esm}.js`]))
-  const chunk = `./dist/esm/${chunkName(posix.join(folder, 'index.js'))}.js`
-  // With this custom condition, TypeScript gives the names that changed their meaning the types of 0.1.
-  const former = `compat/declarations/${folder || 'index'}`
-  const hasFormer = existsSync(join(root, `src/${former}.ts`))
+function target({ file, fileOf01 }) {
+  const [esm, cjs] = ['esm', 'cjs'].map((folder) => `./dist/${folder}/${chunkName(file)}`)
   return {
-    ...(hasFormer && { 'holdfast-0.1': { types: `./dist/${former}.d.ts` } }),
+    ...(fileOf01 && { 'holdfast-0.1': { types: `./dist/esm/${chunkName(fileOf01)}.d.ts` } }),
     require: {
       types: `${cjs}.d.ts`,
-      ...single,
-      'module-sync': chunk,
-      deno: chunk,
+      ...Object.fromEntries(
+        ['module', 'bun', 'module-sync', 'deno'].map((name) => [name, `${esm}.js`]),
+      ),
       default: `${cjs}.js`,
     },
-    default: { types: `${esm}.d.ts`, ...single, node: chunk, default: `${esm}.js` },
+    default: { types: `${esm}.d.ts`, default: `${esm}.js` },
   }
 }
 const exports = Object.fromEntries([
-  ...entryPoints.map((folder) => [
-    folder === '' ? '.' : `./${folder.replace(/^(adapters|compat\/paths)\//, '')}`,
-    target(folder),
-  ]),
+  ...entries.map((entry) => [entry.subpath, target(entry)]),
   ['./package.json', './package.json'],
 ])
 

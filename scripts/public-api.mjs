@@ -1,9 +1,17 @@
 /**
  * The built package as the compiler sees it: its entry points and what each exports.
  */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
+import { chunkName, typeEntryFiles } from './package/layout.mjs'
+
+/** A checkout also has one declaration file for each module, whose path names its source. */
+function unbundled(folder, types) {
+  const file = typeEntryFiles.find((path) => types === `./dist/esm/${chunkName(path)}.d.ts`)
+  const single = file && join(folder, 'dist', file.replace(/js$/, 'd.ts'))
+  return single && existsSync(single) ? single : join(folder, types)
+}
 
 function entryPoints(folder, condition) {
   const { exports } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
@@ -12,7 +20,7 @@ function entryPoints(folder, condition) {
     .filter(([, target]) => typeof target === 'object')
     .map(([path, target]) => [
       `holdfast${path.slice(1)}`,
-      join(folder, typesOf(target[condition] ?? target)),
+      unbundled(folder, typesOf(target[condition] ?? target)),
     ])
 }
 

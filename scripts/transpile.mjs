@@ -27,7 +27,7 @@ function sources(root) {
 const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 /** A program that lacks an optional peer must compile without `skipLibCheck`; the peer's types are then `any`. */
-function ignoringMissing(peers, declaration) {
+export function ignoringMissing(peers, declaration) {
   return declaration.replace(
     /^.*(?:from |import\()['"]((?:@[^/'"]+\/)?[^/'"]+).*$/gm,
     (line, name) =>

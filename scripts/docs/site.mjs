@@ -5,8 +5,9 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
+import { entries } from '../package/layout.mjs'
 import { isLowLevel } from '../public-api.mjs'
-import { read, root } from '../sources.mjs'
+import { root } from '../sources.mjs'
 import { contents, llmsText } from './contents.mjs'
 
 const docs = join(root, 'docs')
@@ -17,23 +18,20 @@ const tool = (...command) => run('npx', '--no-install', ...command)
 /** One small module for each import path, so that the reference has a page of that name. */
 function writeReference() {
   const folder = join(root, 'build/reference')
-  const entryPoints = Object.entries(JSON.parse(read('package.json')).exports).flatMap(
-    ([path, target]) => {
-      const types = target.default?.types
-      if (types === undefined || types.includes('/compat/paths/')) return []
-      const name = `holdfast${path.slice(1)}`
-      const note = isLowLevel(name)
-        ? ' * Low-level: for authors of drivers, protocols and checkers.\n'
-        : ''
-      const file = join(folder, `${name.replaceAll('/', '-')}.d.ts`)
-      mkdirSync(folder, { recursive: true })
-      writeFileSync(
-        file,
-        `/**\n${note} * @module ${name.replaceAll('/', '-')}\n */\nexport * from '../../${types.replace('.d.ts', '.js')}'\n`,
-      )
-      return [file]
-    },
-  )
+  const entryPoints = entries.flatMap(({ subpath: path, file: entryFile }) => {
+    if (entryFile.startsWith('compat/paths/')) return []
+    const name = `holdfast${path.slice(1)}`
+    const note = isLowLevel(name)
+      ? ' * Low-level: for authors of drivers, protocols and checkers.\n'
+      : ''
+    const file = join(folder, `${name.replaceAll('/', '-')}.d.ts`)
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(
+      file,
+      `/**\n${note} * @module ${name.replaceAll('/', '-')}\n */\nexport * from '../../dist/${entryFile}'\n`,
+    )
+    return [file]
+  })
   const compilerOptions = {
     module: 'nodenext',
     target: 'esnext',

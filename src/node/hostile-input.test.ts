@@ -2,9 +2,10 @@
  * Argument checks of the whole public API: each function that users can reach gets each hostile value in each place of its
  * arguments, and answers with a typed error before any store is touched, or works because the value is legal.
  */
-import { readFileSync } from 'node:fs'
+
 import { DatabaseSync } from '@photostructure/sqlite'
 import { describe, expect, it } from 'vitest'
+import { entries } from '../../scripts/package/layout.mjs'
 import type { Place } from '../../tests/package/places.ts'
 import { type Made, publicApi } from '../../tests/package/public-api.ts'
 import { sqlite } from '../drivers/sqlite/index.ts'
@@ -39,13 +40,11 @@ const deprecated = new Set(
 )
 
 async function exported(): Promise<readonly string[]> {
-  const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as { exports: object }
   const names: string[] = []
-  for (const [entry, built] of Object.entries(manifest.exports)) {
+  for (const { subpath, file } of entries) {
     // The deprecated API of 0.1 has its own tests.
-    if (inner.test(entry) || built.default.default.includes('/compat/')) continue
-    const path = new URL(built.default.default.replace(/dist(.*)js$/, '..$1ts'), import.meta.url)
-      .pathname
+    if (inner.test(subpath) || file.startsWith('compat/')) continue
+    const path = new URL(`../${file.replace(/js$/, 'ts')}`, import.meta.url).pathname
     const module: Record<string, unknown> = await import(/* @vite-ignore */ path)
     names.push(...functionsOf(module))
   }

@@ -9,7 +9,10 @@ const { build, engine, url, folder, name, namespace = 'shop' } = settings
 const { exports } = JSON.parse(readFileSync(join(build, 'package.json'), 'utf8'))
 
 /** Imports a public entry point of the build, such as `./jobs`. */
-export const load = (entry) => import(pathToFileURL(join(build, exports[entry].default.node)).href)
+export function load(entry) {
+  const targets = exports[entry].default
+  return import(pathToFileURL(join(build, targets.node ?? targets.default)).href)
+}
 
 const { holdfast } = await load('.')
 const driver = (await load(`./drivers/${engine}`))[engine](url)

@@ -2,7 +2,7 @@
  * Programs bundled from the packed package, with no optional peer installed. Each bundle runs after the project that it
  * was built in has moved, as on another machine.
  */
-import { cpSync, renameSync } from 'node:fs'
+import { cpSync, renameSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -27,7 +27,12 @@ beforeAll(() => {
 afterAll(() => app?.remove())
 
 const bundlers = {
-  async esbuild(entry: string, format: Format, folder: string): Promise<void> {
+  async esbuild(
+    entry: string,
+    format: Format,
+    folder: string,
+    conditions?: string[],
+  ): Promise<void> {
     const { warnings } = await require(tools.esbuild()).build({
       entryPoints: [join(app.folder, entry)],
       outfile: join(folder, `main.${endings[format]}`),
@@ -35,10 +40,13 @@ const bundlers = {
       minify: true,
       platform: 'node',
       format,
+      conditions,
       logLevel: 'silent',
     })
     expect(warnings).toEqual([])
   },
+  esbuildWithoutConditions: (entry: string, format: Format, folder: string): Promise<void> =>
+    bundlers.esbuild(entry, format, folder, []),
   async webpack(entry: string, format: Format, folder: string): Promise<void> {
     const module = format === 'esm'
     const options = {
@@ -117,4 +125,18 @@ describe.each(['esbuild', 'webpack'] as const)('%s', (bundler) => {
       ])
     })
   })
+})
+
+it('esbuild drops the unused code of a chunk', async () => {
+  app.write({
+    'small.mjs': `export { vectorClock } from 'holdfast/coordination'\nexport { retry } from 'holdfast/resilience'`,
+  })
+  using server = await deployed('esbuild', 'small.mjs', 'esm')
+  expect(statSync(join(server.folder, 'main.mjs')).size).toBeLessThan(25_000)
+})
+
+it('a bundler without the condition `module` finds the code behind `require`', async () => {
+  using server = await deployed('esbuildWithoutConditions', 'tour.cjs', 'cjs')
+  server.addSqlite()
+  expectTour(server.start())
 })

@@ -76,7 +76,7 @@ export function emptyProject(): Project {
   }
 }
 
-/** @param others more packages, as `name@version`. */
+/** @param others more packages, as `name@version`, or flags of `npm install`. */
 export function installedPackage(...others: string[]): InstalledPackage {
   const project = emptyProject()
   const tarball = packedPackage()
@@ -147,6 +147,10 @@ export function npm(cwd: string, ...parameters: string[]): string {
     stdio: 'pipe',
   })
 }
+
+/** The modules that a file of `dist/esm` contains, by their paths below `dist`. */
+export const modulesIn = (chunk: string | URL): string[] =>
+  fs.readFileSync(chunk, 'utf8').match(/(?<=^\/\/#region dist\/).*/gm) ?? []
 
 /** The first program of the README, as a reader would paste it. */
 export function firstProgram(): string {

@@ -3,6 +3,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { singleModule } from './toolchains.ts'
 
 const asModule = (code: string): string => `data:text/javascript,${encodeURIComponent(code)}`
 
@@ -18,8 +19,9 @@ const registered = asModule(`
   register(${JSON.stringify(hook)})`)
 
 function loadedBy(code: string): string[] {
-  // The single modules, as bundlers get them. `package.live.test.ts` counts the chunks that Node loads.
-  const program = ['--conditions=module', '--import', registered, '--input-type=module', '-e', code]
+  // The single modules. `package.live.test.ts` counts the chunks that Node loads.
+  const direct = code.replace(/(?<=')holdfast[\w/]*(?=')/g, singleModule)
+  const program = ['--import', registered, '--input-type=module', '-e', direct]
   return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
 }
 

@@ -27,6 +27,13 @@ it('declares every package that the library imports, also for types', () => {
   expect(undeclared).toEqual([])
 })
 
+it('gives every dependency a version range, except the stemmers, whose output is stored', () => {
+  const pinned = Object.entries({ ...dependencies, ...optionalDependencies }).filter(
+    ([, range]) => !/^[~^]/.test(range),
+  )
+  expect(pinned.map(([name]) => name)).toEqual(['@orama/stemmers', 'porter2'])
+})
+
 it('makes every peer optional, without an upper limit on its version', () => {
   for (const [name, range] of Object.entries(peerDependencies)) {
     expect(peerDependenciesMeta[name], name).toEqual({ optional: true })

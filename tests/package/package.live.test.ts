@@ -3,17 +3,26 @@
  * first program.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { chunkName, programs } from '../../scripts/package/layout.mjs'
 import {
   firstProgram,
   type InstalledPackage,
   installedPackage,
+  modulesIn,
   npm,
   root,
 } from './installed-package.ts'
-import { importPaths, tools } from './toolchains.ts'
+import {
+  expectTour,
+  importPaths,
+  loadRecorder,
+  singleModule,
+  tools,
+  tourFiles,
+} from './toolchains.ts'
 
 let installed: InstalledPackage
 let folder = ''
@@ -53,6 +62,48 @@ it('has the pages that its README and llms.txt link to, and not the tools of the
   expect(
     docs.filter((path) => /node_modules|\.vitepress|^reference\/api\/|\.json$/.test(path)),
   ).toEqual([])
+})
+
+it('has at most 1,500 files and 16 MB, also in disk blocks of 4 KiB', () => {
+  const entries = readdirSync(join(folder, 'node_modules/holdfast'), {
+    recursive: true,
+    withFileTypes: true,
+  })
+  const blocks = entries.map(({ parentPath, name }) =>
+    Math.ceil(statSync(join(parentPath, name)).size / 4_096),
+  )
+  expect(entries.filter((entry) => entry.isFile()).length).toBeLessThanOrEqual(1_500)
+  expect(4_096 * blocks.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(16_000_000)
+})
+
+it('has the files that are loaded by their path', () => {
+  const dist = join(folder, 'node_modules/holdfast/dist')
+  const named = readdirSync(join(dist, 'esm')).flatMap(
+    (name) =>
+      readFileSync(join(dist, 'esm', name), 'utf8').match(/(?<=requirePackageFile\(")[^"]+/g) ?? [],
+  )
+  expect(named).toContain('examples/shop/plan.js')
+  expect([...named, ...programs].filter((path) => !existsSync(join(dist, path)))).toEqual([])
+  installed.write({
+    'by-path.mjs': `import assert from 'node:assert'
+      assert.deepStrictEqual({ ...await import('./node_modules/holdfast/dist/index.js') }, { ...await import('holdfast') })`,
+  })
+  expect(installed.run('by-path.mjs')).toEqual({ status: 0, stdout: '', stderr: '' })
+})
+
+it('runs through the CommonJS loader, which can load every chunk', () => {
+  const skipped = programs.map(chunkName)
+  const chunks = readdirSync(join(folder, 'node_modules/holdfast/dist/esm')).filter(
+    (name) => name.endsWith('.js') && !skipped.includes(chunkName(name)),
+  )
+  installed.write({
+    ...tourFiles,
+    'chunks.cjs': `const { loadEntry } = require('./node_modules/holdfast/dist/cjs/loader.js')
+      for (const name of ${JSON.stringify(chunks)}) loadEntry('./' + name)`,
+  })
+  const flags = ['--no-experimental-require-module', '--disallow-code-generation-from-strings']
+  expect(installed.run('chunks.cjs', { flags })).toEqual({ status: 0, stdout: '', stderr: '' })
+  expectTour(installed.run('tour.cjs', { flags }))
 })
 
 it('installs itself and the packages that it stands on, no more', () => {
@@ -96,12 +147,12 @@ it('every export resolves and loads', () => {
 
 describe('the chunks that Node loads', () => {
   it('export what the single modules do, under the same function and class names', () => {
-    installed.write({
-      'names.mjs': `for (const path of ${JSON.stringify(importPaths)}) {
-          for (const [key, value] of Object.entries(await import(path))) console.log(path, key, value?.name)
-        }`,
-    })
-    const single = installed.run('names.mjs', { flags: ['--conditions=module'] })
+    const listing = (specifierOf: (path: string) => string) =>
+      `for (const [path, specifier] of ${JSON.stringify(importPaths.map((path) => [path, specifierOf(path)]))}) {
+        for (const [key, value] of Object.entries(await import(specifier))) console.log(path, key, value?.name)
+      }`
+    installed.write({ 'names.mjs': listing((path) => path), 'single.mjs': listing(singleModule) })
+    const single = installed.run('single.mjs')
     expect(single.stdout, single.stderr).toContain('ports UnavailableError UnavailableError\n')
     expect(installed.run('names.mjs')).toEqual(single)
   })
@@ -115,19 +166,14 @@ describe('the chunks that Node loads', () => {
   })
 
   it('are fewer than 30 files for a queue on SQLite', () => {
-    installed.write({
-      'hook.mjs': `import { writeSync } from 'node:fs'
-        export function load(url, context, next) {
-          if (url.includes('/holdfast/dist/')) writeSync(2, url + '\\n')
-          return next(url, context)
-        }`,
-      'register.mjs': `(await import('node:module')).register('./hook.mjs', import.meta.url)`,
-    })
+    installed.write({ ...loadRecorder, 'loaded.txt': '' })
     const { status, stderr } = installed.run('first.mjs', { flags: ['--import=./register.mjs'] })
     expect(status, stderr).toBe(0)
-    const loaded = stderr.trim().split('\n')
+    const loaded = readFileSync(join(folder, 'loaded.txt'), 'utf8')
+      .split('\n')
+      .filter((url) => url.includes('/holdfast/dist/'))
     expect(loaded.filter((url) => !url.includes('/dist/esm/'))).toEqual([])
-    expect(loaded.length, stderr).toBeLessThan(30)
+    expect(loaded.length, loaded.join('\n')).toBeLessThan(30)
   })
 })
 
@@ -208,9 +254,12 @@ await runtime.close()
 
 it('the tarball has the simulator and the contract cases, but not the scenarios of the repository', () => {
   const files = execFileSync('tar', ['-tzf', installed.tarball], { encoding: 'utf8' }).split('\n')
-  expect(files).toContain('package/dist/testing/simulator/world.js')
-  expect(files).toContain('package/dist/testing/driver-conformance.js')
-  const code = files.filter((file) => !file.startsWith('package/docs/'))
+  const modules = files
+    .filter((file) => /dist\/esm\/.*\.js$/.test(file))
+    .flatMap((file) => modulesIn(join(folder, file.replace('package', 'node_modules/holdfast'))))
+  expect(modules).toContainEqual(expect.stringMatching(/^testing\/simulator\//))
+  expect(modules).toContain('testing/driver-conformance.js')
+  const code = [...modules, ...files.filter((file) => !file.startsWith('package/docs/'))]
   expect(code.filter((file) => /scenarios[/-]|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
 })
 

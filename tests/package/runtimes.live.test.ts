@@ -78,6 +78,26 @@ it('Jest runs the tour without configuration, and exits', () => {
   expect(stderr).not.toMatch(/did not exit|torn down/)
 })
 
+it('Jest can mock Holdfast and fs, and its stack traces name the real lines', () => {
+  app.write({
+    'mocks.test.js': `jest.mock('fs')
+      jest.mock('holdfast/jobs')
+      test('mocks', () => {
+        expect(jest.isMockFunction(require('holdfast/jobs').job)).toBe(true)
+        jest.spyOn(require('holdfast/messaging'), 'queue').mockReturnValue(1)
+        expect(require('holdfast/messaging').queue()).toBe(1)
+      })
+      test('stack', async () => {
+        const { stack } = await (async () => require('holdfast').holdfast({ namespace: 1 }))().catch((error) => error)
+        const [, file, line] = /\\((.*dist.esm.*):(\\d+):\\d+\\)/.exec(stack)
+        expect(jest.requireActual('fs').readFileSync(file, 'utf8').split('\\n')[line - 1]).toMatch(/new \\w+Error/)
+      })`,
+  })
+  const args = ['--runInBand', '--no-watchman', '--no-cache', 'mocks.test.js']
+  const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), { args })
+  expect(status, stderr).toBe(0)
+})
+
 describe('testNode and crashAtEveryStep', () => {
   const tests = programText('unit-tests.cjs')
 
@@ -110,7 +130,10 @@ describe('TypeScript 5, without any optional peer', () => {
     import { holdfast } from 'holdfast'
     import { queue } from 'holdfast/messaging'
     const orders = queue<string>(holdfast({ namespace: 'shop' }), 'orders')
-    export const sent = orders.send(42)`
+    export const sent = orders.send(42)
+    declare module 'holdfast' { interface Events { shipped: { parcel: string } } }
+    export const node = holdfast({ namespace: 'shop' })
+    node.on('shipped', ({ parcel }) => void parcel.length)`
 
   it.each([
     ['node', 'commonjs', ['orders.ts']],

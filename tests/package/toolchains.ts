@@ -3,7 +3,9 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { expect } from 'vitest'
+import { entries } from '../../scripts/package/layout.mjs'
 import { installedTool, type ProgramEnd, root } from './installed-package.ts'
 
 const { platform, arch } = process
@@ -34,6 +36,22 @@ export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf
 export const importPaths: string[] = Object.keys(manifest.exports)
   .filter((name) => name !== './package.json')
   .map((name) => name.replace(/^\./, 'holdfast'))
+
+/** The URL of an entry point among the single modules of the checkout, which the package does not ship. */
+export function singleModule(importPath: string): string {
+  const { file } = entries.find(({ subpath }) => subpath === importPath.replace('holdfast', '.'))
+  return pathToFileURL(join(root, 'dist', file)).href
+}
+
+/** With the flag `--import=./register.mjs`, a program writes the URL of each module that it imports to `loaded.txt`. */
+export const loadRecorder = {
+  'hook.mjs': `import { appendFileSync } from 'node:fs'
+    export function load(url, context, next) {
+      appendFileSync('loaded.txt', url + '\\n')
+      return next(url, context)
+    }`,
+  'register.mjs': `(await import('node:module')).register('./hook.mjs', import.meta.url)`,
+}
 
 export const pinned = (name: string): string => `${name}@${manifest.devDependencies[name]}`
 

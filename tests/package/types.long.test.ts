@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { publicApi } from '../../scripts/public-api.mjs'
 import { installedPackage, root } from './installed-package.ts'
 
 it('types resolve for every export (attw)', { timeout: 900_000 }, () => {
@@ -14,4 +15,29 @@ it('types resolve for every export (attw)', { timeout: 900_000 }, () => {
     encoding: 'utf8',
   })
   expect(status, `${stdout}${stderr}`).toBe(0)
+})
+
+function exportsOf(folder: string, condition: string): string[] {
+  const { entries, checker } = publicApi(folder, condition)
+  const textOf = (parts = []) => parts.map(({ text }) => text).join('')
+  return entries
+    .flatMap(({ path, exported }) =>
+      exported.map(({ name, symbol, isValue }) => {
+        const tags = symbol.getJsDocTags().map((tag) => `@${tag.name} ${textOf(tag.text)}`)
+        return [path, name, isValue, textOf(symbol.getDocumentationComment(checker)), ...tags].join(
+          ' ',
+        )
+      }),
+    )
+    .sort()
+}
+
+it('bundling the declarations keeps every export and its doc comment', { timeout: 300_000 }, () => {
+  const installed = installedPackage()
+  onTestFinished(() => installed.remove())
+  for (const condition of ['default', 'holdfast-0.1']) {
+    expect(exportsOf(join(installed.folder, 'node_modules/holdfast'), condition)).toEqual(
+      exportsOf(root, condition),
+    )
+  }
 })

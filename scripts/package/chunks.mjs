@@ -1,26 +1,13 @@
 /**
- * Builds `dist/esm`, which Node loads: the modules of `dist` joined into few files, because Node spends far longer on
- * finding and linking a module than on its code. Bundlers get the single modules, which they can drop one by one; see
- * `generate-exports.mjs`.
+ * Builds the code of `dist/esm`: the modules of `dist` joined into few files, because Node spends far longer on finding
+ * and linking a module than on its code. Nothing is minified, and a `#region` comment names each module.
  */
-import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, isAbsolute, join, posix, relative } from 'node:path'
+import { dirname, isAbsolute, join, relative } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
-import { entryPoints } from './house.mjs'
+import { finishChunk } from './finish-chunk.mjs'
+import { chunkName, entryFiles, isExternal, programs, scenarioRegistry } from './layout.mjs'
 
-/**
- * Files that are loaded by their path and share a thread with code that imports the package. `buildChunks` redirects
- * them to the chunks, so that the thread has one copy of the library.
- */
-export const redirected = [
-  'cli/main.js',
-  'cli/simulate/seed-worker.js',
-  'cli/spark-task/main.js',
-  'runtime/nodejs/threads/handler-program.js',
-  'runtime/nodejs/threads/thread-program.js',
-  'testing/scenarios/registry.js',
-]
 /** It shares nothing with other code of its thread, so it becomes one file; see `start-worker.ts`. */
 const sqliteProgram = 'runtime/nodejs/sqlite/thread/sqlite-worker.js'
 
@@ -42,30 +29,7 @@ const commonEntries = {
 /** A module that so many of them import joins the chunk of the main entry point. */
 const coreUsersMin = 4
 
-/** For each import of a `.js` file, Node 24 parses the `exports` of the nearest `package.json`, and the root's are long. */
-const scopeManifest = '{ "type": "module", "sideEffects": false }\n'
-
-const entryFiles = entryPoints.map((folder) => posix.join(folder, 'index.js'))
-
-/** The name below `dist/esm`, without its ending, for an entry point or program below `dist`. */
-export const chunkName = (path) => path.replace(/(\/index)?\.js$/, '').replaceAll('/', '-')
-
 const isScenario = (id) => /[/\\]testing[/\\]scenarios[/\\]/.test(id)
-const isExternal = (id) => !/^[.\0]/.test(id) && !isAbsolute(id)
-
-/** Replaces the file in one step, because tests may be running on the build. */
-function replaceFile(path, text) {
-  writeFileSync(`${path}.new`, text, { mode: text.startsWith('#!') ? 0o755 : 0o644 })
-  renameSync(`${path}.new`, path)
-}
-
-function replaceFolder(folder, files) {
-  mkdirSync(folder, { recursive: true })
-  for (const [name, text] of files) replaceFile(join(folder, name), text)
-  for (const name of readdirSync(folder)) {
-    if (!files.has(name)) rmSync(join(folder, name), { force: true })
-  }
-}
 
 /** `import.meta.url` stays that of the single module, so every build finds the same programs and pages. */
 function ownUrls(dist) {
@@ -134,8 +98,10 @@ function requireNoCycle(chunks) {
   }
 }
 
+/** @returns pairs of a name and a text. */
 export async function buildChunks(dist) {
   const options = {
+    cwd: dirname(dist),
     platform: 'node',
     external: isExternal,
     makeAbsoluteExternalsRelative: false,
@@ -146,7 +112,10 @@ export async function buildChunks(dist) {
   const library = await build({
     ...options,
     input: Object.fromEntries(
-      [...entryFiles, ...redirected].map((path) => [chunkName(path), join(dist, path)]),
+      [...entryFiles, ...programs, scenarioRegistry].map((path) => [
+        chunkName(path),
+        join(dist, path),
+      ]),
     ),
     preserveEntrySignatures: 'allow-extension',
     output: {
@@ -166,17 +135,11 @@ export async function buildChunks(dist) {
     input: join(dist, sqliteProgram),
     output: { format: 'cjs', strict: true, entryFileNames: '[name].cjs', comments: false },
   })
-  const files = [...library.output, ...worker.output].map(({ fileName, code }) => [fileName, code])
-  replaceFolder(join(dist, 'esm'), new Map([...files, ['package.json', scopeManifest]]))
-  for (const path of redirected) {
-    const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
-    const shebang = path === 'cli/main.js' ? '#!/usr/bin/env node\n' : ''
-    replaceFile(join(dist, path), `${shebang}export * from "${target}";\n`)
-  }
-}
-
-/** For a quick build: each entry point of `dist/esm` only re-exports the single modules. */
-export function forwardEntries(dist) {
-  const files = entryFiles.map((path) => [`${chunkName(path)}.js`, `export * from "../${path}";\n`])
-  replaceFolder(join(dist, 'esm'), new Map(files))
+  return [
+    ...library.output.map(({ fileName, code, moduleIds }) => [
+      fileName,
+      moduleIds.some(isScenario) ? code : finishChunk(fileName, code),
+    ]),
+    ...worker.output.map(({ fileName, code }) => [fileName, code]),
+  ]
 }

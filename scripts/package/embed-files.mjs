@@ -2,10 +2,11 @@
  * Copies into modules the files that the package otherwise reads from its own folder: the programs of the worker
  * threads and the console's page. A bundler follows imports only, so these copies are what a bundled program uses.
  */
-import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
-import { licences } from './licences.mjs'
+import { licences } from '../licences.mjs'
+import { replaceFile } from './layout.mjs'
 
 const workers = [
   'runtime/nodejs/sqlite/thread/sqlite-worker.js',
@@ -22,12 +23,6 @@ async function scriptOf(input) {
     write: false,
   })
   return output[0].code
-}
-
-/** Replaces the file in one step, because tests may be running on the build. */
-function replaceFile(path, text) {
-  writeFileSync(`${path}.new`, text)
-  renameSync(`${path}.new`, path)
 }
 
 function writeModule(path, name, entries) {

@@ -1,0 +1,97 @@
+/**
+ * Runs Holdfast's ES modules as CommonJS, for Jest and for Node before 20.19 and 22.12, so that the package needs no
+ * second copy of its code. Line numbers stay those of the files in `dist/esm`.
+ *
+ * This is no general converter. The build guarantees that a chunk has its imports on its first lines and its exports on
+ * the last, that chunks import each other in no cycle, and that no string contains one of the replaced expressions.
+ */
+const { join } = require('node:path')
+const { pathToFileURL } = require('node:url')
+const { types } = require('node:util')
+const bundledDependencies = require('./dependencies.js')
+// A test may have mocked `fs`.
+const { readFileSync } = typeof jest === 'undefined' ? require('node:fs') : jest.requireActual('fs')
+
+const acceptingAlso = (name, isInstance) => ({
+  [Symbol.hasInstance]: (value) => value instanceof globalThis[name] || isInstance(value),
+})
+
+/**
+ * Jest runs a test in a realm of its own, so errors, promises and clones that come from Node's modules are no instances
+ * of the test's `Error`, `Promise` or `Date`. These stand-ins accept both.
+ */
+const anyRealm = {
+  Error: acceptingAlso(
+    'Error',
+    (value) => types.isNativeError(value) || value instanceof DOMException,
+  ),
+  Promise: acceptingAlso('Promise', types.isPromise),
+  Date: acceptingAlso('Date', types.isDate),
+  Map: acceptingAlso('Map', types.isMap),
+  Set: acceptingAlso('Set', types.isSet),
+  Uint8Array: acceptingAlso('Uint8Array', types.isUint8Array),
+  ArrayBuffer: acceptingAlso('ArrayBuffer', types.isArrayBuffer),
+}
+const realmCheck = new RegExp(`\\binstanceof (${Object.keys(anyRealm).join('|')})(?![\\w$])`, 'g')
+
+const importStatement = /^import (?:\* as )?([\w$]+)?(?:, )?(\{.*\})?(?: from )?(".*");$/gm
+
+function toRequire(_statement, whole, named, specifier) {
+  const call = `__loader.load(${specifier});`
+  const bindings = [whole, named?.replaceAll(' as ', ': ')].filter(Boolean)
+  return bindings.map((binding) => `const ${binding} = ${call}`).join(' ') || call
+}
+
+const toReturn = (_statement, names) =>
+  `return ${names.replace(/([\w$]+) as ([\w$]+)/g, '$2: $1')};`
+
+function toFunctionBody(source) {
+  return source
+    .replace(/^(?:import .*\n)+/, (imports) => imports.replace(importStatement, toRequire))
+    .replace(/\bexport (\{.*\});\s*$/, toReturn)
+    .replace(/(?<![\w$.])import\(/g, '__loader.loadAsync(')
+    .replaceAll('import.meta.url', '__loader.url')
+    .replace(realmCheck, 'instanceof __loader.anyRealm.$1')
+}
+
+function runChunk(file) {
+  const url = pathToFileURL(file).href
+  const body = toFunctionBody(readFileSync(file, 'utf8'))
+  const code = `(function (__loader) { 'use strict'; ${body}\n})`
+  return compile(code, file, url)({ load, loadAsync, anyRealm, url })
+}
+
+/** `vm` compiles in the main realm only, and Node may have been started with `eval` turned off. */
+function compile(code, filename, url) {
+  const { runInThisContext } = require('node:vm')
+  if (runInThisContext('Object') === Object) return runInThisContext(code, { filename })
+  // biome-ignore lint/security/noGlobalEval: it runs the package's own files in the realm of a Jest test
+  return globalThis.eval(`${code}\n//# sourceURL=${/[\s'"]/.test(filename) ? url : filename}`)
+}
+
+const chunks = new Map()
+
+function load(specifier) {
+  if (!specifier.startsWith('./')) return require(bundledDependencies[specifier] ?? specifier)
+  if (!chunks.has(specifier)) chunks.set(specifier, runChunk(join(__dirname, '../esm', specifier)))
+  return chunks.get(specifier)
+}
+
+/** Jest has no `import()`, and an older Node cannot require an ES module, so this tries both. */
+async function loadAsync(specifier) {
+  if (/^(file|data):/.test(specifier)) return import(specifier)
+  // As with `import()`, the importing chunk runs to its end first.
+  await undefined
+  try {
+    const loaded = load(specifier)
+    return specifier.startsWith('./') ? loaded : { default: loaded, ...loaded }
+  } catch (error) {
+    const needsImport = /^ERR_(REQUIRE_ESM|REQUIRE_ASYNC_MODULE|PACKAGE_PATH_NOT_EXPORTED)$/
+    if (specifier.startsWith('./') || !needsImport.test(error?.code)) throw error
+    return import(specifier)
+  }
+}
+
+/** The exports are writable, as `jest.spyOn` needs. */
+exports.loadEntry = (specifier) =>
+  Object.defineProperty({ ...load(specifier) }, '__esModule', { value: true })
