@@ -22,7 +22,9 @@ function loadedBy(code: string): string[] {
   // The single modules. `package.live.test.ts` counts the chunks that Node loads.
   const direct = code.replace(/(?<=')holdfast[\w/]*(?=')/g, singleModule)
   const program = ['--import', registered, '--input-type=module', '-e', direct]
-  return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
+  const urls = execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
+  // A full build splits the one module `index.js` into two files.
+  return urls.filter((url) => !url.endsWith('/index.single.js'))
 }
 
 it("import 'holdfast' loads fewer than 70 modules", () => {
