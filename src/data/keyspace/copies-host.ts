@@ -1,5 +1,5 @@
 /**
- * The host of a keyspace's machines: gives them peers and a file, and turns their answers into promises.
+ * Hosts the state machines of a keyspace. It connects them to peers and a file, and turns their responses into promises.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -27,10 +27,10 @@ export interface CopiesHost extends Pick<CopyHealth, 'filled'> {
 }
 
 const everyMs = 1_000
-/** A member that no other hears stops after this time, and has its last writes on its own disk only. */
+/** A member that cannot reach any other stops after this time, with its last writes on its own disk only. */
 const handOverMs = 500
 
-/** @param failed the file can never be written again. */
+/** @param onFatalError is called if the file can never be written again. */
 export async function openCopies(
   node: HoldfastNode,
   definition: StoreDefinition,
@@ -60,7 +60,7 @@ function machinesOf(
       ...definition,
       members,
       self: identity.process,
-      // Not that of the process, which may stop a keyspace and define it again.
+      // The process's own incarnation would not do, because it may stop a keyspace and define it again.
       incarnation: random.id('keyspace-incarnation'),
       stored: stored?.get(shard),
       isDurable: stored !== undefined,

@@ -1,6 +1,6 @@
 /**
- * Replicated storage as a part of a node, beneath keyspaces, replicated sessions and the copies of a cache. It loads the
- * protocol at the first use, bounds the calls, and says of each failure whether it happened.
+ * The replicated store beneath keyspaces, replicated sessions and replicated caches. It loads the protocol on first use,
+ * limits the calls in flight, and gives each failure an outcome.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import {
@@ -23,16 +23,16 @@ import type { StoreDefinition } from './store-definition.ts'
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined
-  /** For each shard. */
+  /** The minimum position of each shard. */
   readonly atLeast?: readonly Vector[] | undefined
-  /** Default: that of the key. */
+  /** Defaults to the shard of the key. */
   readonly shard?: number
 }
 
 export interface Copies extends Part {
-  /** In a member that starts empty, it waits until the data of the running members is here. */
+  /** A member that starts empty waits here until it has the data of the running members. */
   start(): Promise<void>
-  /** @returns an answer that is `ok` or `conflict`. */
+  /** Resolves with an `ok` or `conflict` response, and throws for any other. */
   call(request: Request, options?: CallOptions): Promise<Answer>
   position(): readonly Vector[]
 }
@@ -112,7 +112,7 @@ export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Cop
   }
 }
 
-/** As a part of its own, for a feature that has one already. */
+/** Registers the store as a separate part, for a feature that already has its own. */
 export function copiesOf(node: HoldfastNode, definition: StoreDefinition): Copies {
   const { kind, name } = definition
   return node.part(`copies of ${kind}`, name, definition, () => copiesPart(node, definition))

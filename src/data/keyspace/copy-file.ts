@@ -1,6 +1,6 @@
 /**
- * The SQLite file with a member's copies: one row for each key, and one header for each shard. A write too large for one
- * batch goes through a staging table, so a crash never leaves half a delta.
+ * The SQLite file that holds a member's replicas, with one row per key and one header per shard. A write that is too large for
+ * one batch goes through a staging table, so a crash never leaves a partial delta.
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -9,7 +9,7 @@ import { pagesOf } from '../../protocols/keyspace/exchange.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 
 export interface CopyFile {
-  /** What the file has for each shard. From now on, only this process can write to it. */
+  /** Loads the state of each shard, and fences all other writers of the file. */
   load(layout: string): Promise<Map<number, Stored>>
   /** Safe to repeat. @throws {ConfigurationError} another process has loaded the file. */
   write(shard: number, stored: Stored): Promise<void>
@@ -76,7 +76,7 @@ export async function openCopyFile(
     )
   }
 
-  /** Also encrypts anew what has an older secret. */
+  /** Also re-encrypts entries that use an older secret. */
   async function loadEntries(shard: number): Promise<readonly Entry[]> {
     const sql =
       'SELECT key, versions FROM entries WHERE shard = ?1 AND key > ?2 ORDER BY key LIMIT 200'

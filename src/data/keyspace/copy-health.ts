@@ -1,6 +1,6 @@
 /**
- * The health of a member's copies in a deploy: its start waits until it has the data, its stop waits until the members that
- * are copying from it have it, and what stays wrong is reported.
+ * Keeps a member's replicas safe during a deploy. Startup waits until the member has the data, and shutdown waits until the
+ * members that are copying from it have finished. Lasting problems are reported.
  */
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -11,7 +11,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
 export interface CopyHealth {
-  /** Resolves when the copies are filled and stored, or when nothing more can come from the members that run. */
+  /** Resolves when the replicas are synchronized and stored, or when the running members have nothing more to send. */
   filled(signal: AbortSignal): Promise<void>
   handOver(untilMs: number): Promise<void>
   close(): void
@@ -20,7 +20,7 @@ export interface CopyHealth {
 export interface WatchedCopies {
   readonly machines: readonly KeyspaceMachine[]
   registered(): readonly Peer[]
-  /** Is a shard ready in memory and not yet in the file? */
+  /** Returns whether a shard is ready in memory but not yet in the file. */
   isStoring(): boolean
 }
 

@@ -1,10 +1,10 @@
 /**
- * A keyspace: a replicated key-value store on the nodes themselves, where every copy takes writes and each call chooses
+ * A keyspace is a replicated key-value store on the nodes themselves. Every replica accepts writes, and each call chooses
  * between consistency and availability.
  *
- * Promised: a key is linearizable if all its writes and the read are `linearizable`. A call that is `causal` or stronger
- * sees all that its process has read or written, with their causes. Copies converge, and a deleted value does not return.
- * Not promised: that a weaker write outlives the one disk that has it, unless `quorum.write` asks for more.
+ * A key is linearizable if all its writes and the read are `linearizable`. A call that is `causal` or stronger sees everything
+ * that its process has read or written, along with its causes. Replicas converge, and a deleted value does not return. A
+ * weaker write can be lost with the one disk that holds it, unless `quorum.write` requires more.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -71,16 +71,19 @@ export interface KeyspaceCallOptions extends Waiting {
 /** A key has 1 to 512 characters, and a value is JSON of at most 262_144. */
 export interface Keyspace<Value, Input = Value> extends Running {
   get(key: string, options?: KeyspaceCallOptions): Promise<Value | undefined>
-  /** Replaces all that the answering copy has. @throws `outcome-unknown`: it may still take effect. */
+  /**
+   * Replaces all versions that the responding replica has.
+   * @throws `outcome-unknown` if the write may still take effect.
+   */
   set(key: string, value: Input, options?: KeyspaceCallOptions): Promise<void>
-  /** Replaces only what `change` was given, and leaves the rest to `merge`. Not with `linearizable`. */
+  /** Replaces only the versions that `change` has seen, and leaves concurrent ones to `merge`. It cannot be `linearizable`. */
   update(
     key: string,
     change: (value: Value | undefined) => Input,
     options?: KeyspaceCallOptions,
   ): Promise<void>
   delete(key: string, options?: KeyspaceCallOptions): Promise<void>
-  /** All that this process has read and written, as text that fits a cookie. */
+  /** Returns a token, small enough for a cookie, that covers everything this process has read and written. */
   position(): string
 }
 

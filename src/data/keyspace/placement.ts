@@ -1,6 +1,6 @@
 /**
- * Replica placement: which members keep a key. It follows from the definition alone, so both sides of a split count the
- * same copies. The registry only supplies addresses.
+ * Replica placement decides which members hold a key. It depends only on the definition, so both sides of a partition count
+ * the same replicas. The registry only supplies addresses.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireList, requireText } from '../../ports/arguments.ts'
@@ -27,12 +27,15 @@ export function placementOf(subject: string, options: Partial<CopiesOptions>): C
   return { members: members.toSorted(), copies }
 }
 
-/** One shard if all members keep all keys. Otherwise each member begins one, which those after it share. */
+/**
+ * Returns the members of each shard. There is one shard if all members hold all keys. Otherwise each member starts a shard,
+ * which it shares with the members after it.
+ */
 export function shardsOf({ members, copies }: CopiesOptions): readonly (readonly string[])[] {
   if (copies === members.length) return [members]
   return members.map((_, first) => [...members, ...members].slice(first, first + copies))
 }
 
-/** Stored and sent, so that processes with different definitions never count each other. */
+/** The layout is stored and sent, so that processes with different definitions never count each other in a quorum. */
 export const layoutOf = ({ members, copies }: CopiesOptions): string =>
   `${copies} of ${JSON.stringify(members)}`

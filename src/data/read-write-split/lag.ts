@@ -5,7 +5,7 @@
 import { includes, type Position } from './position.ts'
 
 export interface Sample {
-  /** When it was asked for. */
+  /** When the position was requested. */
   readonly atMs: number
   readonly position: Position
 }
@@ -15,9 +15,9 @@ const checksToReturn = 3
 
 export class ReplicaLag {
   position: Position | undefined
-  /** It has every commit from before this time. */
+  /** The replica has every commit from before this time. */
   freshAtMs: number = Number.NEGATIVE_INFINITY
-  /** 0 while it is in use. A new replica needs one. */
+  /** The good checks still needed before the replica is used, or 0 while it is in use. */
   checksMissing = 1
   readonly #lagMaxMs: number
 

@@ -17,7 +17,7 @@ export function includes(position: Position, other: Position): boolean {
   return true
 }
 
-/** `v1.timeline-1.lsn-24156800`, which needs no escaping in a cookie or a URL: a format. */
+/** Returns text such as `v1.timeline-1.lsn-24156800`, which needs no escaping in a cookie or URL. This format must not change. */
 export function positionText(position: Position): string {
   return ['v1', ...[...position].map((counter) => counter.join('-'))].join('.')
 }

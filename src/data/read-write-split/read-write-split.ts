@@ -1,8 +1,8 @@
 /**
- * Read-write splitting: writes go to the primary, reads to replicas that are not too far behind.
+ * Read-write splitting sends writes to the primary, and reads to replicas that are not too far behind.
  *
- * Promised: a read with `atLeast` includes the write that gave the position, in any process.
- * Not promised: that the work of a read runs once, or that two reads without `atLeast` see time go forward.
+ * A read with `atLeast` includes the write that returned that position, in any process. The function of a read can run more
+ * than once, and reads without `atLeast` are not monotonic.
  */
 
 import {
@@ -141,7 +141,7 @@ function splitPart<Tx>(
 
   /** Never fails: a write that has committed must not look as if it had not. */
   async function position(): Promise<string> {
-    // Not the connection of the checks, which may still lead to the primary from before a failover.
+    // Use a new connection, because that of the health checks may still lead to the primary from before a failover.
     const connection = reservedConnection(runtime, primary)
     const asked = connection.use(answerMs, (ask) => ask(queries.written).then(positionOf))
     return positionText(await asked.catch(() => primaryOnly).finally(connection.close))

@@ -29,12 +29,12 @@ export function readRouter<Tx>(
     primaryReadsMax,
   )
 
-  /** `undefined`: the replica is behind, or has failed. */
+  /** Returns `undefined` if the replica is behind or has failed. */
   async function onReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
     const { work, atLeast } = read
     let isOfWork = false
     async function checked(tx: Tx) {
-      // On this very connection: after a restart a replica can be behind its last check.
+      // Check on this connection, because a restarted replica can be behind its last health check.
       if (atLeast && !includes(positionOf(await queries.rows(tx, queries.replayed)), atLeast)) {
         throw new UnavailableError('the replica is behind')
       }

@@ -33,7 +33,7 @@ export interface Replica<Tx> {
   readonly connection: ReservedConnection
 }
 
-/** A server that is silent for so long counts as away. */
+/** A server that does not respond within this time counts as unavailable. */
 export const answerMs = 2_000
 const everyMsMax = 1_000
 
@@ -46,7 +46,7 @@ export class ReplicaPool<Tx> {
   readonly #stops: AbortController[] = []
   readonly #lost = new Set<string>()
   readonly #lagging = new Set<string>()
-  /** Of the last `lagMaxMs`, and never without the newest. */
+  /** The primary's positions from the last `lagMaxMs`. The newest is always kept. */
   #samples: readonly Sample[] = []
   #unansweredSinceMs: number | undefined
   #opening: Promise<void> | undefined
@@ -135,7 +135,7 @@ export class ReplicaPool<Tx> {
     const { name, queries, lagMaxMs } = this.#settings
     const atMs = runtime.clock.monotonicMs()
     const position = await this.#ask(server, connection, queries.replayed)
-    // While the primary is away, lag does not grow: reads go on.
+    // Lag does not grow while the primary is down, so reads continue.
     const isAway = atMs - (this.#unansweredSinceMs ?? atMs) > lagMaxMs / 3
     const awayMs = isAway ? atMs - (this.#samples.at(-1)?.atMs ?? atMs) : 0
     const samples = this.#samples.map((sample) => ({ ...sample, atMs: sample.atMs + awayMs }))

@@ -1,7 +1,7 @@
 /**
- * Commit confirmation: waits until enough standbys have all that is visible on the primary. Callers share the questions.
+ * Waits until enough standbys have everything that is visible on the primary. Concurrent callers share their polls.
  *
- * The answer to COMMIT does not prove that. Postgres reports success when its wait for a standby is cancelled, shows
+ * A successful COMMIT does not prove this. Postgres reports success when its wait for a standby is cancelled, shows
  * unconfirmed commits after a restart, and never waits for a transaction that has only read them.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -9,7 +9,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import type { Progress, ServerGroup } from './server.ts'
 
 interface Waiter {
-  /** From the first question that was asked after it came. */
+  /** The primary's position at the first poll that started after this waiter arrived. */
   position?: bigint
   readonly endMs: number
   end(isConfirmed: boolean): void
@@ -55,7 +55,7 @@ export function confirmations(
           resolve(isConfirmed)
         },
       }
-      // The signal belongs to this one call, and goes with it.
+      // The signal belongs to this call alone, so the listener needs no removal.
       signal.addEventListener('abort', () => waiter.end(false))
       waiters.add(waiter)
       if (isAsking) return

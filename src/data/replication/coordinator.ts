@@ -15,7 +15,7 @@ import type { ServerGroup, ServerStatus } from './server.ts'
 
 export interface View {
   readonly survey: Survey
-  /** The newest that this process has heard of. */
+  /** The newest term that this process has seen. */
   readonly term: number
   readonly primary: ServerStatus | undefined
   /** For how long this term has been seen without a primary. */

@@ -1,6 +1,6 @@
 /**
- * The monitor of the primary: surveys the servers in rounds, keeps the route to the primary, and shows each view to the
- * coordinator. Every process has one, so transactions go on while the store of leases is away.
+ * Polls the servers, maintains the route to the primary, and passes each view to the coordinator. Every process has a monitor,
+ * so transactions continue while the lease store is unavailable.
  */
 import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
 import { CancelledError, UnavailableError } from '../../errors.ts'
@@ -13,9 +13,9 @@ import type { ServerGroup, ServerStatus } from './server.ts'
 import { type Surveyed, surveyor } from './survey.ts'
 
 export class PrimaryMonitor<Tx> {
-  /** To the last known primary. */
+  /** The route to the last known primary. */
   route: Route<Tx> | undefined
-  /** Does the route lead to a primary with enough standbys? */
+  /** Whether the route leads to a primary with enough standbys. */
   isUsable = false
   survey: Survey = []
   readonly changes: Subscribers = subscribers()
@@ -39,10 +39,13 @@ export class PrimaryMonitor<Tx> {
     this.ask = surveyor(node, group, this.#over.signal)
   }
 
-  /** Begins the rounds, once. @throws {ConfigurationError} */
+  /**
+   * Starts polling on the first call.
+   * @throws {ConfigurationError}
+   */
   open(): Promise<void> {
     this.#opening ??= this.ask().then(({ survey, mistakes }) => {
-      // One server that is set up wrongly does not keep processes away from a group that works.
+      // One misconfigured server must not block access to a working group.
       if (mistakes.length > 0 && !primaryOf(this.#group, survey, newestTerm(survey))) {
         this.#opening = undefined
         throw mistakes[0]

@@ -7,7 +7,7 @@ import type { ServerGroup, ServerStatus } from './server.ts'
 type Size = Pick<ServerGroup, 'names' | 'confirmedBy'>
 export type Survey = readonly ServerStatus[]
 
-/** A majority gives a term one primary. All but `confirmedBy` include one copy of each acknowledged commit. */
+/** A majority ensures one primary per term. Any set of all but `confirmedBy` servers includes every acknowledged commit. */
 export function votesNeeded({ names, confirmedBy }: Size): number {
   const majority = Math.floor(names.length / 2) + 1
   return confirmedBy === 0 ? majority : Math.max(majority, names.length - confirmedBy)
@@ -40,7 +40,7 @@ export function winnerOf(size: Size, votes: Survey): ServerStatus | undefined {
   return votes.filter(({ role }) => role === 'standby').length > size.confirmedBy ? best : undefined
 }
 
-/** The primary of `term`, if it is in office. */
+/** Returns the primary of `term`, if it is active. */
 export function primaryOf(size: Size, survey: Survey, term: number): ServerStatus | undefined {
   // Without confirmations nothing stops a deposed primary, so the silent servers must be too few to have elected another.
   const silent = size.names.length - survey.length

@@ -96,7 +96,7 @@ export function replicatedDatabase<Tx>(
           .catch(() => {})
         await switchOver(runtime, group, (await monitor.ask()).survey, server)
         monitor.suspect()
-        // It has happened, whether this process gets to see it or not.
+        // The switch has happened, whether or not this process observes it.
         await monitor
           .until(deadlineMs(), signal, ({ primary }) => primary === server)
           .catch(() => {})
@@ -126,6 +126,6 @@ function observedPrimary<Tx>(node: HoldfastNode, name: string, monitor: PrimaryM
       }
     },
   })
-  // A transaction opens the monitor, too, so it can know the primary before anybody has looked.
+  // A transaction also opens the monitor, so the primary can be known before this part is opened.
   return { ...observed, current: () => (monitor.route ? state() : observed.current()) }
 }

@@ -1,8 +1,8 @@
 /**
- * Replication with one primary and automatic failover, on the streaming replication of Postgres.
+ * Single-primary replication with automatic failover, built on the streaming replication of Postgres.
  *
- * Promised with `confirmedBy` of 1 or more: no failover loses what a transaction that returned has written or read.
- * Not promised: that a former primary becomes a standby without the option `rejoin`.
+ * With `confirmedBy` of 1 or more, a failover loses nothing that a completed transaction has written or read. A former primary
+ * becomes a standby again only with the option `rejoin`.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

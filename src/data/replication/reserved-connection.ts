@@ -21,7 +21,7 @@ export function reservedConnection(
   database: Pick<Database<unknown>, 'session'>,
 ): ReservedConnection {
   let session: DatabaseSession<unknown> | undefined
-  /** Each starts a use. One that times out leaves the line, so a silent server costs one connection attempt and no more. */
+  /** A caller that times out leaves the queue, so an unresponsive server costs only one connection attempt. */
   const line = new Set<() => Promise<void>>()
   let isBusy = false
   let isInUse = false

@@ -1,5 +1,6 @@
 /**
- * The route to the primary of one term: runs transactions there, and lets no answer out before it is confirmed.
+ * The route to the primary of one term. It runs transactions there, and returns no result before the standbys have confirmed
+ * it.
  */
 import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
@@ -11,7 +12,7 @@ import type { ServerGroup } from './server.ts'
 export interface Route<Tx> {
   readonly primary: string
   readonly term: number
-  /** `undefined`: the work has not begun, and may go to the next primary. */
+  /** Resolves with `undefined` if the work has not started and can be retried on the next primary. */
   transaction<Result>(
     work: (tx: Tx) => Result | Promise<Result>,
     options: DatabaseTransactionOptions,
@@ -48,7 +49,7 @@ export function routeTo<Tx>(
           if (options.signal?.aborted) throw cause
           if (!hasBegun && outcome !== 'invalid') return undefined
           if (!hasBegun || outcome === 'unknown') throw cause
-          // An error is an answer, too: "duplicate key" tells a caller who tries again that the order is stored.
+          // An error must be confirmed too, because "duplicate key" tells a retrying caller that its row is stored.
           if (await isConfirmed(signal)) throw cause
           throw new UnavailableError(
             `nothing was committed: ${subject} is unavailable or has too few standbys`,

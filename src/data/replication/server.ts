@@ -1,8 +1,8 @@
 /**
- * The contract of a replicated server: what failover asks of it.
+ * The interface that failover needs from a replicated server.
  *
- * A term is the time in office of one primary. Each server keeps the newest term that it has heard of on its disk, as a
- * promise, and refuses commands of older terms. Each primary writes its term into the replicated log before anything else.
+ * Each term has one primary. A server stores the newest term that it has seen on disk, as a promise to reject commands of
+ * older terms. A primary writes its term into the replicated log before anything else.
  */
 import type { Database } from '../../ports/transaction.ts'
 
@@ -16,7 +16,7 @@ export interface RejoinRequest {
 
 export interface ServerStatus {
   readonly name: string
-  /** The same on all copies of one database. */
+  /** The system identifier, which is the same on all replicas of one database. */
   readonly system: string
   /** Where standbys connect: `host:port`. */
   readonly address: string
@@ -28,18 +28,21 @@ export interface ServerStatus {
   readonly position: bigint
   /** A `fenced` server was a primary, and takes no writes. Only a rewind makes it a standby. */
   readonly role: 'primary' | 'standby' | 'fenced'
-  /** Of a standby, in the promised term: `joining` gets the log, `confirming` also counts. */
+  /**
+   * A standby's state in the promised term. A `joining` standby receives the log, and a `confirming` one also counts towards
+   * `confirmedBy`.
+   */
   readonly following: 'nobody' | 'joining' | 'confirming'
-  /** Of a primary: `false` if its settings were changed after its election. Another election restores them. */
+  /** `false` if a primary's settings were changed after its election. Another election restores them. */
   readonly isAsElected: boolean
-  /** Of a primary: connected standbys that count. */
+  /** The number of confirming standbys that are connected to a primary. */
   readonly confirming: number
 }
 
 export interface Progress {
   /** Includes every commit that is visible on the primary. */
   readonly position: bigint
-  /** How far each standby that counts has the log on its disk. */
+  /** The flushed position of each confirming standby. */
   readonly standbys: readonly bigint[]
 }
 
@@ -59,9 +62,9 @@ export interface ReplicatedServer<Tx> {
   follow(term: number, address: string): Promise<void>
   /** Refuses new transactions. Those in flight go on. */
   fence(term: number): Promise<void>
-  /** Has every transaction ended? */
+  /** Returns whether all transactions have ended. */
   isIdle(): Promise<boolean>
-  /** First in a transaction: does it take writes in this term? */
+  /** Runs first in a transaction, and returns whether the server accepts writes in this term. */
   admits(tx: Tx, term: number): Promise<boolean>
   /** Fails unless it is still the primary of this term. */
   progress(term: number): Promise<Progress>

@@ -1,6 +1,6 @@
 /**
- * The health check of a group: asks all servers for their status. A server that was silent last time is not waited for
- * in full, so that it does not slow down its own replacement.
+ * Polls all servers of a group for their status. A server that did not respond last time gets a short timeout, so that it does
+ * not delay its own replacement.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
@@ -11,7 +11,7 @@ import type { ServerGroup, ServerStatus } from './server.ts'
 
 export interface Surveyed {
   readonly survey: Survey
-  /** Errors of servers that were left out because of how they are set up. */
+  /** The errors of servers that were excluded because they are misconfigured. */
   readonly mistakes: readonly unknown[]
 }
 

@@ -1,6 +1,6 @@
 /**
- * The controller of a resharding: the owner of its decision. It claims the map, runs the mover until the goal is reached,
- * and turns it back when the resharding is cancelled or cannot succeed. A database that is down is waited for.
+ * The controller of a resharding owns its decision. It claims the shard map and runs the mover until the goal is reached. It
+ * rolls back if the resharding is cancelled or cannot succeed, and waits for a database that is down.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -29,7 +29,7 @@ import { addParts, retireParents } from './range-split.ts'
 export interface ReshardingState {
   readonly format: 1
   readonly databases: readonly string[]
-  /** The one that the caller has given. */
+  /** The placement that the caller passed. */
   readonly placement?: string
   readonly pauseMaxMs: number
   /** For each bucket, its index in `databases`. */
@@ -47,7 +47,7 @@ export interface ReshardingState {
   readonly bucketsMoved: number
   readonly attempts: number
   readonly error?: string
-  /** Why turning back has failed. */
+  /** Why the rollback has failed. */
   readonly stuck?: string
 }
 
@@ -56,7 +56,7 @@ export const committed: End = { status: 'committed', results: undefined }
 type Own = Ownership<ReshardingState, End>
 
 const groupSizeMax = 16
-/** So many attempts in a row may give way to writers. Each halves the group. */
+/** The most consecutive attempts that may exceed `pauseMaxMs`. Each halves the group size. */
 const overrunsMax = 10
 const backoff = { baseMs: 50, capMs: 5_000 }
 
@@ -201,7 +201,7 @@ async function conclude(
     await broadcastTo(set, own, owners)
     await replaceMap(set, own, { ...map, owners, resharding: undefined }, version)
   } else if (map.resharding === undefined) {
-    // The new version refuses the claim of an earlier owner that is still on its way.
+    // Writing a new version rejects any claim of an earlier owner that is still in flight.
     await replaceMap(set, own, map, version)
   }
   await own.settle(outcome, own.state)

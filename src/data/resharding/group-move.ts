@@ -21,7 +21,7 @@ import { columnList, type Side } from './schema/schema.ts'
 
 /** Its shards are fenced. */
 export interface Mover extends ShardSet, Pick<Layout, 'kinds'> {
-  /** The database of each bucket. Empty: each stays where it is. */
+  /** The target database of each bucket. If it is empty, each bucket stays where it is. */
   readonly goal: readonly string[]
   readonly isRollback: boolean
   readonly pauseMaxMs: number
@@ -47,7 +47,10 @@ export function* statements(...all: readonly Statement[]): Steps<void> {
 export const stampOf = (catalog: Catalog): string =>
   `${textHash()(columnList(catalog).join()).high}.`
 
-/** Repeats the page until it says that it was the last. It rests as long as it worked, so a slow database gets more rest. */
+/**
+ * Calls `page` until it returns `true`. After each call it sleeps as long as the call took, up to a second, so a slow database
+ * gets more idle time.
+ */
 export async function throttled(
   { node, signal }: Mover,
   page: () => Promise<boolean>,
@@ -130,7 +133,7 @@ async function moveGroup(mover: Mover, copy: Copy, move: Move, follow: Companion
     await follow(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
     await transition(source, { ...move, from: 'frozen', state: 'left', pauseMaxMs }, leave(copy))
   } catch (error) {
-    // If this fails too, the writers do it.
+    // If this fails too, the writers unfreeze the buckets.
     await source.write(thaw(source, buckets)).catch(() => {})
     throw error
   }

@@ -1,13 +1,13 @@
 /**
- * The fence of the mover: each attempt raises a token in every database, and each of its transactions checks it first.
- * So neither a mover that was paused nor a commit that got no answer can change anything later.
+ * Each attempt of the mover increments a fencing token in every database, and each of its transactions checks the token first.
+ * Neither a paused mover nor a commit with an unknown outcome can then change anything later.
  */
 import { LeaseLostError, LimitExceededError } from '../../errors.ts'
 import { advisoryKey } from '../sharding/fenced-transaction.ts'
 import { type Bucket, headOf } from '../sharding/ownership.ts'
 import { isContention, type Shard, type Steps } from '../sharding/shard.ts'
 
-/** The attempt could not keep writes from waiting longer than `pauseMaxMs`, and has given way to them. */
+/** The attempt was abandoned because writes would have waited longer than `pauseMaxMs`. */
 export class PauseExceededError extends LimitExceededError {}
 
 /**

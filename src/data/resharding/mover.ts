@@ -1,6 +1,6 @@
 /**
- * The mover: brings each bucket to the database that the goal names. It reads its progress from the databases, so
- * beginning, resuming and turning back are the same work. The states of a bucket are drawn in `sharding/ownership.ts`.
+ * The mover brings each bucket to the database that the goal names. It reads its progress from the databases, so starting,
+ * resuming and rolling back are the same operation. `sharding/ownership.ts` describes the states of a bucket.
  */
 import { outcomeOf } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -36,7 +36,7 @@ function groupsOf({ groupSize }: Mover, move: Move): readonly Move[] {
 }
 
 export interface Moved {
-  /** The database of each bucket that one holds. */
+  /** The database that holds each bucket, if any does. */
   readonly owners: readonly (string | undefined)[]
   /** Why rows that no bucket needs could not be deleted. Queries go on hiding them. */
   readonly leftover?: unknown
@@ -133,7 +133,7 @@ async function endPauses(mover: Mover, source: Shard): Promise<void> {
   }
 }
 
-/** Gives up the moves out of this database that the goal does not ask for. */
+/** Cancels the moves out of this database that do not match the goal or the current schema. */
 async function keepUnwanted(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
   const { goal, pauseMaxMs } = mover
   for (const move of movesIn(await readHoldings(source), 'leaving')) {
@@ -146,7 +146,7 @@ async function keepUnwanted(mover: Mover, source: Shard, catalog: Catalog): Prom
   await throttled(mover, () => source.write(dropChanges(source, 'keys')))
 }
 
-/** Marks the copies of moves that their source has given up for deletion. */
+/** Marks for deletion the rows that were copied by moves that their source has cancelled. */
 async function giveUpAbandoned(mover: Mover, target: Shard): Promise<void> {
   for (const { peer, moveId, buckets } of movesIn(await readHoldings(target), 'arriving')) {
     const atSource = (await readHoldings(shardNamed(mover, peer))).buckets

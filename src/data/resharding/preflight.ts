@@ -14,7 +14,10 @@ import { looseKeys, requireSameKey } from './rows/references.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { readSide, requireMovable, type Side } from './schema/schema.ts'
 
-/** Also makes shards without buckets of the new databases. @throws {ConfigurationError} */
+/**
+ * Also enrols each new database as a shard without buckets.
+ * @throws {ConfigurationError}
+ */
 export async function preflight(
   set: ShardSet,
   map: ShardMap,

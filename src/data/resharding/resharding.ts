@@ -1,6 +1,6 @@
 /**
- * Online resharding: moves buckets between databases while they are read and written. It is a decision, so it ends one
- * way and goes on in another process after a crash. This file has its five verbs.
+ * Online resharding moves buckets between databases while they are read and written. It is stored as a decision, so it has one
+ * outcome and resumes in another process after a crash. This file implements `begin`, `run`, `wait`, `find` and `cancel`.
  */
 
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
@@ -51,7 +51,7 @@ const inputNames = optionNames<ReshardingInput>({
   pauseMaxMs: true,
 })
 
-/** Stands among the needed tables, so that release 0.2, which deletes rows without verifying them, does not take over. */
+/** A fake entry among the required tables. It stops release 0.2, which deletes rows without verifying them, from taking over. */
 const verifyingMover = 'a mover that verifies'
 
 /** A started process takes a resharding sooner than this. */

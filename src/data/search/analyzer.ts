@@ -5,7 +5,7 @@
  * What comes out is stored, so it is a format.
  */
 
-/** Longer words count by their beginning. */
+/** Longer words are truncated. */
 export const wordLengthMax = 64
 /** Bounded, because the segmenter's cost grows with the square of its input. */
 const runs = /[\p{L}\p{N}][\p{L}\p{N}\p{M}]{0,999}/gu

@@ -27,7 +27,7 @@ export type FieldKind = 'text' | 'keyword' | 'number' | 'date'
 export type Fields = ReadonlyMap<string, FieldKind>
 export type Content = Pick<IndexedDocument, 'words' | 'breaks' | 'variants' | 'values'>
 
-/** Of a document as JSON, in characters. */
+/** The most characters of a document as JSON. */
 export const documentLengthMax = 262_144
 const conditionsMax = 32
 const numberMax = Number.MAX_VALUE

@@ -18,7 +18,7 @@ export interface IndexShards {
   all(): Promise<readonly ReplicaSet[]>
   /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
   write(id: string, prepare: () => Promise<PreparedDocument>): Promise<void>
-  /** The writes in flight have ended. */
+  /** Resolves when the writes in flight have ended. */
   drained(): Promise<unknown>
 }
 

@@ -61,7 +61,7 @@ export async function queryThenFetch(
     )
   }
 
-  // One more of each tells whether there are more.
+  // Request one extra of each, to detect whether there are more.
   const query = {
     ...conditions,
     ranking,
@@ -133,7 +133,7 @@ function scatterGather(
     })
   }
 
-  /** @returns the answers of those that gave one. */
+  /** Returns the responses of the shards that responded in time. */
   async function round<Value>(
     sets: readonly ReplicaSet[],
     ask: (shard: SearchShard, set: ReplicaSet) => Promise<Value>,
@@ -166,7 +166,7 @@ function scatterGather(
       silentCount += 1
       miss(set.name, errors.get(set) ?? `silent for ${waitMs} ms`)
     }
-    return new Map(answers) // without what comes too late
+    return new Map(answers) // A copy, which late responses cannot change.
   }
   return { round, miss, missing }
 }

@@ -36,7 +36,10 @@ export function cursorText({ ranking, after }: Cursor): string {
   return `${[after.score, ranking.slope, ...ranking.weights].join('_')}~${after.id}`
 }
 
-/** It may come from a browser, so it has no say in what matches. @throws {InvalidArgumentError} */
+/**
+ * A cursor may come from a browser, so it must not affect which documents match.
+ * @throws {InvalidArgumentError}
+ */
 export function cursorOf(text: string, words: readonly string[]): Cursor {
   requireText('after', text, 1_000)
   requireStorable('after', text, 1_000)

@@ -123,7 +123,7 @@ class CommandSession {
       await this.#ask(`SELECT pg_terminate_backend(pid, 1000) FROM pg_locks
         WHERE locktype = 'advisory' AND classid = 0 AND objid = ${commandLock} AND granted`)
     }
-    // ALTER SYSTEM takes only a setting that this session has heard of.
+    // ALTER SYSTEM accepts a custom setting only if this session already knows it.
     await this.#value(`set_config('holdfast.term', '', true)`)
     await this.#set('holdfast.term', String(this.#term))
   }

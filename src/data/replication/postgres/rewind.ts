@@ -18,12 +18,12 @@ interface Rewind {
 
 const checkpointWithinMs = 600_000
 
-/** It is the lock for one attempt in this term, and keeps the log of a failure. A rewind deletes it. */
+/** This folder is the lock for one attempt in a term, and keeps the log of a failure. A successful rewind deletes it. */
 const folderOf = (term: number): string => `holdfast_rejoin_${term}`
 
 const inShell = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
-/** Statements that cannot have parameters. `ask` would take a question mark for one. */
+/** Quotes a value for statements that take no parameters. A question mark is escaped, because it would be read as one. */
 export const literal = (text: string): string =>
   `E'${text.replaceAll(/['\\?]/g, (sign) => `\\x${sign.charCodeAt(0).toString(16)}`)}'`
 
@@ -57,8 +57,8 @@ export function postgresRejoin(
 }
 
 /**
- * @param borrowed the primary's login as a standby, for a server that has never been one.
- * @throws {ConfigurationError} an earlier attempt in this term has failed.
+ * @param fallbackConninfo the primary's own standby settings, for a server that has never been a standby.
+ * @throws {ConfigurationError} if an earlier attempt in this term has failed.
  */
 async function startRewind(
   ask: Ask,

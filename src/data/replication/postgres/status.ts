@@ -11,7 +11,7 @@ export interface MemberSettings extends Pick<ServerGroup, 'names' | 'confirmedBy
   readonly address: string | undefined
 }
 
-/** With the term in it, so that a standby never confirms to a primary of another term. */
+/** The name includes the term, so that a standby never confirms to the primary of another term. */
 export const standbyName = (
   following: ServerStatus['following'],
   term: number,
@@ -31,7 +31,7 @@ export function synchronousNames(
 export const definitionOf = ({ names, confirmedBy }: MemberSettings): string =>
   `${names.join(' ')}, confirmed by ${confirmedBy}`
 
-/** From the file: a coordinator may have died before the server read it again. */
+/** Reads the file, because a coordinator may have crashed before the server reloaded it. */
 export const promisedTerm = `coalesce((SELECT setting FROM pg_file_settings
   WHERE name = 'holdfast.term' ORDER BY seqno DESC LIMIT 1), '0')`
 

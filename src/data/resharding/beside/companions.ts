@@ -1,5 +1,6 @@
 /**
- * What follows the rows of one move to their target: notes, waiting messages, and the positions of sequences.
+ * Synchronizes the auxiliary data that must follow moved rows: deduplication markers, pending outbox messages and the
+ * positions of sequences.
  */
 import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -13,11 +14,11 @@ import { advanceSequences } from './sequences.ts'
 /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
 export type Companions = (copy: Copy, relayMs: number) => Promise<void>
 
-/** For a step of a writer's clock, and for the writers of release 0.2, which log no time. */
+/** Allows for a step in a writer's clock, and for writers of release 0.2, which log no time. */
 const slackMs = 2_000
 const timesMax = 5_000
 
-/** Deletes a page of the logged times. A new attempt copies all notes, so a crash after this loses nothing. */
+/** Deletes and returns a page of the logged times. A new attempt copies all markers, so a crash after this loses nothing. */
 function* takeTimes({ sql, scope }: Shard, buckets: readonly number[]): Steps<number[]> {
   const { rows } = yield sql(
     `SELECT id, shard_key FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${buckets.map((bucket) => ~bucket)}) LIMIT ${timesMax}`,
@@ -29,8 +30,8 @@ function* takeTimes({ sql, scope }: Shard, buckets: readonly number[]): Steps<nu
 }
 
 /**
- * @param buckets all that go from this source to this target.
- * @param ownTarget the target through the application's own role.
+ * @param buckets all that move from this source to this target.
+ * @param appTarget the target, connected with the application's role.
  */
 export function companions(
   { clock, timers }: Runtime,

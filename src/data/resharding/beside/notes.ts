@@ -1,7 +1,7 @@
 /**
- * The notes of participants, inboxes and idempotency keys follow the buckets. They do not name their shard key, so the
- * target gets all that the source has: a note of another key is never asked for. After one full copy, each further one
- * takes only the notes that are younger than the oldest transaction logged since: see `noteWrite`.
+ * The deduplication markers of participants, inboxes and idempotency keys move with the buckets. They have no shard key, so
+ * the target gets all of the source's markers; those of other keys are never looked up. After one full copy, each later copy
+ * takes only the markers that are newer than the oldest transaction logged since (see `logWrite`).
  */
 
 import { textOf } from '../../../primitives/join/runner.ts'
@@ -44,23 +44,26 @@ const noteTables: readonly NoteTable[] = [
   },
 ]
 
-/** A participant adds this to the time of an applied note: `heldMs` in `transactions/participant/marker-table.ts`. */
+/** A participant adds this to the time of an applied marker: `heldMs` in `transactions/participant/marker-table.ts`. */
 const heldMs = 4_000_000_000_000_000
-/** An answer gets its expiry when the request begins, which is before its transaction. */
+/** A stored response gets its expiry when the request starts, which is before its transaction. */
 const requestMs = 60_000
 
 export interface NoteCopy {
   readonly source: Shard
   readonly target: Shard
   readonly tables: readonly OwnTable[]
-  /** By the wall clock. `undefined`: all notes. */
+  /** A wall-clock time, or `undefined` to copy all markers. */
   readonly sinceMs: number | undefined
-  /** How far the latest expiry of an answer was ahead of the clock. */
+  /** How far the latest expiry of a stored response was ahead of the clock. */
   readonly answerLeadMs: number
   rest(): Promise<void>
 }
 
-/** A note only moves forward, from new over applied to an end. The target may have an older one from an earlier move. */
+/**
+ * A marker only moves forward, from new through applied to a final state. The target may have an older one from an earlier
+ * move.
+ */
 function onConflict({ dialect }: Shard, { name, age }: NoteTable): string {
   const rank = (state: string): string =>
     `CASE ${state} WHEN 'new' THEN 0 WHEN 'applied' THEN 1 ELSE 2 END`

@@ -1,7 +1,7 @@
 /**
- * The waiting messages of an outbox, when buckets leave its database. A later message of a key is written at the target
- * and must not overtake them. So the switch waits for the relay of the source. What that relay does not send in time is
- * copied to the target's outbox in its order, under the same ids, and may then be sent from both.
+ * Hands over the pending messages of an outbox when buckets leave its database. A later message of a key is written at the
+ * target and must not overtake them, so the switch waits for the source's relay. Messages that it does not send in time are
+ * copied to the target's outbox, in order and with the same ids, and may then be sent from both.
  */
 import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'

@@ -13,7 +13,7 @@ export interface Copy extends Layout {
   readonly buckets: readonly number[]
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
-  /** Is awaited between the chunks of a large key. It throws when a pause is over. */
+  /** Called between the chunks of a large key. It throws if the write pause has lasted too long. */
   rest(hasWritten: boolean): Promise<void>
 }
 
@@ -23,7 +23,7 @@ const attemptsMax = 20
 export const read = <Result>({ shard }: Side, steps: Steps<Result>): Promise<Result> =>
   shard.read(engines[shard.dialect.name].reading(steps))
 
-/** The shard, on which a single statement fails if a policy would hide rows from it. */
+/** Returns a shard whose single statements fail if row-level security would hide rows from them. */
 export function seeingAll(side: Side): Shard {
   if (side.shard.dialect.name !== 'postgres') return side.shard
   function* one(statement: Statement): Steps<Answer> {
@@ -32,7 +32,7 @@ export function seeingAll(side: Side): Shard {
   return { ...side.shard, run: (statement) => read(side, one(statement)) }
 }
 
-/** Repeats a transaction that gave way to another. After the last attempt the controller reports the error. */
+/** Retries a transaction that lost a lock conflict. After the last attempt, the controller reports the error. */
 export async function write<Result>(
   { shard, schema }: Side,
   work: (isEnforced: boolean) => Steps<Result>,

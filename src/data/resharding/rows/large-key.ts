@@ -1,7 +1,7 @@
 /**
- * The copy of a key that fills more than a page. Source and target compare checksums chunk by chunk, and only rows that
- * differ are written. The chunks come from different snapshots, so a pass is exact only if the key was not written
- * meanwhile. Such a write logs the key again, and the pass in the pause meets none.
+ * Copies a key whose rows fill more than a page. Source and target compare checksums chunk by chunk, and only differing rows
+ * are written. The chunks come from different snapshots, so a pass is exact only if the key was not written meanwhile. Such a
+ * write logs the key again, and no writes happen during the final pass in the pause.
  */
 import { CorruptDataError, outcomeOf } from '../../../errors.ts'
 import type { Dialect } from '../../sharding/dialects.ts'

@@ -59,7 +59,10 @@ export async function copyChanges(copy: Copy): Promise<boolean> {
   return page.isLast
 }
 
-/** The first so many of these keys that fill at most a page. `isLarge`: the first alone fills more. */
+/**
+ * Returns the longest prefix of these keys that the adaptive page size allows. `isLarge` means that the first key alone
+ * exceeds a page.
+ */
 export function* fitting(
   copy: Copy,
   keys: readonly string[],
@@ -103,7 +106,7 @@ function* readPage(copy: Copy): Steps<Page | undefined> {
   }
 }
 
-/** By id: a change with a lower id can commit after the page was read. */
+/** Deletes by id rather than by range, because a change with a lower id can commit after the page was read. */
 function* acknowledge(
   source: Shard,
   { keys, changeIds }: Pick<Page, 'keys' | 'changeIds'>,
@@ -172,7 +175,7 @@ async function dropOutdated(copy: Copy, current: Keys): Promise<boolean> {
   return true
 }
 
-/** @returns `false`: a write during the pass has spoilt it, and the key is still in the log. */
+/** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
 async function copyLarge(copy: Copy, keys: Keys): Promise<boolean> {
   const source = copy.source.shard
   const [[key, bucket] = ['', 0]] = keys
@@ -182,7 +185,7 @@ async function copyLarge(copy: Copy, keys: Keys): Promise<boolean> {
       source.scope,
       key,
     )
-  // One entry replaces all that have committed, so that one pass answers any number of writes.
+  // One entry replaces all committed ones, so that one pass covers any number of writes.
   function* compact(): Steps<unknown> {
     yield ofKey('DELETE')
     yield noteKeys(source, 'change', keys)

@@ -12,7 +12,7 @@ import { deletePage } from './row-steps.ts'
 
 export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
 
-/** On SQLite. A primary key may contain NULL, except in a table without rowid. */
+/** Only SQLite needs these. Its primary keys may contain NULL, except in a table without rowid. */
 export function* rowIdOf({ shard, schema }: Side, table: string): Steps<readonly Field[]> {
   if (shard.dialect.name !== 'sqlite') return []
   const isWithoutRowid = (yield* ask(`SELECT 1 FROM pragma_index_info('${table}')`)).length > 0
@@ -75,7 +75,10 @@ export function* deleteKeys(
   }
 }
 
-/** Deletes one page of the rows of buckets that have left, or of the notes on those that stay. @returns whether that was all. */
+/**
+ * Deletes one page of the rows of buckets that have left, or of the copy records of those that stay.
+ * @returns whether it was the last page.
+ */
 export function* cleanUp(side: Side, layout: Layout, isEnforced: boolean): Steps<boolean> {
   const { sql, scope } = side.shard
   const { rows } = yield sql(

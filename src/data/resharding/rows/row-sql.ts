@@ -17,14 +17,14 @@ export type Field = Pick<Column, 'name' | 'type'>
 
 /** Some rows of one table. */
 export interface Selection {
-  /** Quoted. */
+  /** The quoted name of the table. */
   readonly table: string
   /** The stored columns, in the same order for source and target. */
   readonly fields: readonly Field[]
   readonly where: string
 }
 
-/** As a balanced tree: the engines limit the depth of an expression. */
+/** Joins the parts as a balanced tree, because the engines limit the depth of an expression. */
 export function joined(parts: readonly string[], operator: string): string {
   if (parts.length <= 8) return `(${parts.join(` ${operator} `)})`
   const halves = [parts.slice(0, parts.length >> 1), parts.slice(parts.length >> 1)]

@@ -158,7 +158,7 @@ export interface Walk {
   readonly whole: Selection
   readonly cursor: readonly Field[]
   after: readonly string[] | undefined
-  /** Of the next chunk. It adapts to the size of the rows. */
+  /** The row count of the next chunk, which adapts to the size of the rows. */
   rows: number
   isDone: boolean
 }

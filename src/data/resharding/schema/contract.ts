@@ -20,9 +20,9 @@ export interface Sequence {
   readonly column: string
   readonly increment: bigint
   readonly max: bigint
-  /** May the role call `setval`? */
+  /** Whether the role may call `setval`. */
   readonly maySet: boolean
-  /** May the role call `nextval`? */
+  /** Whether the role may call `nextval`. */
   readonly mayDraw: boolean
 }
 
@@ -36,10 +36,10 @@ export interface EngineSchema {
   readonly traits: readonly string[]
   /** Why rows cannot be moved safely, each with its remedy. */
   readonly obstacles: readonly string[]
-  /** Do triggers run for the mover's writes? They can change rows that it has written before. */
+  /** Whether triggers fire for the mover's writes. They can change rows that it wrote earlier. */
   readonly firesTriggers: boolean
   readonly sequences: readonly Sequence[]
-  /** On Postgres: does the mover write under `session_replication_role = replica`? */
+  /** Whether the mover writes under `session_replication_role = replica` on Postgres. */
   readonly isReplica?: boolean
 }
 
@@ -47,7 +47,7 @@ export interface Schema extends EngineSchema {
   readonly catalog: Catalog
   /** The sharded tables, each after those that it refers to as far as cycles allow. */
   readonly order: readonly string[]
-  /** The first so many of `order` include all tables that refer to themselves or to a later one. */
+  /** The length of the prefix of `order` that includes all tables that refer to themselves or to a later table. */
   readonly cyclic: number
 }
 

@@ -1,7 +1,7 @@
 /**
  * The mover on Postgres. `row_security = off` turns a policy that would hide rows into an error. The replica role skips
- * triggers, rules and foreign keys. Without the right to it, the owner of a table disables its triggers inside the
- * transaction, which no other session sees, and foreign keys stay enforced.
+ * triggers, rules and foreign keys. Without that privilege, the owner of a table disables its triggers inside the transaction,
+ * which no other session sees, and foreign keys stay enforced.
  */
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
@@ -105,7 +105,7 @@ const unskippable = (found: readonly Row[]): string[] =>
         `${hook} on ${relation} would run for moved rows; give moverDatabases the owner of the table, or a role that may set session_replication_role`,
     )
 
-/** Managed services grant this right in ways that the catalogue does not show, so it is tried. */
+/** Managed services grant this privilege in ways that the catalogue does not show, so try it. */
 const mayBeReplica = (shard: Shard): Promise<boolean> =>
   shard.read(ask(asReplica)).then(
     () => true,
