@@ -5,7 +5,7 @@
  * Not promised: lines whose file is deleted or truncated before they were read, unless rotation has left a copy beside it.
  */
 
-import { wordsOf } from '../data/search/analyzer.ts'
+import { tokenize } from '../data/search/analyzer.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../errors.ts'
 import {
   requireInteger,
@@ -165,7 +165,7 @@ function parseQuery(text: string, filter: LogFilter, nowMs: number, retainMs: nu
   if (trace !== undefined && !(typeof trace === 'string' && /^[\da-f]{32}$/i.test(trace))) {
     refuse('trace', trace, '32 hex digits')
   }
-  const words = [...new Set(wordsOf(`${text} ${trace ?? ''}`))]
+  const words = [...new Set(tokenize(`${text} ${trace ?? ''}`))]
   if (words.length > 32) refuse('text', text, 'at most 32 words')
   const sinceMs = Math.max(0, +since, nowMs - retainMs)
   return {

@@ -2,7 +2,7 @@
  * Feature hashing: the index of logs holds hashes of words, not words. Logs are full of ids that occur once; hashed, the
  * dictionary has a fixed size. A collision costs one chunk that is read in vain. The hashes are a format.
  */
-import { wordsOf } from '../data/search/analyzer.ts'
+import { tokenize } from '../data/search/analyzer.ts'
 
 const termsMax = 36 ** 4
 /** As the analyzer cuts them. */
@@ -45,7 +45,7 @@ export function extractTerms(lines: readonly string[]): string[] {
         if (code < 128 && isAlphanumeric[code] === 0) break
         bits |= code
       }
-      if (bits >= 128) for (const word of wordsOf(text.slice(start, at))) hashes.add(hashOf(word))
+      if (bits >= 128) for (const word of tokenize(text.slice(start, at))) hashes.add(hashOf(word))
       else if (at > start) hashes.add(hashOf(text, start, at))
     }
   }
@@ -74,7 +74,7 @@ export function wordFilter(words: readonly string[]): (raw: string) => boolean {
       const folded = text.toLowerCase()
       return words.every((word) => hasWord(folded, word))
     }
-    const lineWords = wordsOf(text)
+    const lineWords = tokenize(text)
     return words.every((word) => lineWords.includes(word))
   }
 }

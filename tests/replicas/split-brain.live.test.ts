@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { replication } from '../../src/data/index.ts'
 import { elect } from '../../src/data/replication/election.ts'
-import { postgresMember } from '../../src/data/replication/postgres/member.ts'
-import { routeTo } from '../../src/data/replication/route.ts'
+import { createPostgresMember } from '../../src/data/replication/postgres/member.ts'
+import { createRoute } from '../../src/data/replication/route.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { databaseAt, eventually, fixture, insert, names } from './fixture.ts'
 
@@ -13,7 +13,7 @@ async function inFirstTerm() {
   const { runtime } = servers.node()
   const settings = { names, confirmedBy: 1, ttlMs: 120_000, address: undefined }
   const member = (name: string, database = databaseAt(servers.server(name).url)) =>
-    postgresMember(runtime, database, { ...settings, name })
+    createPostgresMember(runtime, database, { ...settings, name })
   const group = { ...settings, name: 'orders', server: (name: string) => member(name) }
   const electAmong = async (voters: string, term: number) =>
     elect(group, await Promise.all([...voters].map((name) => member(name).status())), term)
@@ -25,7 +25,7 @@ async function inFirstTerm() {
     await standby.follow(term, address(primary))
   }
   const store = (id: number, primary: string, term: number, ttlMs = settings.ttlMs) =>
-    routeTo(runtime, { ...group, ttlMs }, primary, term).transaction(insert(id), {})
+    createRoute(runtime, { ...group, ttlMs }, primary, term).transaction(insert(id), {})
   await electAmong('abc', 1)
   await Promise.all([attach('b', 'a', 1), attach('c', 'a', 1)])
   return { ...servers, member, electAmong, address, attach, store }
@@ -84,14 +84,14 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'split brain', () =>
       },
     })
     await Promise.all([slow.seal(2), member('c').seal(2)])
-    const leading = slow.lead(2)
+    const leading = slow.promote(2)
     await eventually(() => wake).toBeDefined()
     await electAmong('abc', 3)
     wake?.()
     await expect(leading).rejects.toThrow()
     await server('b').kill()
     await server('b').restart()
-    await expect(member('b').lead(2)).rejects.toThrow('has promised term 3')
+    await expect(member('b').promote(2)).rejects.toThrow('has promised term 3')
     await expect(member('b').seal(3)).rejects.toThrow('has promised term 3')
     await expect(member('c').follow(2, address('b'))).rejects.toThrow('has promised term 3')
     expect(await sql('b', 'SELECT pg_is_in_recovery()')).toEqual(['t'])
@@ -102,7 +102,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'split brain', () =>
     const [b, c] = [member('b'), member('c')]
     await b.seal(2)
     await sql('a', 'INSERT INTO orders SELECT generate_series(1, 100)')
-    await Promise.all([b.lead(2), c.seal(2), member('a').seal(2)])
+    await Promise.all([b.promote(2), c.seal(2), member('a').seal(2)])
     await c.follow(2, address('b'))
     expect(await c.status()).toMatchObject({ logTerm: 1, following: 'joining' })
     expect((await b.progress(2)).standbys).toEqual([])

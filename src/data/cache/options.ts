@@ -17,7 +17,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Versioned } from '../../ports/schema.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
-import type { CopiesOptions } from '../keyspace/placement.ts'
+import type { ReplicaPlacement } from '../keyspace/placement.ts'
 import { type Eviction, requireEviction } from './eviction.ts'
 
 export type Load<Value> = (key: string, options: Required<Waiting>) => Promise<Value>
@@ -34,7 +34,7 @@ export type Saves<Given, Read> =
   | { readonly save?: Save<Given>; readonly saveEveryMs?: undefined }
   | { readonly save: Save<Read>; readonly saveEveryMs: number }
 
-export interface CacheOptions<Value> extends Versioned<Value>, Partial<CopiesOptions> {
+export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPlacement> {
   /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */
   readonly codec?: Codec
   /**

@@ -5,19 +5,19 @@ import { requireOneOf } from '../../ports/arguments.ts'
 import type { CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { type CopiesOptions, placementOf } from './placement.ts'
+import { type ReplicaPlacement, validatePlacement } from './placement.ts'
 
 const loadStore = lazyModule(() => import('./replicated-cache.ts'))
 
 /** Returns a function that opens the store, or `undefined` if the cache has neither option. */
 export function replicatedStoreOpener(
   node: HoldfastNode,
-  settings: Partial<CopiesOptions> & { readonly name: string; readonly coherence?: string },
+  settings: Partial<ReplicaPlacement> & { readonly name: string; readonly coherence?: string },
   timeoutMs: number,
 ): (() => Promise<CacheStore>) | undefined {
   const { name, members, copies, coherence = 'invalidate' } = settings
   if (members === undefined && copies === undefined) return undefined
-  const placement = placementOf(`the cache "${name}"`, settings)
+  const placement = validatePlacement(`the cache "${name}"`, settings)
   requireOneOf(`with copies, coherence of the cache "${name}"`, coherence, ['invalidate'])
   return async () =>
     (await loadStore()).openReplicatedCache(node, name, { ...placement, timeoutMs })

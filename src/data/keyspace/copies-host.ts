@@ -11,13 +11,18 @@ import type { Vector } from '../../protocols/keyspace/vector.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
-import { type CopyFile, openCopyFile } from './copy-file.ts'
-import { type CopyHealth, copyHealth } from './copy-health.ts'
-import { type Multiplexer, multiplexer, type ShardEvent, type ShardMessage } from './multiplexer.ts'
-import { layoutOf, shardsOf } from './placement.ts'
+import { openReplicaFile, type ReplicaFile } from './copy-file.ts'
+import { monitorReplicas, type ReplicaHealth } from './copy-health.ts'
+import {
+  createMultiplexer,
+  type Multiplexer,
+  type ShardEvent,
+  type ShardMessage,
+} from './multiplexer.ts'
+import { assignShards, encodeLayout } from './placement.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
-export interface CopiesHost extends Pick<CopyHealth, 'filled'> {
+export interface ReplicaHost extends Pick<ReplicaHealth, 'filled'> {
   shardOf(key: string): number
   request(shard: number, request: Request, signal: AbortSignal | undefined): Promise<Answer>
   position(): readonly Vector[]
@@ -31,29 +36,29 @@ const everyMs = 1_000
 const handOverMs = 500
 
 /** @param onFatalError is called if the file can never be written again. */
-export async function openCopies(
+export async function openReplicaHost(
   node: HoldfastNode,
   definition: StoreDefinition,
-  failed: (error: unknown) => void,
-): Promise<CopiesHost> {
+  onFatalError: (error: unknown) => void,
+): Promise<ReplicaHost> {
   const { kind, name, folder, members } = definition
   const hasFile = folder !== undefined && members.includes(node.runtime.identity.process)
-  const file = hasFile ? await openCopyFile(node, folder, [kind, name]) : undefined
+  const file = hasFile ? await openReplicaFile(node, folder, [kind, name]) : undefined
   try {
-    const machines = machinesOf(node, definition, await file?.load(layoutOf(definition)))
-    return await hostOf(node, definition, { machines, file, failed })
+    const machines = createMachines(node, definition, await file?.load(encodeLayout(definition)))
+    return await createHost(node, definition, { machines, file, onFatalError })
   } catch (error) {
     await file?.close()
     throw error
   }
 }
 
-function machinesOf(
+function createMachines(
   { runtime: { clock, identity, random } }: HoldfastNode,
   definition: StoreDefinition,
   stored: ReadonlyMap<number, Stored> | undefined,
 ): readonly KeyspaceMachine[] {
-  const shards = shardsOf(definition)
+  const shards = assignShards(definition)
   const { sizeMax = 268_435_456, copies, timeoutMs } = definition
   return shards.map((members, shard) =>
     keyspaceMachine({
@@ -73,17 +78,17 @@ function machinesOf(
   )
 }
 
-interface Pieces {
+interface HostParts {
   readonly machines: readonly KeyspaceMachine[]
-  readonly file: CopyFile | undefined
-  failed(error: unknown): void
+  readonly file: ReplicaFile | undefined
+  onFatalError(error: unknown): void
 }
 
-async function hostOf(
+async function createHost(
   node: HoldfastNode,
   definition: StoreDefinition,
-  { machines, file, failed }: Pieces,
-): Promise<CopiesHost> {
+  { machines, file, onFatalError }: HostParts,
+): Promise<ReplicaHost> {
   const { kind, name } = definition
   const { clock, timers } = node.runtime
   const calls = new Map<number, { answer(answer: Answer): void; cancel(): void }>()
@@ -94,7 +99,7 @@ async function hostOf(
     failedEvent: 'copyNotWritten',
   })
   let isClosed = false
-  let ids = 0
+  let lastId = 0
   const isStoredReady = machines.map((machine) => machine.status().isReady)
 
   async function store(shard: number, stored: Stored): Promise<void> {
@@ -107,7 +112,7 @@ async function hostOf(
       } catch (error) {
         if (isClosed) return
         writes.failed(error)
-        if (outcomeOf(error) === 'invalid') return failed(error)
+        if (outcomeOf(error) === 'invalid') return onFatalError(error)
         await sleep(timers, everyMs, { background: true })
       }
     }
@@ -116,16 +121,16 @@ async function hostOf(
 
   const host = await hostMachine<Multiplexer, ShardMessage, ShardEvent>(node, {
     ...{ kind, name, transport: 'streams', addressing: 'process' },
-    create: () => multiplexer(definition, machines),
+    create: () => createMultiplexer(definition, machines),
     event([shard, event]) {
       if (event.type === 'write') void store(shard, event)
       else calls.get(event.id)?.answer(event)
     },
   })
-  const withdraw = node.observer.snapshot(`copies/${kind}/${name}`, () =>
-    shardsOf(definition).map((members, shard) => ({ members, ...machines[shard]?.status() })),
+  const unpublish = node.observer.snapshot(`copies/${kind}/${name}`, () =>
+    assignShards(definition).map((members, shard) => ({ members, ...machines[shard]?.status() })),
   )
-  const health = copyHealth(node, definition, {
+  const health = monitorReplicas(node, definition, {
     machines,
     registered: host.peers.current,
     isStoring: () =>
@@ -140,12 +145,12 @@ async function hostOf(
     awaited: () => [...new Set(machines.flatMap((machine) => machine.status().awaited))],
     request: (shard, request, signal) =>
       new Promise((resolve) => {
-        const id = ++ids
+        const id = ++lastId
         const cancel = (): void => host.run(() => machines[shard]?.cancel(id))
-        function answer(answered: Answer): void {
+        function answer(response: Answer): void {
           calls.delete(id)
           signal?.removeEventListener('abort', cancel)
-          resolve(answered)
+          resolve(response)
         }
         calls.set(id, { answer, cancel })
         signal?.addEventListener('abort', cancel)
@@ -161,7 +166,7 @@ async function hostOf(
       health.close()
       isClosed = true
       for (const { cancel } of calls.values()) cancel()
-      withdraw()
+      unpublish()
       await Promise.all([host.close(), file?.close()])
     },
   }

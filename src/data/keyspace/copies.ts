@@ -17,8 +17,8 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CopiesHost } from './copies-host.ts'
-import { shardsOf } from './placement.ts'
+import type { ReplicaHost } from './copies-host.ts'
+import { assignShards } from './placement.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
 export interface CallOptions {
@@ -29,7 +29,7 @@ export interface CallOptions {
   readonly shard?: number
 }
 
-export interface Copies extends Part {
+export interface ReplicatedStore extends Part {
   /** A member that starts empty waits here until it has the data of the running members. */
   start(): Promise<void>
   /** Resolves with an `ok` or `conflict` response, and throws for any other. */
@@ -37,10 +37,13 @@ export interface Copies extends Part {
   position(): readonly Vector[]
 }
 
-const hostCode = lazyModule(() => import('./copies-host.ts'))
+const loadHost = lazyModule(() => import('./copies-host.ts'))
 const callsMax = 10_000
 
-export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Copies {
+export function createReplicatedStore(
+  node: HoldfastNode,
+  definition: StoreDefinition,
+): ReplicatedStore {
   const subject = `the ${definition.kind} "${definition.name}"`
   const inFlight = new Set<Promise<Answer>>()
   const lifecycle = createLifecycle(subject, {
@@ -53,11 +56,11 @@ export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Cop
     },
   })
   const { stopping } = lifecycle
-  const opened = openOnce<CopiesHost>(async () => {
+  const opened = openOnce<ReplicaHost>(async () => {
     try {
-      const { openCopies } = await hostCode()
+      const { openReplicaHost } = await loadHost()
       // The host has reported the error, and every later call gets it.
-      return await openCopies(
+      return await openReplicaHost(
         node,
         definition,
         (error) => void lifecycle.end(error as Error).catch(() => {}),
@@ -68,12 +71,12 @@ export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Cop
     }
   })
 
-  function open(): Promise<CopiesHost> {
+  function open(): Promise<ReplicaHost> {
     stopping.throwIfAborted()
     return opened()
   }
 
-  function errorOf({ status }: Answer, signal: AbortSignal | undefined): unknown {
+  function toError({ status }: Answer, signal: AbortSignal | undefined): unknown {
     if (status === 'full')
       return new LimitExceededError(`${subject} is full, or the key has too many siblings`)
     if (status === 'unknown')
@@ -90,30 +93,36 @@ export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Cop
   }
 
   return {
-    async call(request, { signal, atLeast, shard: given } = {}) {
+    async call(request, { signal, atLeast, shard: targetShard } = {}) {
       if (signal?.aborted) throw abortedWaitError(signal)
       const host = opened.current ?? (await untilAborted(open(), signal))
       stopping.throwIfAborted()
       if (inFlight.size >= callsMax)
         throw new LimitExceededError(`${callsMax} calls of ${subject} are in flight already`)
-      const shard = given ?? host.shardOf(request.key)
-      const asked = atLeast === undefined ? request : { ...request, atLeast: atLeast[shard] }
-      const answering = host.request(shard, asked, signal)
-      inFlight.add(answering)
-      const answer = await answering
-      inFlight.delete(answering)
-      if (answer.status === 'ok' || answer.status === 'conflict') return answer
-      throw errorOf(answer, signal)
+      const shard = targetShard ?? host.shardOf(request.key)
+      const shardRequest = atLeast === undefined ? request : { ...request, atLeast: atLeast[shard] }
+      const pending = host.request(shard, shardRequest, signal)
+      inFlight.add(pending)
+      const response = await pending
+      inFlight.delete(pending)
+      if (response.status === 'ok' || response.status === 'conflict') return response
+      throw toError(response, signal)
     },
     position: () =>
-      opened.current?.position() ?? shardsOf(definition).map(({ length }) => zeroVector(length)),
+      opened.current?.position() ??
+      assignShards(definition).map(({ length }) => zeroVector(length)),
     ...lifecycle.running,
     start: async () => (await open()).filled(stopping),
   }
 }
 
 /** Registers the store as a separate part, for a feature that already has its own. */
-export function copiesOf(node: HoldfastNode, definition: StoreDefinition): Copies {
+export function getReplicatedStore(
+  node: HoldfastNode,
+  definition: StoreDefinition,
+): ReplicatedStore {
   const { kind, name } = definition
-  return node.part(`copies of ${kind}`, name, definition, () => copiesPart(node, definition))
+  return node.part(`copies of ${kind}`, name, definition, () =>
+    createReplicatedStore(node, definition),
+  )
 }

@@ -8,7 +8,7 @@ import type { Entry, Stored } from '../../protocols/keyspace/contract.ts'
 import { pagesOf } from '../../protocols/keyspace/exchange.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 
-export interface CopyFile {
+export interface ReplicaFile {
   /** Loads the state of each shard, and fences all other writers of the file. */
   load(layout: string): Promise<Map<number, Stored>>
   /** Safe to repeat. @throws {ConfigurationError} another process has loaded the file. */
@@ -27,11 +27,11 @@ const batchSize = 262_144
 const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
 
 /** @param names the kind of the feature and its name. */
-export async function openCopyFile(
+export async function openReplicaFile(
   { runtime, namespace, encryption }: HoldfastNode,
   folder: string,
   names: readonly string[],
-): Promise<CopyFile> {
+): Promise<ReplicaFile> {
   const { process, incarnation } = runtime.identity
   const path = `${folder}/${[namespace, ...names, process].map(encodeURIComponent).join('+')}.db`
   await runtime.disk.makeDirectory(folder)
@@ -41,8 +41,8 @@ export async function openCopyFile(
     expect: 1,
   }
 
-  async function rowsOf(mode: 'read' | 'write', one: SqlStatement) {
-    return (await file.run({ mode, statements: [one] })).results[0]?.rows ?? []
+  async function queryRows(mode: 'read' | 'write', query: SqlStatement) {
+    return (await file.run({ mode, statements: [query] })).results[0]?.rows ?? []
   }
 
   async function commit(...statements: SqlStatement[]): Promise<void> {
@@ -83,7 +83,7 @@ export async function openCopyFile(
     const entries: Entry[] = []
     const outdated: Entry[] = []
     for (let after: SqlValue | undefined = ''; after !== undefined; ) {
-      const rows = await rowsOf('read', statement(sql, shard, after))
+      const rows = await queryRows('read', statement(sql, shard, after))
       for (const row of rows) {
         const [key, text] = [JSON.parse(String(row.key)) as string, String(row.versions)]
         const entry: Entry = [key, JSON.parse(encryption.decrypt(text, [...names, key]))]
@@ -99,7 +99,7 @@ export async function openCopyFile(
   async function load(layout: string): Promise<Map<number, Stored>> {
     const takeOver = `INSERT INTO owner VALUES (1, ?1, ?2) ON CONFLICT (id)
       DO UPDATE SET incarnation = iif(layout = ?1, ?2, incarnation) RETURNING layout`
-    const [owner] = await rowsOf('write', statement(takeOver, layout, incarnation))
+    const [owner] = await queryRows('write', statement(takeOver, layout, incarnation))
     if (owner?.layout !== layout) {
       throw new ConfigurationError(
         `the copies are defined on ${layout}; expected ${owner?.layout}, as in ${path}. Members and copies cannot change`,
@@ -107,7 +107,7 @@ export async function openCopyFile(
     }
     await commit(statement('DELETE FROM staged'))
     const stored = new Map<number, Stored>()
-    for (const row of await rowsOf('read', statement('SELECT shard, header FROM headers'))) {
+    for (const row of await queryRows('read', statement('SELECT shard, header FROM headers'))) {
       const shard = Number(row.shard)
       stored.set(shard, {
         header: JSON.parse(String(row.header)),

@@ -10,14 +10,14 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
-export interface CopyHealth {
+export interface ReplicaHealth {
   /** Resolves when the replicas are synchronized and stored, or when the running members have nothing more to send. */
   filled(signal: AbortSignal): Promise<void>
   handOver(untilMs: number): Promise<void>
   close(): void
 }
 
-export interface WatchedCopies {
+export interface MonitorOptions {
   readonly machines: readonly KeyspaceMachine[]
   registered(): readonly Peer[]
   /** Returns whether a shard is ready in memory but not yet in the file. */
@@ -32,15 +32,15 @@ const stallMs = 10_000
 const skewMaxMs = 10_000
 const remindMs = 600_000
 
-export function copyHealth(
+export function monitorReplicas(
   node: HoldfastNode,
   { kind, name }: StoreDefinition,
-  { machines, registered, isStoring }: WatchedCopies,
-): CopyHealth {
+  { machines, registered, isStoring }: MonitorOptions,
+): ReplicaHealth {
   const { clock, timers } = node.runtime
   const fields = { kind, name }
   const task = `the synchronization of the ${kind} "${name}"`
-  const filling = trackOutage(node, { task, fields, failedEvent: 'copyNotReady' })
+  const syncOutage = trackOutage(node, { task, fields, failedEvent: 'copyNotReady' })
   const awaited = () => [...new Set(machines.flatMap((machine) => machine.status().awaited))]
   const running = (members: readonly string[]): string[] =>
     members.filter((member) => registered().some(({ process }) => process === member))
@@ -56,10 +56,10 @@ export function copyHealth(
   }
 
   const reportNotReady = (): void =>
-    filling.failed(new UnavailableError(`it waits for ${awaited().join(', ')}`))
+    syncOutage.failed(new UnavailableError(`it waits for ${awaited().join(', ')}`))
 
   function check(): void {
-    if (awaited().length === 0) filling.recovered()
+    if (awaited().length === 0) syncOutage.recovered()
     else if (hasStalled()) reportNotReady()
     const latest = Math.max(...machines.flatMap((machine) => machine.status().vector))
     const aheadMs = Math.round(latest / 1_000 - clock.wallMs())

@@ -26,14 +26,14 @@ import { requireVersioned, type VersionedOptions, versionedValues } from '../../
 import type { Answer, Consistency } from '../../protocols/keyspace/contract.ts'
 import { isVector, type Vector } from '../../protocols/keyspace/vector.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { type Copies, copiesPart } from './copies.ts'
-import { type CopiesOptions, placementOf } from './placement.ts'
+import { createReplicatedStore, type ReplicatedStore } from './copies.ts'
+import { type ReplicaPlacement, validatePlacement } from './placement.ts'
 
 export type { Consistency }
 
 export interface KeyspaceOptions<Value, Input = unknown>
   extends VersionedOptions<Value, Input>,
-    CopiesOptions {
+    ReplicaPlacement {
   /** The directory in which each member keeps its file. It must survive restarts. */
   readonly folder: string
   /** The default consistency level of calls. */
@@ -150,7 +150,7 @@ export function keyspace<Value>(
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, keyspaceNames)
   checkOptionNames(node, `quorum of ${subject}`, options.quorum, quorumNames)
-  const placement = placementOf(subject, options)
+  const placement = validatePlacement(subject, options)
   const { folder, quorum, merge, sizeMax, timeoutMs = 5_000 } = options
   requireText(`folder of ${subject}`, folder, 1_000)
   requireOneOf(`consistency of ${subject}`, options.consistency, consistencies)
@@ -166,15 +166,15 @@ export function keyspace<Value>(
   const settings = { folder, quorum, sizeMax, timeoutMs, keepsSiblings: merge !== undefined }
   const definition = { kind: 'keyspace', name, ...placement, ...settings }
   return node.part('keyspace', name, options, () =>
-    keyspacePart(node, subject, options, copiesPart(node, definition)),
+    createKeyspacePart(node, subject, options, createReplicatedStore(node, definition)),
   )
 }
 
-function keyspacePart<Value>(
+function createKeyspacePart<Value>(
   node: HoldfastNode,
   subject: string,
   options: KeyspaceOptions<Value>,
-  { call, position, ...part }: Copies,
+  { call, position, ...part }: ReplicatedStore,
 ): Keyspace<Value> & Part {
   const valueSubject = `a value of ${subject}`
   const callSubject = `a call of ${subject}`
@@ -193,11 +193,15 @@ function keyspacePart<Value>(
     )
   }
 
-  function checked(key: string, given: KeyspaceCallOptions | undefined, allowed = consistencies) {
+  function resolveCall(
+    key: string,
+    callOptions: KeyspaceCallOptions | undefined,
+    allowed = consistencies,
+  ) {
     requireText('key', key, 512)
-    requireOptions('options of the call', given)
-    checkOptionNames(node, callSubject, given, callNames)
-    const { consistency = options.consistency, signal, atLeast } = given ?? {}
+    requireOptions('options of the call', callOptions)
+    checkOptionNames(node, callSubject, callOptions, callNames)
+    const { consistency = options.consistency, signal, atLeast } = callOptions ?? {}
     requireOneOf('consistency', consistency, allowed)
     return {
       consistency,
@@ -214,9 +218,9 @@ function keyspacePart<Value>(
     return text
   }
 
-  async function decode(answer: Answer): Promise<Value | undefined> {
+  async function decode(response: Answer): Promise<Value | undefined> {
     let merged: Value | undefined
-    for (const text of answer.values) {
+    for (const text of response.values) {
       const value = await values.read(JSON.parse(text))
       merged = merged === undefined ? value : merge(merged, value)
     }
@@ -225,16 +229,16 @@ function keyspacePart<Value>(
 
   return {
     ...part,
-    async get(key, given) {
-      const how = checked(key, given)
-      return decode(await call({ key, consistency: how.consistency }, how))
+    async get(key, callOptions) {
+      const resolved = resolveCall(key, callOptions)
+      return decode(await call({ key, consistency: resolved.consistency }, resolved))
     },
-    async set(key, value, given) {
-      const how = checked(key, given)
-      await call({ key, consistency: how.consistency, value: await encode(value) }, how)
+    async set(key, value, callOptions) {
+      const resolved = resolveCall(key, callOptions)
+      await call({ key, consistency: resolved.consistency, value: await encode(value) }, resolved)
     },
-    async update(key, change, given) {
-      const { consistency, signal, atLeast } = checked(key, given, weaker)
+    async update(key, change, callOptions) {
+      const { consistency, signal, atLeast } = resolveCall(key, callOptions, weaker)
       requireFunction('change', change)
       requireFunction(`merge of ${subject}, which update needs,`, options.merge)
       const read = await call({ key, consistency }, { signal, atLeast })
@@ -242,9 +246,9 @@ function keyspacePart<Value>(
       const replaces = read.position
       await call({ key, consistency, value, replaces, atLeast: replaces }, { signal })
     },
-    async delete(key, given) {
-      const how = checked(key, given)
-      await call({ key, consistency: how.consistency, value: null }, how)
+    async delete(key, callOptions) {
+      const resolved = resolveCall(key, callOptions)
+      await call({ key, consistency: resolved.consistency, value: null }, resolved)
     },
     position: () =>
       position()

@@ -9,21 +9,21 @@ import type {
 } from '../../protocols/keyspace/contract.ts'
 import type { Machine, Outgoing } from '../../protocols/machine.ts'
 import { isMessage } from './message-shape.ts'
-import { type CopiesOptions, layoutOf } from './placement.ts'
+import { encodeLayout, type ReplicaPlacement } from './placement.ts'
 
 export type ShardMessage = readonly [layout: string, shard: number, message: KeyspaceMessage]
 export type ShardEvent = readonly [shard: number, event: KeyspaceEvent]
 export type Multiplexer = Machine<ShardMessage, ShardEvent>
 
-export function multiplexer(
-  placement: CopiesOptions,
+export function createMultiplexer(
+  placement: ReplicaPlacement,
   shards: readonly KeyspaceMachine[],
 ): Multiplexer {
-  const layout = layoutOf(placement)
+  const layout = encodeLayout(placement)
   return {
-    receive(nowMs, from, [theirs, shard, message]) {
-      if (theirs !== layout)
-        throw new ConfigurationError(`"${from}" has copies on ${theirs}; expected ${layout}`)
+    receive(nowMs, from, [peerLayout, shard, message]) {
+      if (peerLayout !== layout)
+        throw new ConfigurationError(`"${from}" has copies on ${peerLayout}; expected ${layout}`)
       if (!isMessage(message, placement.copies))
         throw new InvalidArgumentError(`"${from}" has sent a malformed message`)
       shards[shard]?.receive(nowMs, from, message)

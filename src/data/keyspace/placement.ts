@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireList, requireText } from '../../ports/arguments.ts'
 
-export interface CopiesOptions {
+export interface ReplicaPlacement {
   /** The `process` names of the 1 to 32 nodes that keep the data. Every other process can call them. */
   readonly members: readonly string[]
   /** The replication factor: 1 to 7, and at most the number of members. */
@@ -13,8 +13,11 @@ export interface CopiesOptions {
 }
 
 /** @returns the members in order. @throws {InvalidArgumentError} */
-export function placementOf(subject: string, options: Partial<CopiesOptions>): CopiesOptions {
-  const { members, copies } = options as CopiesOptions
+export function validatePlacement(
+  subject: string,
+  options: Partial<ReplicaPlacement>,
+): ReplicaPlacement {
+  const { members, copies } = options as ReplicaPlacement
   requireList(`members of ${subject}`, members, 32)
   for (const [index, member] of members.entries()) {
     requireText(`a member of ${subject}`, member, 200)
@@ -31,11 +34,14 @@ export function placementOf(subject: string, options: Partial<CopiesOptions>): C
  * Returns the members of each shard. There is one shard if all members hold all keys. Otherwise each member starts a shard,
  * which it shares with the members after it.
  */
-export function shardsOf({ members, copies }: CopiesOptions): readonly (readonly string[])[] {
+export function assignShards({
+  members,
+  copies,
+}: ReplicaPlacement): readonly (readonly string[])[] {
   if (copies === members.length) return [members]
   return members.map((_, first) => [...members, ...members].slice(first, first + copies))
 }
 
 /** The layout is stored and sent, so that processes with different definitions never count each other in a quorum. */
-export const layoutOf = ({ members, copies }: CopiesOptions): string =>
+export const encodeLayout = ({ members, copies }: ReplicaPlacement): string =>
   `${copies} of ${JSON.stringify(members)}`

@@ -8,8 +8,8 @@ import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Request } from '../../protocols/keyspace/contract.ts'
 import { join, type Vector } from '../../protocols/keyspace/vector.ts'
-import { copiesOf } from './copies.ts'
-import type { CopiesOptions } from './placement.ts'
+import { getReplicatedStore } from './copies.ts'
+import type { ReplicaPlacement } from './placement.ts'
 
 /** The fill lease is the tag of the slot, so any other write revokes it. */
 interface Slot extends CacheAnswer {
@@ -20,11 +20,11 @@ interface Slot extends CacheAnswer {
 export async function openReplicatedCache(
   node: HoldfastNode,
   name: string,
-  options: CopiesOptions & { readonly timeoutMs: number },
+  options: ReplicaPlacement & { readonly timeoutMs: number },
 ): Promise<CacheStore> {
   const quorum = { read: Math.ceil(options.copies / 2), write: 1 }
   const definition = { ...options, kind: 'cache', name, quorum, evicts: true, sizeMax: 67_108_864 }
-  const { call, position, start } = copiesOf(node, definition)
+  const { call, position, start } = getReplicatedStore(node, definition)
   await start()
 
   /** Stores how long before the slot the value and the lease expire, so that only the members' clocks matter. */

@@ -2,10 +2,10 @@
  * The definition of a replicated store, which its part and its host share.
  */
 import type { KeyspaceSettings } from '../../protocols/keyspace/contract.ts'
-import type { CopiesOptions } from './placement.ts'
+import type { ReplicaPlacement } from './placement.ts'
 
 export interface StoreDefinition
-  extends CopiesOptions,
+  extends ReplicaPlacement,
     Pick<KeyspaceSettings, 'timeoutMs' | 'quorum' | 'keepsSiblings' | 'sizeMax' | 'evicts'> {
   readonly kind: string
   readonly name: string

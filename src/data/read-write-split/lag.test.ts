@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ReplicaLag } from './lag.ts'
-import { includes, parsePosition, positionOf, positionText } from './position.ts'
+import { formatPosition, includes, parsePosition, parsePositionRow } from './position.ts'
 
 const at = (lsn: number, timeline = 1) => parsePosition(`v1.timeline-${timeline}.lsn-${lsn}`)
 
@@ -24,7 +24,8 @@ it('RW-2: a longer log of an older timeline does not include a write', () => {
 })
 
 it('RW-2: GTIDs are compared in each domain, whichever server wrote them', () => {
-  const gtids = (position: string) => parsePosition(positionText(positionOf([{ position }])))
+  const gtids = (position: string) =>
+    parsePosition(formatPosition(parsePositionRow([{ position }])))
   expect(includes(gtids('0-2-10,1-2-5'), gtids('0-7-9,1-7-5'))).toBe(true)
   expect(includes(gtids('0-1-99'), gtids('0-1-9,1-1-1'))).toBe(false)
   expect(includes(gtids(''), gtids('0-1-1'))).toBe(false)

@@ -18,14 +18,14 @@ export function includes(position: Position, other: Position): boolean {
 }
 
 /** Returns text such as `v1.timeline-1.lsn-24156800`, which needs no escaping in a cookie or URL. This format must not change. */
-export function positionText(position: Position): string {
+export function formatPosition(position: Position): string {
   return ['v1', ...[...position].map((counter) => counter.join('-'))].join('.')
 }
 
 /** @throws {InvalidArgumentError} */
 export function parsePosition(text: string): Position {
   if (typeof text === 'string' && /^v1(\.\w{1,10}-\d{1,20}){0,100}$/.test(text)) {
-    return countersOf(text.split('.').slice(1))
+    return parseCounters(text.split('.').slice(1))
   }
   throw new InvalidArgumentError(
     `atLeast is ${shownValue(text)}; expected a position that write() gave`,
@@ -33,13 +33,13 @@ export function parsePosition(text: string): Position {
 }
 
 /** A GTID has the id of a server in the middle. */
-function countersOf(texts: readonly string[]): Position {
+function parseCounters(texts: readonly string[]): Position {
   const parts = texts.filter((text) => text !== '').map((text) => text.split('-'))
   return new Map(parts.map(([counter = '', ...rest]) => [counter, BigInt(rest.at(-1) ?? 0)]))
 }
 
 /** Reads MySQL's `uuid:1-5:8-9:tag:1,uuid:1-3`. An interval is named by its start, so a gap never counts as applied. */
-function intervalsOf(gtidSet: string): Position {
+function parseGtidSet(gtidSet: string): Position {
   const counters = new Map<string, bigint>()
   for (const ofServer of gtidSet.split(',')) {
     const [uuid, ...parts] = ofServer.trim().split(':')
@@ -60,10 +60,10 @@ const shortName = (text: string): string =>
     .toString(36)
 
 /** Reads the answer to one of the `PositionQueries`. */
-export function positionOf([row]: PartAnswer['rows']): Position {
+export function parsePositionRow([row]: PartAnswer['rows']): Position {
   if (row !== undefined) {
     const text = String(row.position)
-    return text.includes(':') ? intervalsOf(text) : countersOf(text.split(','))
+    return text.includes(':') ? parseGtidSet(text) : parseCounters(text.split(','))
   }
   throw new UnavailableError(
     'the server does not have its configured role (primary or replica), or has no binary log with GTIDs',
@@ -82,7 +82,7 @@ export interface PositionQueries {
   rows(tx: unknown, text: string): Promise<PartAnswer['rows']>
 }
 
-type Queryable<Answer> = { query(statement: string | object): Promise<Answer> }
+type Queryable<Result> = { query(statement: string | object): Promise<Result> }
 
 // At the start of a page the insert position lies behind a header of 24 bytes, where no replica gets without more writes.
 const onPrimary = (lsn: string): string => `SELECT concat(

@@ -18,18 +18,18 @@ import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
-import { draining, inFlight } from '../replication/in-flight.ts'
-import { requireServer, reservedConnection } from '../replication/reserved-connection.ts'
+import { createDrainingLifecycle, trackInFlight } from '../replication/in-flight.ts'
+import { requireServer, reserveConnection } from '../replication/reserved-connection.ts'
 import {
+  formatPosition,
   mariadbPositions,
   parsePosition,
-  positionOf,
-  positionText,
+  parsePositionRow,
   postgresPositions,
   primaryOnly,
 } from './position.ts'
-import { readRouter } from './reads.ts'
-import { answerMs, type PoolSettings, ReplicaPool } from './replica-pool.ts'
+import { createReadRouter } from './reads.ts'
+import { type PoolSettings, probeTimeoutMs, ReplicaPool } from './replica-pool.ts'
 
 export interface ReadWriteSplitOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
@@ -114,11 +114,11 @@ export function readWriteSplit<Tx>(
   const queries = primary.dialect === 'postgres' ? postgresPositions : mariadbPositions
   const settings = { name, primary, replicas, weights, lagMaxMs, queries }
   return node.part('read-write split', name, options, () =>
-    splitPart(node, settings, primaryReadsMax),
+    createSplitPart(node, settings, primaryReadsMax),
   )
 }
 
-function splitPart<Tx>(
+function createSplitPart<Tx>(
   node: HoldfastNode,
   settings: PoolSettings<Tx>,
   primaryReadsMax: number,
@@ -126,11 +126,11 @@ function splitPart<Tx>(
   const { runtime, observer } = node
   const { name, primary, queries } = settings
   const pool = new ReplicaPool(node, settings)
-  const route = readRouter(node, pool, settings, primaryReadsMax)
+  const route = createReadRouter(node, pool, settings, primaryReadsMax)
   const subject = `the read-write split "${name}"`
   const callSubject = `a call of ${subject}`
-  const calls = inFlight(subject)
-  const withdraw = observer.snapshot(`replicas/${name}`, () => {
+  const calls = trackInFlight(subject)
+  const unpublish = observer.snapshot(`replicas/${name}`, () => {
     const nowMs = runtime.clock.monotonicMs()
     return pool.replicas.map(({ name, lag }) => ({
       name,
@@ -142,9 +142,11 @@ function splitPart<Tx>(
   /** Never fails: a write that has committed must not look as if it had not. */
   async function position(): Promise<string> {
     // Use a new connection, because that of the health checks may still lead to the primary from before a failover.
-    const connection = reservedConnection(runtime, primary)
-    const asked = connection.use(answerMs, (ask) => ask(queries.written).then(positionOf))
-    return positionText(await asked.catch(() => primaryOnly).finally(connection.close))
+    const connection = reserveConnection(runtime, primary)
+    const pending = connection.use(probeTimeoutMs, (query) =>
+      query(queries.written).then(parsePositionRow),
+    )
+    return formatPosition(await pending.catch(() => primaryOnly).finally(connection.close))
   }
 
   return {
@@ -166,8 +168,8 @@ function splitPart<Tx>(
       const atLeast = options?.atLeast === undefined ? undefined : parsePosition(options.atLeast)
       return calls.run(options?.signal, (signal) => route({ work, atLeast, signal }))
     },
-    ...draining(subject, runtime.timers, calls, () => {
-      withdraw()
+    ...createDrainingLifecycle(subject, runtime.timers, calls, () => {
+      unpublish()
       pool.close()
     }),
   }

@@ -4,8 +4,8 @@
  */
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { inFlight } from '../replication/in-flight.ts'
-import { includes, type Position, positionOf } from './position.ts'
+import { trackInFlight } from '../replication/in-flight.ts'
+import { includes, type Position, parsePositionRow } from './position.ts'
 import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
 
 export interface Read<Tx, Result> {
@@ -16,42 +16,45 @@ export interface Read<Tx, Result> {
 
 const replicasTriedMax = 2
 /** At a higher level the snapshot would be older than the check of the position. */
-const reading = { readOnly: true, isolation: 'read committed' } as const
+const readOptions = { readOnly: true, isolation: 'read committed' } as const
 
-export function readRouter<Tx>(
+export function createReadRouter<Tx>(
   { observer }: HoldfastNode,
   pool: ReplicaPool<Tx>,
   { name, primary, queries }: PoolSettings<Tx>,
   primaryReadsMax: number,
 ): <Result>(read: Read<Tx, Result>) => Promise<Result> {
-  const onPrimary = inFlight(
+  const onPrimary = trackInFlight(
     `no replica of "${name}" can answer, and primaryReadsMax`,
     primaryReadsMax,
   )
 
   /** Returns `undefined` if the replica is behind or has failed. */
-  async function onReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
+  async function readOnReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
     const { work, atLeast } = read
-    let isOfWork = false
-    async function checked(tx: Tx) {
+    let isUserError = false
+    async function checkAndRun(tx: Tx) {
       // Check on this connection, because a restarted replica can be behind its last health check.
-      if (atLeast && !includes(positionOf(await queries.rows(tx, queries.replayed)), atLeast)) {
+      if (
+        atLeast &&
+        !includes(parsePositionRow(await queries.rows(tx, queries.replayed)), atLeast)
+      ) {
         throw new UnavailableError('the replica is behind')
       }
       try {
         return { result: await work(tx) }
       } catch (error) {
         const isAlive = await queries.rows(tx, 'SELECT 1').then(() => true, isAbortedTransaction)
-        isOfWork = isAlive && !isRecoveryConflict(error)
+        isUserError = isAlive && !isRecoveryConflict(error)
         throw error
       }
     }
     try {
       return await reads.run(read.signal, (signal) =>
-        database.transaction(checked, { ...reading, signal }),
+        database.transaction(checkAndRun, { ...readOptions, signal }),
       )
     } catch (error) {
-      if (isOfWork || read.signal.aborted) throw error
+      if (isUserError || read.signal.aborted) throw error
       return undefined
     }
   }
@@ -62,14 +65,14 @@ export function readRouter<Tx>(
       const replica = pool.pick(read.atLeast, tried)
       if (replica === undefined) break
       tried.push(replica)
-      const done = await onReplica(replica, read)
+      const done = await readOnReplica(replica, read)
       if (done === undefined) continue
       observer.count('splitReads', { name, server: replica.name })
       return done.result
     }
     return onPrimary.run(read.signal, (signal) => {
       observer.count('splitReads', { name, server: 'primary' })
-      return primary.transaction(read.work, { ...reading, signal })
+      return primary.transaction(read.work, { ...readOptions, signal })
     })
   }
 
@@ -83,8 +86,12 @@ export function readRouter<Tx>(
 /** Query builders put the error of the client into `cause`. */
 function clientErrors(error: unknown): readonly Readonly<Record<string, unknown>>[] {
   try {
-    return [error, (error as Error | undefined)?.cause].map((one) => {
-      const { code, sqlState = code, errno } = (one ?? {}) as Readonly<Record<string, unknown>>
+    return [error, (error as Error | undefined)?.cause].map((candidate) => {
+      const {
+        code,
+        sqlState = code,
+        errno,
+      } = (candidate ?? {}) as Readonly<Record<string, unknown>>
       return { sqlState, errno }
     })
   } catch {

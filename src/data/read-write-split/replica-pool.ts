@@ -5,14 +5,14 @@ import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import { type InFlight, inFlight } from '../replication/in-flight.ts'
+import { type InFlight, trackInFlight } from '../replication/in-flight.ts'
 import {
-  type Ask,
   type ReservedConnection,
-  reservedConnection,
+  type RunQuery,
+  reserveConnection,
 } from '../replication/reserved-connection.ts'
 import { ReplicaLag, type Sample } from './lag.ts'
-import { includes, type Position, type PositionQueries, positionOf } from './position.ts'
+import { includes, type Position, type PositionQueries, parsePositionRow } from './position.ts'
 
 export interface PoolSettings<Tx> {
   readonly name: string
@@ -34,7 +34,7 @@ export interface Replica<Tx> {
 }
 
 /** A server that does not respond within this time counts as unavailable. */
-export const answerMs = 2_000
+export const probeTimeoutMs = 2_000
 const everyMsMax = 1_000
 
 export class ReplicaPool<Tx> {
@@ -56,14 +56,14 @@ export class ReplicaPool<Tx> {
     this.#node = node
     this.#settings = settings
     this.#everyMs = Math.min(settings.lagMaxMs / 5, everyMsMax)
-    this.#primary = reservedConnection(node.runtime, settings.primary)
+    this.#primary = reserveConnection(node.runtime, settings.primary)
     this.replicas = settings.replicas.map((database, index) => ({
       name: `replicas[${index}]`,
       database,
       weight: settings.weights[index] ?? 1,
       lag: new ReplicaLag(settings.lagMaxMs),
-      reads: inFlight(`a replica of "${settings.name}"`),
-      connection: reservedConnection(node.runtime, database),
+      reads: trackInFlight(`a replica of "${settings.name}"`),
+      connection: reserveConnection(node.runtime, database),
     }))
   }
 
@@ -83,13 +83,15 @@ export class ReplicaPool<Tx> {
   pick(atLeast: Position | undefined, tried: readonly Replica<Tx>[]): Replica<Tx> | undefined {
     const { clock, random } = this.#node.runtime
     const nowMs = clock.monotonicMs()
-    const usable = this.replicas.filter((one) => one.lag.isUsable(nowMs) && !tried.includes(one))
-    const known = usable.filter(
+    const usable = this.replicas.filter(
+      (replica) => replica.lag.isUsable(nowMs) && !tried.includes(replica),
+    )
+    const caughtUp = usable.filter(
       ({ lag }) => atLeast && lag.position && includes(lag.position, atLeast),
     )
-    const choice = known.length > 0 ? known : usable
-    let left = random.fraction('replica') * choice.reduce((sum, { weight }) => sum + weight, 0)
-    return choice.find(({ weight }) => {
+    const candidates = caughtUp.length > 0 ? caughtUp : usable
+    let left = random.fraction('replica') * candidates.reduce((sum, { weight }) => sum + weight, 0)
+    return candidates.find(({ weight }) => {
       left -= weight
       return left < 0
     })
@@ -121,7 +123,7 @@ export class ReplicaPool<Tx> {
     const { queries, lagMaxMs } = this.#settings
     const atMs = this.#node.runtime.clock.monotonicMs()
     this.#unansweredSinceMs ??= atMs
-    const position = await this.#ask('primary', this.#primary, queries.flushed)
+    const position = await this.#readPosition('primary', this.#primary, queries.flushed)
     if (position === undefined) return
     this.#unansweredSinceMs = undefined
     this.#samples = [
@@ -134,11 +136,11 @@ export class ReplicaPool<Tx> {
     const { runtime, observer } = this.#node
     const { name, queries, lagMaxMs } = this.#settings
     const atMs = runtime.clock.monotonicMs()
-    const position = await this.#ask(server, connection, queries.replayed)
+    const position = await this.#readPosition(server, connection, queries.replayed)
     // Lag does not grow while the primary is down, so reads continue.
-    const isAway = atMs - (this.#unansweredSinceMs ?? atMs) > lagMaxMs / 3
-    const awayMs = isAway ? atMs - (this.#samples.at(-1)?.atMs ?? atMs) : 0
-    const samples = this.#samples.map((sample) => ({ ...sample, atMs: sample.atMs + awayMs }))
+    const isPrimaryDown = atMs - (this.#unansweredSinceMs ?? atMs) > lagMaxMs / 3
+    const downMs = isPrimaryDown ? atMs - (this.#samples.at(-1)?.atMs ?? atMs) : 0
+    const samples = this.#samples.map((sample) => ({ ...sample, atMs: sample.atMs + downMs }))
     const wasInUse = lag.checksMissing === 0
     lag.record(position, samples, runtime.clock.monotonicMs())
     if (position === undefined) reads.abort()
@@ -151,17 +153,17 @@ export class ReplicaPool<Tx> {
   }
 
   /** Where roles change, `replicas` lists every server, and so one of them is the primary. */
-  async #isPrimary(ask: Ask): Promise<boolean> {
+  async #isPrimary(query: RunQuery): Promise<boolean> {
     const { identity } = this.#settings.queries
     if (identity === undefined) return false
-    const [[own], [primary]] = await Promise.all([
-      ask(identity),
-      this.#primary.use(answerMs, (other) => other(identity)),
+    const [[server], [primary]] = await Promise.all([
+      query(identity),
+      this.#primary.use(probeTimeoutMs, (other) => other(identity)),
     ])
-    return own?.value === primary?.value
+    return server?.value === primary?.value
   }
 
-  async #ask(
+  async #readPosition(
     server: string,
     connection: ReservedConnection,
     text: string,
@@ -169,10 +171,11 @@ export class ReplicaPool<Tx> {
     const { observer } = this.#node
     const { name } = this.#settings
     try {
-      const position = await connection.use(answerMs, async (ask) => {
-        const rows = await ask(text)
-        const isPromoted = rows.length === 0 && server !== 'primary' && (await this.#isPrimary(ask))
-        return isPromoted ? undefined : positionOf(rows)
+      const position = await connection.use(probeTimeoutMs, async (query) => {
+        const rows = await query(text)
+        const isPromoted =
+          rows.length === 0 && server !== 'primary' && (await this.#isPrimary(query))
+        return isPromoted ? undefined : parsePositionRow(rows)
       })
       if (this.#lost.delete(server)) observer.event('serverFound', { name, server })
       return position

@@ -6,7 +6,7 @@
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { Progress, ServerGroup } from './server.ts'
+import type { ReplicationProgress, ServerGroup } from './server.ts'
 
 interface Waiter {
   /** The primary's position at the first poll that started after this waiter arrived. */
@@ -16,33 +16,33 @@ interface Waiter {
 }
 
 /** The function gives `false` after `ttlMs`, on abort, or if the primary is gone. */
-export function confirmations(
+export function createCommitConfirmer(
   { clock, timers, tasks }: Runtime,
   { confirmedBy, ttlMs }: ServerGroup,
-  progress: () => Promise<Progress>,
+  progress: () => Promise<ReplicationProgress>,
 ): (signal: AbortSignal) => Promise<boolean> {
   const waiters = new Set<Waiter>()
-  let isAsking = false
+  let isPolling = false
 
-  function settle(waiter: Waiter, { position, standbys }: Progress): void {
+  function settle(waiter: Waiter, { position, standbys }: ReplicationProgress): void {
     waiter.position ??= position
     const needed = waiter.position
     if (standbys.filter((has) => has >= needed).length >= confirmedBy) waiter.end(true)
     else if (clock.monotonicMs() >= waiter.endMs) waiter.end(false)
   }
 
-  async function ask(): Promise<void> {
+  async function poll(): Promise<void> {
     for (let misses = 0; waiters.size > 0; ) {
       if (misses > 2) await sleep(timers, Math.min(misses - 2, 50))
       const batch = [...waiters]
-      const answer = await progress().catch(() => undefined)
+      const current = await progress().catch(() => undefined)
       for (const waiter of batch) {
-        if (answer === undefined) waiter.end(false)
-        else settle(waiter, answer)
+        if (current === undefined) waiter.end(false)
+        else settle(waiter, current)
       }
       misses = batch.every((waiter) => waiters.has(waiter)) ? misses + 1 : 0
     }
-    isAsking = false
+    isPolling = false
   }
 
   return (signal) =>
@@ -58,8 +58,8 @@ export function confirmations(
       // The signal belongs to this call alone, so the listener needs no removal.
       signal.addEventListener('abort', () => waiter.end(false))
       waiters.add(waiter)
-      if (isAsking) return
-      isAsking = true
-      tasks.spawn('commit-confirmation', ask)
+      if (isPolling) return
+      isPolling = true
+      tasks.spawn('commit-confirmation', poll)
     })
 }

@@ -9,12 +9,12 @@ import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { elect } from './election.ts'
-import type { Survey } from './quorum.ts'
-import { rejoiner } from './rejoin.ts'
+import type { ServerStatuses } from './quorum.ts'
+import { createRejoiner } from './rejoin.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
 
-export interface View {
-  readonly survey: Survey
+export interface ClusterView {
+  readonly statuses: ServerStatuses
   /** The newest term that this process has seen. */
   readonly term: number
   readonly primary: ServerStatus | undefined
@@ -24,18 +24,18 @@ export interface View {
 
 export interface Coordinator {
   /** Acts in the background, unless it is still busy with an earlier view. */
-  consider(view: View): void
+  reconcile(view: ClusterView): void
   close(): Promise<void>
 }
 
-export function coordinator(
+export function createCoordinator(
   node: HoldfastNode,
   group: ServerGroup,
   lease: Rights<Permit>,
-  changed: () => void,
+  onChange: () => void,
 ): Coordinator {
   const { clock, tasks } = node.runtime
-  const repair = repairs(node, group, changed)
+  const repair = createRepairer(node, group, onChange)
   let held: Permit | undefined
   let isBusy = false
   let isClosed = false
@@ -47,23 +47,23 @@ export function coordinator(
     await last?.[Symbol.asyncDispose]()
   }
 
-  async function act({ survey, term, primary, vacantMs }: View): Promise<void> {
+  async function act({ statuses, term, primary, vacantMs }: ClusterView): Promise<void> {
     const beganMs = clock.monotonicMs()
     const isDue = (term === 0 || vacantMs >= group.ttlMs) && beganMs - electedMs >= group.ttlMs
     if (primary === undefined && !isDue) return release()
-    if (!held?.isHeld()) held = await steps.watch(lease.tryAcquire(group.name))
+    if (!held?.isHeld()) held = await outage.watch(lease.tryAcquire(group.name))
     if (isClosed) return release()
     if (held === undefined || clock.monotonicMs() - beganMs > group.ttlMs) return
     if (primary !== undefined) {
-      await Promise.all(survey.map((one) => repair(one, primary).catch(report)))
+      await Promise.all(statuses.map((status) => repair(status, primary).catch(report)))
       return
     }
-    await elect(group, survey, term + 1).catch(report)
+    await elect(group, statuses, term + 1).catch(report)
     electedMs = clock.monotonicMs()
-    changed()
+    onChange()
   }
 
-  const steps = trackOutage(node, {
+  const outage = trackOutage(node, {
     task: `failover of "${group.name}"`,
     fields: { name: group.name },
     failedEvent: 'failoverDelayed',
@@ -71,17 +71,17 @@ export function coordinator(
   let hasFailed = false
   function report(error: unknown): void {
     hasFailed = true
-    if (!isClosed) steps.failed(error)
+    if (!isClosed) outage.failed(error)
   }
 
   return {
-    consider(view) {
+    reconcile(view) {
       if (isBusy || isClosed) return
       isBusy = true
       tasks.spawn('failover', async () => {
         hasFailed = false
         await act(view).catch(report)
-        if (!hasFailed && view.primary !== undefined) steps.recovered()
+        if (!hasFailed && view.primary !== undefined) outage.recovered()
         isBusy = false
       })
     },
@@ -96,16 +96,16 @@ export function coordinator(
 const stalledMs = 15_000
 
 /** Takes one server a step towards following the primary. */
-function repairs(
+function createRepairer(
   node: HoldfastNode,
   group: ServerGroup,
-  changed: () => void,
+  onChange: () => void,
 ): (status: ServerStatus, primary: ServerStatus) => Promise<void> {
   const reportedTerms = new Map<string, number>()
-  const rejoin = rejoiner(node, group)
+  const rejoin = createRejoiner(node, group)
   const joining = new Map<string, { readonly state: string; readonly sinceMs: number }>()
 
-  function diverged(server: string, primary: ServerStatus): void {
+  function onDiverged(server: string, primary: ServerStatus): void {
     rejoin(server, primary)
     if (reportedTerms.get(server) === primary.logTerm) return
     reportedTerms.set(server, primary.logTerm)
@@ -116,8 +116,8 @@ function repairs(
 
   function hasStalled({ name, promisedTerm, position }: ServerStatus): boolean {
     const [state, nowMs] = [`${promisedTerm} ${position}`, node.runtime.clock.monotonicMs()]
-    const known = joining.get(name)
-    if (known?.state === state) return nowMs - known.sinceMs >= stalledMs
+    const previous = joining.get(name)
+    if (previous?.state === state) return nowMs - previous.sinceMs >= stalledMs
     joining.set(name, { state, sinceMs: nowMs })
     return false
   }
@@ -128,20 +128,20 @@ function repairs(
     if (name === primary.name) return
     if (role !== 'standby') {
       if (role === 'primary' || promisedTerm < term) await group.server(name).fence(term)
-      return diverged(name, primary)
+      return onDiverged(name, primary)
     }
     if (
       promisedTerm === term &&
       status.following === (logTerm === term ? 'confirming' : 'joining')
     ) {
-      if (logTerm < term && hasStalled(status)) diverged(name, primary)
+      if (logTerm < term && hasStalled(status)) onDiverged(name, primary)
       return
     }
     // Two promotions that know nothing of each other can choose the same timeline, so Postgres may not notice.
     if (logTerm > 0 && !(await group.server(primary.name).hasTerm(logTerm))) {
-      return diverged(name, primary)
+      return onDiverged(name, primary)
     }
     await group.server(name).follow(term, primary.address)
-    changed()
+    onChange()
   }
 }

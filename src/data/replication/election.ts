@@ -5,60 +5,72 @@
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { newestTerm, primaryOf, type Survey, votesNeeded, winnerOf } from './quorum.ts'
+import {
+  chooseWinner,
+  findPrimary,
+  newestTerm,
+  type ServerStatuses,
+  votesNeeded,
+} from './quorum.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
 
-export async function elect(group: ServerGroup, survey: Survey, term: number): Promise<void> {
+export async function elect(
+  group: ServerGroup,
+  statuses: ServerStatuses,
+  term: number,
+): Promise<void> {
   // Sealing stops commits, so it does not begin unless it can succeed.
-  requireWinner(group, survey)
-  const votes = await seal(group, survey, term)
-  await group.server(requireWinner(group, votes).name).lead(term)
+  requireWinner(group, statuses)
+  const votes = await seal(group, statuses, term)
+  await group.server(requireWinner(group, votes).name).promote(term)
 }
 
 /** An election with the primary as a voter, in which `target` catches up before it votes. */
 export async function switchOver(
   runtime: Runtime,
   group: ServerGroup,
-  survey: Survey,
+  statuses: ServerStatuses,
   target: string,
 ): Promise<void> {
-  const term = newestTerm(survey)
-  const primary = primaryOf(group, survey, term)
+  const term = newestTerm(statuses)
+  const primary = findPrimary(group, statuses, term)
   if (primary?.name === target) return
-  const chosen = survey.filter((one) => one.name === target && one.following === 'confirming')
+  const chosen = statuses.filter(
+    (status) => status.name === target && status.following === 'confirming',
+  )
   if (primary === undefined || chosen[0]?.logTerm !== term) {
     throw new UnavailableError(`"${target}" does not follow a primary of "${group.name}"`)
   }
-  requireWinner(group, survey)
+  requireWinner(group, statuses)
 
   /** All waits together stay below `ttlMs`, after which the coordinator would begin an election of its own. */
-  async function soon(holds: () => Promise<boolean>): Promise<boolean> {
+  async function waitBriefly(condition: () => Promise<boolean>): Promise<boolean> {
     const endMs = runtime.clock.monotonicMs() + group.ttlMs / 4
-    while (!(await holds().catch(() => false))) {
+    while (!(await condition().catch(() => false))) {
       if (runtime.clock.monotonicMs() >= endMs) return false
       await sleep(runtime.timers, 10)
     }
     return true
   }
-  const catchUp = (...others: Survey) =>
-    soon(async () => includesAll(await group.server(target).status(), others))
+  const catchUp = (...others: ServerStatuses) =>
+    waitBriefly(async () => includesAll(await group.server(target).status(), others))
 
   const behind = new UnavailableError(`"${target}" has not caught up, and was not promoted`)
   if (!(await catchUp(primary))) throw behind
   try {
     await group.server(primary.name).fence(term)
-    await soon(group.server(primary.name).isIdle)
+    await waitBriefly(group.server(primary.name).isIdle)
     await catchUp(await group.server(primary.name).status())
     const others = await seal(
       group,
-      survey.filter(({ name }) => name !== target),
+      statuses.filter(({ name }) => name !== target),
       term + 1,
     )
     await catchUp(...others)
-    const own = await seal(group, chosen, term + 1)
-    const best = requireWinner(group, [...own, ...others])
-    const winner = own.find((vote) => includesAll(vote, others)) ?? best
-    await group.server(winner.name).lead(term + 1)
+    const targetVotes = await seal(group, chosen, term + 1)
+    const best = requireWinner(group, [...targetVotes, ...others])
+    const winner = targetVotes.find((vote) => includesAll(vote, others)) ?? best
+    await group.server(winner.name).promote(term + 1)
     if (winner.name === target) return
   } catch (cause) {
     const message = `the switch to "${target}" was interrupted; the next election chooses a primary`
@@ -67,19 +79,23 @@ export async function switchOver(
   throw behind
 }
 
-function includesAll({ logTerm, position }: ServerStatus, others: Survey): boolean {
+function includesAll({ logTerm, position }: ServerStatus, others: ServerStatuses): boolean {
   return others.every(
     (other) => logTerm > other.logTerm || (logTerm === other.logTerm && position >= other.position),
   )
 }
 
-async function seal(group: ServerGroup, voters: Survey, term: number): Promise<Survey> {
+async function seal(
+  group: ServerGroup,
+  voters: ServerStatuses,
+  term: number,
+): Promise<ServerStatuses> {
   const votes = await Promise.allSettled(voters.map(({ name }) => group.server(name).seal(term)))
   return votes.flatMap((vote) => (vote.status === 'fulfilled' ? [vote.value] : []))
 }
 
-function requireWinner(group: ServerGroup, votes: Survey): ServerStatus {
-  const winner = winnerOf(group, votes)
+function requireWinner(group: ServerGroup, votes: ServerStatuses): ServerStatus {
+  const winner = chooseWinner(group, votes)
   if (winner !== undefined) return winner
   const present = votes.map(({ name, role }) => `${name} (${role})`).join(', ') || 'none'
   throw new UnavailableError(

@@ -20,7 +20,7 @@ export interface InFlight {
   close(): Promise<unknown>
 }
 
-export function inFlight(subject: string, callsMax = 100_000): InFlight {
+export function trackInFlight(subject: string, callsMax = 100_000): InFlight {
   const calls = new Map<AbortController, Promise<unknown>>()
   let isClosed = false
   return {
@@ -29,21 +29,21 @@ export function inFlight(subject: string, callsMax = 100_000): InFlight {
       if (calls.size >= callsMax) {
         throw new LimitExceededError(`${subject} allows ${callsMax} calls at a time`)
       }
-      const own = new AbortController()
-      const abort = (): void => own.abort(caller?.reason)
+      const controller = new AbortController()
+      const abort = (): void => controller.abort(caller?.reason)
       if (caller?.aborted) abort()
       caller?.addEventListener('abort', abort)
       try {
-        const call = work(own.signal)
-        calls.set(own, call)
+        const call = work(controller.signal)
+        calls.set(controller, call)
         return await call
       } finally {
-        calls.delete(own)
+        calls.delete(controller)
         caller?.removeEventListener('abort', abort)
       }
     },
     abort() {
-      for (const own of calls.keys()) own.abort()
+      for (const controller of calls.keys()) controller.abort()
     },
     close() {
       isClosed = true
@@ -53,7 +53,7 @@ export function inFlight(subject: string, callsMax = 100_000): InFlight {
 }
 
 /** Stops by draining the calls, and then closes what they used. */
-export function draining(
+export function createDrainingLifecycle(
   subject: string,
   timers: Timers,
   calls: InFlight,

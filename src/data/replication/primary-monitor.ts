@@ -6,26 +6,26 @@ import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
 import { CancelledError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type Notifier, notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
-import { type Coordinator, coordinator } from './coordinator.ts'
-import { newestTerm, primaryOf, type Survey } from './quorum.ts'
-import { type Route, routeTo } from './route.ts'
+import { type Coordinator, createCoordinator } from './coordinator.ts'
+import { findPrimary, newestTerm, type ServerStatuses } from './quorum.ts'
+import { createRoute, type Route } from './route.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
-import { type Surveyed, surveyor } from './survey.ts'
+import { createStatusPoller, type PollResult } from './survey.ts'
 
 export class PrimaryMonitor<Tx> {
   /** The route to the last known primary. */
   route: Route<Tx> | undefined
   /** Whether the route leads to a primary with enough standbys. */
   isUsable = false
-  survey: Survey = []
+  statuses: ServerStatuses = []
   readonly changes: Subscribers = subscribers()
-  readonly ask: () => Promise<Surveyed>
+  readonly poll: () => Promise<PollResult>
   readonly #node: HoldfastNode
   readonly #group: ServerGroup<Tx>
   readonly #coordinator: Coordinator
   readonly #wake: Notifier
   readonly #rounds = subscribers()
-  readonly #over = new AbortController()
+  readonly #stopping = new AbortController()
   #opening: Promise<void> | undefined
   #term = 0
   #vacantSinceMs: number | undefined
@@ -35,8 +35,8 @@ export class PrimaryMonitor<Tx> {
     this.#node = node
     this.#group = group
     this.#wake = notifier(node.runtime.timers)
-    this.#coordinator = coordinator(node, group, lease, this.#wake.notify)
-    this.ask = surveyor(node, group, this.#over.signal)
+    this.#coordinator = createCoordinator(node, group, lease, this.#wake.notify)
+    this.poll = createStatusPoller(node, group, this.#stopping.signal)
   }
 
   /**
@@ -44,13 +44,13 @@ export class PrimaryMonitor<Tx> {
    * @throws {ConfigurationError}
    */
   open(): Promise<void> {
-    this.#opening ??= this.ask().then(({ survey, mistakes }) => {
+    this.#opening ??= this.poll().then(({ statuses, configErrors }) => {
       // One misconfigured server must not block access to a working group.
-      if (mistakes.length > 0 && !primaryOf(this.#group, survey, newestTerm(survey))) {
+      if (configErrors.length > 0 && !findPrimary(this.#group, statuses, newestTerm(statuses))) {
         this.#opening = undefined
-        throw mistakes[0]
+        throw configErrors[0]
       }
-      this.#see(survey)
+      this.#onStatuses(statuses)
       this.#node.runtime.tasks.spawn('primary-monitor', () => this.#run())
     })
     return this.#opening
@@ -63,7 +63,7 @@ export class PrimaryMonitor<Tx> {
   }
 
   /** Waits for a route that fits, by default a usable one. */
-  async until(
+  async waitForRoute(
     endMs: number,
     signal: AbortSignal | undefined,
     fits: (route: Route<Tx>) => boolean = () => this.isUsable,
@@ -71,7 +71,7 @@ export class PrimaryMonitor<Tx> {
     const { clock, timers } = this.#node.runtime
     await this.open()
     for (;;) {
-      if (signal?.aborted || this.#over.signal.aborted) {
+      if (signal?.aborted || this.#stopping.signal.aborted) {
         throw new CancelledError('aborted before there was a primary', { cause: signal?.reason })
       }
       const timeoutMs = endMs - clock.monotonicMs()
@@ -88,45 +88,45 @@ export class PrimaryMonitor<Tx> {
   }
 
   async close(): Promise<void> {
-    this.#over.abort()
+    this.#stopping.abort()
     this.#rounds.notify()
     for (const name of this.#group.names) this.#group.server(name).close()
     await this.#coordinator.close()
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#over
+    const { signal } = this.#stopping
     const { ttlMs } = this.#group
     while (!signal.aborted) {
       const timeoutMs = this.isUsable ? Math.min(ttlMs / 4, 1_000) : Math.min(ttlMs / 10, 200)
       await this.#wake.wait({ timeoutMs, signal, background: true })
-      if (!signal.aborted) this.#see((await this.ask()).survey)
+      if (!signal.aborted) this.#onStatuses((await this.poll()).statuses)
     }
   }
 
-  #see(survey: Survey): void {
-    if (this.#over.signal.aborted) return
+  #onStatuses(statuses: ServerStatuses): void {
+    if (this.#stopping.signal.aborted) return
     const nowMs = this.#node.runtime.clock.monotonicMs()
-    const term = Math.max(this.#term, newestTerm(survey))
-    const primary = primaryOf(this.#group, survey, term)
+    const term = Math.max(this.#term, newestTerm(statuses))
+    const primary = findPrimary(this.#group, statuses, term)
     // A new term without a primary is an election in progress, which gets its full time.
     if (primary !== undefined || term > this.#term) this.#vacantSinceMs = undefined
     if (primary === undefined) this.#vacantSinceMs ??= nowMs
     this.#term = term
-    this.survey = survey
+    this.statuses = statuses
     this.isUsable = primary !== undefined && primary.confirming >= this.#group.confirmedBy
     this.#unusableSinceMs = this.isUsable ? undefined : (this.#unusableSinceMs ?? nowMs)
     if (nowMs - (this.#unusableSinceMs ?? nowMs) >= this.#group.ttlMs) this.route?.abort()
     if (primary !== undefined && term !== this.route?.term) this.#moveTo(primary)
     this.#rounds.notify()
     const vacantMs = nowMs - (this.#vacantSinceMs ?? nowMs)
-    this.#coordinator.consider({ survey, term, primary, vacantMs })
+    this.#coordinator.reconcile({ statuses, term, primary, vacantMs })
   }
 
   #moveTo({ name: to, logTerm }: ServerStatus): void {
     const from = this.route?.primary
     this.route?.abort()
-    this.route = routeTo(this.#node.runtime, this.#group, to, logTerm)
+    this.route = createRoute(this.#node.runtime, this.#group, to, logTerm)
     if (from === to) return
     this.changes.notify()
     if (from === undefined) return

@@ -4,25 +4,25 @@
  */
 import type { ServerGroup, ServerStatus } from './server.ts'
 
-type Size = Pick<ServerGroup, 'names' | 'confirmedBy'>
-export type Survey = readonly ServerStatus[]
+type GroupSize = Pick<ServerGroup, 'names' | 'confirmedBy'>
+export type ServerStatuses = readonly ServerStatus[]
 
 /** A majority ensures one primary per term. Any set of all but `confirmedBy` servers includes every acknowledged commit. */
-export function votesNeeded({ names, confirmedBy }: Size): number {
+export function votesNeeded({ names, confirmedBy }: GroupSize): number {
   const majority = Math.floor(names.length / 2) + 1
   return confirmedBy === 0 ? majority : Math.max(majority, names.length - confirmedBy)
 }
 
-export function newestTerm(survey: Survey): number {
-  return Math.max(0, ...survey.flatMap((one) => [one.promisedTerm, one.logTerm]))
+export function newestTerm(statuses: ServerStatuses): number {
+  return Math.max(0, ...statuses.flatMap((status) => [status.promisedTerm, status.logTerm]))
 }
 
 const wroteItsLog = ({ name, role, logPrimary = name }: ServerStatus): boolean =>
   role !== 'standby' && logPrimary === name
 
 /** The newest term wins before the longest log: a deposed primary can have a long log that nobody has confirmed. */
-export function mostAdvanced(survey: Survey): ServerStatus | undefined {
-  return survey.toSorted(
+export function mostAdvanced(statuses: ServerStatuses): ServerStatus | undefined {
+  return statuses.toSorted(
     (one, other) =>
       other.logTerm - one.logTerm ||
       Number(wroteItsLog(other)) - Number(wroteItsLog(one)) ||
@@ -31,7 +31,7 @@ export function mostAdvanced(survey: Survey): ServerStatus | undefined {
 }
 
 /** The server that these votes elect. A promotion cannot be undone, so none is made that could not confirm a commit. */
-export function winnerOf(size: Size, votes: Survey): ServerStatus | undefined {
+export function chooseWinner(size: GroupSize, votes: ServerStatuses): ServerStatus | undefined {
   const best = mostAdvanced(votes)
   if (best === undefined || votes.length < votesNeeded(size)) return undefined
   if (best.role !== 'standby') return best
@@ -41,15 +41,19 @@ export function winnerOf(size: Size, votes: Survey): ServerStatus | undefined {
 }
 
 /** Returns the primary of `term`, if it is active. */
-export function primaryOf(size: Size, survey: Survey, term: number): ServerStatus | undefined {
+export function findPrimary(
+  size: GroupSize,
+  statuses: ServerStatuses,
+  term: number,
+): ServerStatus | undefined {
   // Without confirmations nothing stops a deposed primary, so the silent servers must be too few to have elected another.
-  const silent = size.names.length - survey.length
+  const silent = size.names.length - statuses.length
   if (size.confirmedBy === 0 && silent >= votesNeeded(size)) return undefined
-  return survey.find(
-    (one) =>
-      one.role === 'primary' &&
-      one.isAsElected &&
-      one.logPrimary === one.name &&
-      one.logTerm === term,
+  return statuses.find(
+    (status) =>
+      status.role === 'primary' &&
+      status.isAsElected &&
+      status.logPrimary === status.name &&
+      status.logTerm === term,
   )
 }

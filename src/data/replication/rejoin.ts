@@ -7,7 +7,7 @@ import type { ServerGroup, ServerStatus } from './server.ts'
 
 const retryMs = 30_000
 
-export function rejoiner(
+export function createRejoiner(
   { runtime, observer }: HoldfastNode,
   group: ServerGroup,
 ): (server: string, primary: ServerStatus) => void {

@@ -14,7 +14,7 @@ import {
 import { observedPart } from '../../primitives/registration/observed-part.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { switchOver } from './election.ts'
-import { draining, inFlight } from './in-flight.ts'
+import { createDrainingLifecycle, trackInFlight } from './in-flight.ts'
 import { PrimaryMonitor } from './primary-monitor.ts'
 import type { ServerGroup } from './server.ts'
 
@@ -39,7 +39,7 @@ const transactionNames = optionNames<DatabaseTransactionOptions>(
   { isolationLevel: 'isolation' },
 )
 
-export function replicatedDatabase<Tx>(
+export function createReplicatedDatabase<Tx>(
   node: HoldfastNode,
   group: ServerGroup<Tx>,
 ): Replication<Tx> & Part {
@@ -49,12 +49,12 @@ export function replicatedDatabase<Tx>(
   const monitor = new PrimaryMonitor(node, group, lease)
   const subject = `the replication "${name}"`
   const callSubject = `transaction() of ${subject}`
-  const calls = inFlight(subject)
-  const observed = observedPrimary(node, name, monitor)
-  const withdraw = observer.snapshot(`replication/${name}`, () => ({
+  const calls = trackInFlight(subject)
+  const observed = observePrimary(node, name, monitor)
+  const unpublish = observer.snapshot(`replication/${name}`, () => ({
     primary: monitor.route?.primary,
     isUsable: monitor.isUsable,
-    servers: monitor.survey.map((status) => ({ ...status, position: String(status.position) })),
+    servers: monitor.statuses.map((status) => ({ ...status, position: String(status.position) })),
   }))
   /** Long enough for a failover. */
   const deadlineMs = (): number => runtime.clock.monotonicMs() + 3 * ttlMs
@@ -71,7 +71,7 @@ export function replicatedDatabase<Tx>(
       if (options.isolation !== undefined) requireOneOf('isolation', options.isolation, isolations)
       return calls.run(options.signal, async (signal) => {
         for (const endMs = deadlineMs(); ; ) {
-          const route = await monitor.until(endMs, signal)
+          const route = await monitor.waitForRoute(endMs, signal)
           const done = await route.transaction(work, { ...options, signal })
           if (done !== undefined) return done.result
           monitor.suspect()
@@ -81,35 +81,37 @@ export function replicatedDatabase<Tx>(
     },
     session: () =>
       calls.run(undefined, async (signal) => {
-        const { primary } = await monitor.until(deadlineMs(), signal)
+        const { primary } = await monitor.waitForRoute(deadlineMs(), signal)
         return group.server(primary).database.session()
       }),
     async switchTo(server) {
       requireOneOf(`server of "${name}"`, server, group.names)
       return calls.run(undefined, async (signal) => {
         const follows = (): boolean =>
-          monitor.survey.some((one) => one.name === server && one.following === 'confirming')
+          monitor.statuses.some(
+            (status) => status.name === server && status.following === 'confirming',
+          )
         // A standby may still be joining. If it never does, the switch says so.
         await monitor.open()
         await monitor
-          .until(deadlineMs(), signal, ({ primary }) => primary === server || follows())
+          .waitForRoute(deadlineMs(), signal, ({ primary }) => primary === server || follows())
           .catch(() => {})
-        await switchOver(runtime, group, (await monitor.ask()).survey, server)
+        await switchOver(runtime, group, (await monitor.poll()).statuses, server)
         monitor.suspect()
         // The switch has happened, whether or not this process observes it.
         await monitor
-          .until(deadlineMs(), signal, ({ primary }) => primary === server)
+          .waitForRoute(deadlineMs(), signal, ({ primary }) => primary === server)
           .catch(() => {})
       })
     },
-    ...draining(subject, runtime.timers, calls, async () => {
-      withdraw()
+    ...createDrainingLifecycle(subject, runtime.timers, calls, async () => {
+      unpublish()
       await Promise.all([monitor.close(), observed.stop()])
     }),
   }
 }
 
-function observedPrimary<Tx>(node: HoldfastNode, name: string, monitor: PrimaryMonitor<Tx>) {
+function observePrimary<Tx>(node: HoldfastNode, name: string, monitor: PrimaryMonitor<Tx>) {
   const state = () => ({ primary: monitor.route?.primary ?? '' })
   const observed = observedPart(node, {
     subject: `replication "${name}"`,
@@ -120,7 +122,7 @@ function observedPrimary<Tx>(node: HoldfastNode, name: string, monitor: PrimaryM
         state,
         subscribe: monitor.changes.add,
         async ready(signal?: AbortSignal) {
-          await monitor.until(Number.POSITIVE_INFINITY, signal, () => true)
+          await monitor.waitForRoute(Number.POSITIVE_INFINITY, signal, () => true)
         },
         close: () => monitor.close(),
       }

@@ -18,9 +18,9 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
-import { postgresMember } from './postgres/member.ts'
-import { postgresRejoin } from './postgres/rewind.ts'
-import { type Replication, replicatedDatabase } from './replicated-database.ts'
+import { createPostgresMember } from './postgres/member.ts'
+import { createPostgresRejoin } from './postgres/rewind.ts'
+import { createReplicatedDatabase, type Replication } from './replicated-database.ts'
 import { requireServer } from './reserved-connection.ts'
 import type { RejoinRequest, ReplicatedServer } from './server.ts'
 
@@ -82,7 +82,7 @@ export function replication<Tx>(
   const names = Object.keys(servers).sort()
   requireInteger(`number of servers ${of}`, names.length, 2, 9)
   for (const [server, database] of Object.entries(servers)) {
-    requireForm(
+    requirePattern(
       `name of a server ${of}`,
       server,
       /^[a-z0-9_-]{1,30}$/,
@@ -97,7 +97,7 @@ export function replication<Tx>(
   const addressOf = new Map(Object.entries(addresses))
   for (const [server, address] of addressOf) {
     requireOneOf(`server in addresses ${of}`, server, names)
-    requireForm(`address of "${server}" ${of}`, address, /^[\w.:-]{1,253}:\d{1,5}$/, 'host:port')
+    requirePattern(`address of "${server}" ${of}`, address, /^[\w.:-]{1,253}:\d{1,5}$/, 'host:port')
   }
   const custom = typeof rejoin === 'function' ? rejoin : undefined
   if (rejoin !== undefined && !custom) requireOneOf(`rejoin ${of}`, rejoin as string, ['pg_rewind'])
@@ -106,19 +106,19 @@ export function replication<Tx>(
     const members = new Map<string, ReplicatedServer<Tx>>()
     for (const [server, database] of Object.entries(servers)) {
       const settings = { ...shared, name: server, address: addressOf.get(server) }
-      members.set(server, postgresMember(node.runtime, database, settings))
+      members.set(server, createPostgresMember(node.runtime, database, settings))
     }
-    const server = (one: string) => members.get(one) as ReplicatedServer<Tx>
-    return replicatedDatabase(node, {
+    const server = (serverName: string) => members.get(serverName) as ReplicatedServer<Tx>
+    return createReplicatedDatabase(node, {
       ...shared,
       name,
       server,
-      rejoin: rejoin && postgresRejoin(node.runtime, servers, custom),
+      rejoin: rejoin && createPostgresRejoin(node.runtime, servers, custom),
     })
   })
 }
 
-function requireForm(subject: string, value: string, form: RegExp, expected: string): void {
-  if (typeof value === 'string' && form.test(value)) return
+function requirePattern(subject: string, value: string, pattern: RegExp, expected: string): void {
+  if (typeof value === 'string' && pattern.test(value)) return
   throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
 }

@@ -8,21 +8,21 @@ import type { Database, DatabaseSession, SqlDialect } from '../../ports/transact
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-export type Ask = DatabaseSession<unknown>['ask']
+export type RunQuery = DatabaseSession<unknown>['ask']
 
 export interface ReservedConnection {
   /** All statements of the work run on one connection. A failure or a timeout closes it, and the next use opens another. */
-  use<Result>(timeoutMs: number, work: (ask: Ask) => Promise<Result>): Promise<Result>
+  use<Result>(timeoutMs: number, work: (query: RunQuery) => Promise<Result>): Promise<Result>
   close(): void
 }
 
-export function reservedConnection(
+export function reserveConnection(
   runtime: Runtime,
   database: Pick<Database<unknown>, 'session'>,
 ): ReservedConnection {
   let session: DatabaseSession<unknown> | undefined
   /** A caller that times out leaves the queue, so an unresponsive server costs only one connection attempt. */
-  const line = new Set<() => Promise<void>>()
+  const waitQueue = new Set<() => Promise<void>>()
   let isBusy = false
   let isInUse = false
   let isClosed = false
@@ -33,46 +33,49 @@ export function reservedConnection(
   }
 
   async function serve(): Promise<void> {
-    for (const start of line) {
-      line.delete(start)
+    for (const start of waitQueue) {
+      waitQueue.delete(start)
       await start()
     }
     isBusy = false
   }
 
-  async function connected(): Promise<Ask> {
+  async function connect(): Promise<RunQuery> {
     if (!isClosed) session ??= await database.session()
     if (session !== undefined && !isClosed) return session.ask
     release(true)
     throw new ClosedError('the connection was closed')
   }
 
-  function use<Result>(timeoutMs: number, work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    let isOver = false
+  function use<Result>(
+    timeoutMs: number,
+    work: (query: RunQuery) => Promise<Result>,
+  ): Promise<Result> {
+    let isSettled = false
     let start = async (): Promise<void> => {}
-    const answer: Promise<Result> = timeoutExecutor(runtime, { timeoutMs }).execute(
+    const pending: Promise<Result> = timeoutExecutor(runtime, { timeoutMs }).execute(
       () =>
         new Promise((resolve, reject) => {
           start = async () => {
-            const ask = await connected().catch(reject)
-            if (!ask || isOver) return
+            const query = await connect().catch(reject)
+            if (!query || isSettled) return
             isInUse = true
-            work(ask).then((result) => {
-              if (!isOver) isInUse = false
+            work(query).then((result) => {
+              if (!isSettled) isInUse = false
               resolve(result)
             }, reject)
-            await answer.catch(() => release(false))
+            await pending.catch(() => release(false))
           }
         }),
     )
-    line.add(start)
+    waitQueue.add(start)
     if (!isBusy) {
       isBusy = true
       runtime.tasks.spawn('reserved-connection', serve)
     }
-    return answer.finally(() => {
-      isOver = true
-      line.delete(start)
+    return pending.finally(() => {
+      isSettled = true
+      waitQueue.delete(start)
     })
   }
 

@@ -5,8 +5,8 @@
 import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { confirmations } from './confirmations.ts'
-import { inFlight } from './in-flight.ts'
+import { createCommitConfirmer } from './confirmations.ts'
+import { trackInFlight } from './in-flight.ts'
 import type { ServerGroup } from './server.ts'
 
 export interface Route<Tx> {
@@ -21,7 +21,7 @@ export interface Route<Tx> {
   abort(): void
 }
 
-export function routeTo<Tx>(
+export function createRoute<Tx>(
   runtime: Runtime,
   group: ServerGroup<Tx>,
   primary: string,
@@ -29,8 +29,8 @@ export function routeTo<Tx>(
 ): Route<Tx> {
   const server = group.server(primary)
   const subject = `the primary "${primary}" of "${group.name}"`
-  const calls = inFlight(subject)
-  const isConfirmed = confirmations(runtime, group, () => server.progress(term))
+  const calls = trackInFlight(subject)
+  const isConfirmed = createCommitConfirmer(runtime, group, () => server.progress(term))
   return {
     primary,
     term,
@@ -38,13 +38,13 @@ export function routeTo<Tx>(
     transaction: (work, options) =>
       calls.run(options.signal, async (signal) => {
         let hasBegun = false
-        async function admitted(tx: Tx) {
-          const isAdmitted = await server.admits(tx, term)
+        async function runIfAdmitted(tx: Tx) {
+          const isAdmitted = await server.acceptsWrites(tx, term)
           if (!isAdmitted || signal.aborted) throw new UnavailableError(`${subject} was deposed`)
           hasBegun = true
           return work(tx)
         }
-        async function failed(cause: unknown): Promise<undefined> {
+        async function handleFailure(cause: unknown): Promise<undefined> {
           const outcome = isHoldfastError(cause) ? cause.outcome : undefined
           if (options.signal?.aborted) throw cause
           if (!hasBegun && outcome !== 'invalid') return undefined
@@ -59,8 +59,8 @@ export function routeTo<Tx>(
           )
         }
         const done = await server.database
-          .transaction(admitted, { ...options, signal })
-          .then((result) => ({ result }), failed)
+          .transaction(runIfAdmitted, { ...options, signal })
+          .then((result) => ({ result }), handleFailure)
         if (done === undefined || (await isConfirmed(signal))) return done
         throw new OutcomeUnknownError(
           `the commit on ${subject} was not confirmed by enough standbys; a failover may lose it`,

@@ -39,7 +39,7 @@ export interface ServerStatus {
   readonly confirming: number
 }
 
-export interface Progress {
+export interface ReplicationProgress {
   /** Includes every commit that is visible on the primary. */
   readonly position: bigint
   /** The flushed position of each confirming standby. */
@@ -57,7 +57,7 @@ export interface ReplicatedServer<Tx> {
    */
   seal(term: number): Promise<ServerStatus>
   /** Becomes the primary, and writes the term into its log. */
-  lead(term: number): Promise<void>
+  promote(term: number): Promise<void>
   /** Streams from this primary. It counts only if its log has the term already, which proves that it has not diverged. */
   follow(term: number, address: string): Promise<void>
   /** Refuses new transactions. Those in flight go on. */
@@ -65,9 +65,9 @@ export interface ReplicatedServer<Tx> {
   /** Returns whether all transactions have ended. */
   isIdle(): Promise<boolean>
   /** Runs first in a transaction, and returns whether the server accepts writes in this term. */
-  admits(tx: Tx, term: number): Promise<boolean>
+  acceptsWrites(tx: Tx, term: number): Promise<boolean>
   /** Fails unless it is still the primary of this term. */
-  progress(term: number): Promise<Progress>
+  progress(term: number): Promise<ReplicationProgress>
   close(): void
 }
 

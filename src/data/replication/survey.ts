@@ -6,30 +6,30 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { mostAdvanced, type Survey } from './quorum.ts'
+import { mostAdvanced, type ServerStatuses } from './quorum.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
 
-export interface Surveyed {
-  readonly survey: Survey
+export interface PollResult {
+  readonly statuses: ServerStatuses
   /** The errors of servers that were excluded because they are misconfigured. */
-  readonly mistakes: readonly unknown[]
+  readonly configErrors: readonly unknown[]
 }
 
-export function surveyor(
+export function createStatusPoller(
   { runtime, observer }: HoldfastNode,
   group: ServerGroup,
   signal: AbortSignal,
-): () => Promise<Surveyed> {
+): () => Promise<PollResult> {
   const silent = new Set<string>()
   return async () => {
-    const answers: ServerStatus[] = []
-    const mistakes: unknown[] = []
-    async function ask(server: string): Promise<void> {
+    const responses: ServerStatus[] = []
+    const configErrors: unknown[] = []
+    async function poll(server: string): Promise<void> {
       try {
-        answers.push(await group.server(server).status())
+        responses.push(await group.server(server).status())
         if (silent.delete(server)) observer.event('serverFound', { name: group.name, server })
       } catch (error) {
-        if (outcomeOf(error) === 'invalid') mistakes.push(error)
+        if (outcomeOf(error) === 'invalid') configErrors.push(error)
         if (silent.has(server) || signal.aborted) return
         silent.add(server)
         observer.event('serverLost', { name: group.name, server, ...errorFields(error) })
@@ -37,17 +37,17 @@ export function surveyor(
     }
     await Promise.all(
       group.names.map((name) =>
-        silent.has(name) ? settledWithin(runtime.timers, group.ttlMs / 20, ask(name)) : ask(name),
+        silent.has(name) ? settledWithin(runtime.timers, group.ttlMs / 20, poll(name)) : poll(name),
       ),
     )
-    const best = mostAdvanced(answers)
-    const survey = answers.filter(({ system }) => system === best?.system)
-    const primaries = answers.filter(({ role }) => role !== 'standby')
+    const best = mostAdvanced(responses)
+    const statuses = responses.filter(({ system }) => system === best?.system)
+    const primaries = responses.filter(({ role }) => role !== 'standby')
     const isAmbiguous = best?.logTerm === 0 && primaries.length > 1
-    if (isAmbiguous || survey.length < answers.length) {
+    if (isAmbiguous || statuses.length < responses.length) {
       const message = `the servers of "${group.name}" are separate databases; expected one primary and its streaming standbys`
-      mistakes.push(new ConfigurationError(message))
+      configErrors.push(new ConfigurationError(message))
     }
-    return { survey: isAmbiguous ? [] : survey, mistakes }
+    return { statuses: isAmbiguous ? [] : statuses, configErrors }
   }
 }

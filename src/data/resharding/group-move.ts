@@ -10,9 +10,9 @@ import { addBuckets, completeMove, type Move, nextVersion, thaw } from '../shard
 import type { Shard, Steps } from '../sharding/shard.ts'
 import type { CanonicalKey } from '../sharding/shard-key.ts'
 import type { ShardSet } from '../sharding/shard-map.ts'
-import { type Companions, companions } from './beside/companions.ts'
+import { type AuxiliarySync, createAuxiliarySync } from './beside/companions.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
-import { type Copy, pageKeysMax, write } from './rows/copy.ts'
+import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
 import { copyChanges } from './rows/row-copy.ts'
 import { cleanUp } from './rows/row-delete.ts'
 import type { Layout } from './rows/row-sql.ts'
@@ -30,8 +30,8 @@ export interface Mover extends ShardSet, Pick<Layout, 'kinds'> {
   readonly signal: AbortSignal
   bucketOf(key: CanonicalKey): number
   /** The database through the application's own role. */
-  ownShard(name: string): Shard
-  moved(buckets: number): Promise<void>
+  appShard(name: string): Shard
+  onMoved(buckets: number): Promise<void>
 }
 
 /** How long the relay of an outbox may take before a pause. */
@@ -44,14 +44,14 @@ export function* statements(...all: readonly Statement[]): Steps<void> {
 }
 
 /** The id of a move begins with this, so rows that were copied before a change of the columns are copied again. */
-export const stampOf = (catalog: Catalog): string =>
+export const schemaStamp = (catalog: Catalog): string =>
   `${textHash()(columnList(catalog).join()).high}.`
 
 /**
  * Calls `page` until it returns `true`. After each call it sleeps as long as the call took, up to a second, so a slow database
  * gets more idle time.
  */
-export async function throttled(
+export async function repeatThrottled(
   { node, signal }: Mover,
   page: () => Promise<boolean>,
 ): Promise<void> {
@@ -63,11 +63,14 @@ export async function throttled(
   }
 }
 
-export const deleteLeft = (mover: Mover, side: Side): Promise<void> =>
-  throttled(mover, () => write(side, (isEnforced) => cleanUp(side, mover, isEnforced)))
+export const deleteMovedRows = (mover: Mover, side: Side): Promise<void> =>
+  repeatThrottled(mover, () => write(side, (isEnforced) => cleanUp(side, mover, isEnforced)))
 
 /** @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle. */
-function resting({ node, signal, pauseMaxMs }: Mover, pauseEndMs?: number): Copy['rest'] {
+function createThrottle(
+  { node, signal, pauseMaxMs }: Mover,
+  pauseEndMs?: number,
+): CopyContext['throttle'] {
   const { clock, timers } = node.runtime
   let sinceMs = clock.monotonicMs()
   return async (hasWritten) => {
@@ -84,12 +87,17 @@ function resting({ node, signal, pauseMaxMs }: Mover, pauseEndMs?: number): Copy
 
 export async function moveGroups(
   mover: Mover,
-  sides: Pick<Copy, 'source' | 'target'>,
+  sides: Pick<CopyContext, 'source' | 'target'>,
   groups: readonly Move[],
 ): Promise<void> {
   const { node, signal, tables, kinds, broadcast } = mover
   const all = groups.flatMap(({ buckets }) => buckets)
-  const follow = companions(node.runtime, signal, all, mover.ownShard(sides.target.shard.name))
+  const syncAuxiliary = createAuxiliarySync(
+    node.runtime,
+    signal,
+    all,
+    mover.appShard(sides.target.shard.name),
+  )
   const page = { keys: pageKeysMax }
   for (const group of groups) {
     const copy = {
@@ -99,38 +107,45 @@ export async function moveGroups(
       broadcast,
       page,
       buckets: group.buckets,
-      rest: resting(mover),
+      rest: createThrottle(mover),
     }
-    await moveGroup(mover, copy, group, follow)
+    await moveGroup(mover, copy, group, syncAuxiliary)
   }
 }
 
-async function moveGroup(mover: Mover, copy: Copy, move: Move, follow: Companions): Promise<void> {
+async function moveGroup(
+  mover: Mover,
+  copy: CopyContext,
+  move: Move,
+  syncAuxiliary: AuxiliarySync,
+): Promise<void> {
   const [source, target] = [copy.source.shard, copy.target.shard]
   const { buckets } = copy
   const { pauseMaxMs, signal } = mover
   const { clock, timers } = mover.node.runtime
-  const expect = target.sql(
+  const markArriving = target.sql(
     `UPDATE holdfast_shard_bucket SET state = 'arriving', peer = ?, move_id = ?
      WHERE scope = ? AND bucket IN (${buckets}) AND state = 'left'`,
     source.name,
     move.moveId,
     target.scope,
   )
-  await target.write(statements(addBuckets(target, buckets, 'left'), expect, nextVersion(target)))
+  await target.write(
+    statements(addBuckets(target, buckets, 'left'), markArriving, nextVersion(target)),
+  )
   await catchUp(mover, copy)
   await verify(copy, () => catchUp(mover, copy))
   await shrinkBacklog(mover, async () => {
-    await follow(copy, relayMs)
+    await syncAuxiliary(copy, relayMs)
     await catchUp(mover, copy)
   })
 
   const startMs = clock.monotonicMs()
   await transition(source, { ...move, from: 'leaving', state: 'frozen', pauseMaxMs })
   try {
-    const paused = { ...copy, rest: resting(mover, startMs + pauseMaxMs) }
+    const paused = { ...copy, rest: createThrottle(mover, startMs + pauseMaxMs) }
     while (!(await copyChanges(paused))) await paused.rest(true)
-    await follow(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
+    await syncAuxiliary(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
     await transition(source, { ...move, from: 'frozen', state: 'left', pauseMaxMs }, leave(copy))
   } catch (error) {
     // If this fails too, the writers unfreeze the buckets.
@@ -140,8 +155,8 @@ async function moveGroup(mover: Mover, copy: Copy, move: Move, follow: Companion
   await target.write(completeMove(target, buckets, move.moveId))
   const pausedMs = clock.monotonicMs() - startMs
 
-  await mover.moved(buckets.length)
-  for (const side of [copy.source, copy.target]) await deleteLeft(mover, side)
+  await mover.onMoved(buckets.length)
+  for (const side of [copy.source, copy.target]) await deleteMovedRows(mover, side)
   await sleep(timers, Math.min(1_000, pausedMs), { signal })
 }
 
@@ -160,19 +175,19 @@ async function shrinkBacklog(
   }
 }
 
-function* leave({ source: { shard, schema }, tables }: Copy): Steps<void> {
-  if (stampOf(yield* readCatalog(shard, tables)) !== stampOf(schema.catalog)) {
+function* leave({ source: { shard, schema }, tables }: CopyContext): Steps<void> {
+  if (schemaStamp(yield* readCatalog(shard, tables)) !== schemaStamp(schema.catalog)) {
     throw new UnavailableError(`the columns in "${shard.name}" have changed during the copy`)
   }
   yield nextVersion(shard)
 }
 
-async function catchUp(mover: Mover, copy: Copy): Promise<void> {
+async function catchUp(mover: Mover, copy: CopyContext): Promise<void> {
   const source = copy.source.shard
   const count = `SELECT count(*) AS backlog FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${copy.buckets})`
   let backlog = Number.POSITIVE_INFINITY
   let pages = 0
-  await throttled(mover, async () => {
+  await repeatThrottled(mover, async () => {
     if (++pages % 100 === 0) {
       const before = backlog
       backlog = Number((await source.run(source.sql(count, source.scope))).rows[0]?.backlog)

@@ -24,12 +24,12 @@ export async function fenceShards(
   const fenced = new Map<string, Shard>()
   for (const [at, shard] of shards.entries()) {
     const old = Number(heads[at]?.rows[0]?.token)
-    await shard.write(underToken(shard, old, setMoving(shard, true)), signal)
+    await shard.write(withFence(shard, old, setMoving(shard, true)), signal)
     fenced.set(shard.name, {
       ...shard,
       run: (statement) => shard.run(statement, signal),
       read: (steps) => shard.read(steps, signal),
-      write: (steps) => shard.write(underToken(shard, old + 1, steps), signal),
+      write: (steps) => shard.write(withFence(shard, old + 1, steps), signal),
     })
   }
   return fenced
@@ -43,7 +43,7 @@ export function* setMoving({ sql, scope }: Shard, isMoving: boolean): Steps<void
   )
 }
 
-function* underToken<Result>(shard: Shard, token: number, steps: Steps<Result>): Steps<Result> {
+function* withFence<Result>(shard: Shard, token: number, steps: Steps<Result>): Steps<Result> {
   const { text, values } = headOf(shard)
   const { rows } = yield {
     text: shard.dialect.name === 'sqlite' ? text : `${text} FOR UPDATE`,
@@ -68,7 +68,7 @@ export async function transition(
 ): Promise<void> {
   const { sql, scope, dialect } = shard
   const { from, state, peer, moveId, buckets, pauseMaxMs } = change
-  const exceeded = (what: string): Error =>
+  const exceededError = (what: string): Error =>
     new PauseExceededError(`${what} for more than pauseMaxMs (${pauseMaxMs}) in "${shard.name}"`)
 
   function* steps(): Steps<void> {
@@ -91,11 +91,11 @@ export async function transition(
     const update = `UPDATE holdfast_shard_bucket SET state = ?, peer = ?, move_id = ?, pause_ms = ${pauseMaxMs}
       WHERE scope = ? AND bucket IN (${buckets}) AND state = ?`
     const { changed } = yield sql(update, state, peer, moveId, scope, from)
-    if (changed !== buckets.length) throw exceeded('the final copy blocked a write')
+    if (changed !== buckets.length) throw exceededError('the final copy blocked a write')
     for (const more of then) yield* more
   }
 
   await shard.write(steps()).catch((error: Error) => {
-    throw isContention(error.cause) ? exceeded('a transaction stayed open') : error
+    throw isContention(error.cause) ? exceededError('a transaction stayed open') : error
   })
 }

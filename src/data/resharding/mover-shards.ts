@@ -7,7 +7,7 @@ import { type Shard, shardOf } from '../sharding/shard.ts'
 import { type ShardSet, shardNamed } from '../sharding/shard-map.ts'
 import { withoutForeignKeys } from './schema/sqlite.ts'
 
-export async function moverShard(set: ShardSet, name: string): Promise<Shard> {
+export async function openMoverShard(set: ShardSet, name: string): Promise<Shard> {
   const shard = set.moverShards?.get(name) ?? shardNamed(set, name)
   if (shard.dialect.name !== 'sqlite') return shard
   const session = await shard.database.session()
@@ -18,11 +18,11 @@ export async function moverShard(set: ShardSet, name: string): Promise<Shard> {
 
 /** A restored copy has the same name and buckets, but it does not see a write. @throws {ConfigurationError} */
 export async function requireSameDatabase(set: ShardSet, name: string): Promise<void> {
-  const [own, mover] = [shardNamed(set, name), set.moverShards?.get(name)]
+  const [appShard, mover] = [shardNamed(set, name), set.moverShards?.get(name)]
   if (mover === undefined) return
   const version = async () => Number((await mover.run(headOf(mover))).rows[0]?.version)
   const before = await version()
-  await own.run(nextVersion(own))
+  await appShard.run(nextVersion(appShard))
   if ((await version()) > before) return
   throw new ConfigurationError(
     `"${name}" in moverDatabases is another database than in databases; expected the same one`,

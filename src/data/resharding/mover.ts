@@ -22,27 +22,34 @@ import type { Shard } from '../sharding/shard.ts'
 import { type CanonicalKey, canonicalKey, keyText } from '../sharding/shard-key.ts'
 import { bucketsAt, misplaced, shardNamed } from '../sharding/shard-map.ts'
 import { splitPeer } from '../sharding/split-ranges.ts'
-import { deleteLeft, type Mover, moveGroups, stampOf, statements, throttled } from './group-move.ts'
+import {
+  deleteMovedRows,
+  type Mover,
+  moveGroups,
+  repeatThrottled,
+  schemaStamp,
+  statements,
+} from './group-move.ts'
 import { setMoving, transition } from './mover-fence.ts'
-import { seeingAll } from './rows/copy.ts'
+import { withAllRowsVisible } from './rows/copy.ts'
 import { dropChanges } from './rows/row-copy.ts'
-import { readSide, requireAlike, requireMovable, type Side } from './schema/schema.ts'
+import { readSide, requireMovable, requireSameSchema, type Side } from './schema/schema.ts'
 
-function groupsOf({ groupSize }: Mover, move: Move): readonly Move[] {
+function splitIntoGroups({ groupSize }: Mover, move: Move): readonly Move[] {
   return Array.from({ length: Math.ceil(move.buckets.length / groupSize) }, (_, at) => ({
     ...move,
     buckets: move.buckets.slice(at * groupSize, (at + 1) * groupSize),
   }))
 }
 
-export interface Moved {
+export interface MoveResult {
   /** The database that holds each bucket, if any does. */
   readonly owners: readonly (string | undefined)[]
   /** Why rows that no bucket needs could not be deleted. Queries go on hiding them. */
   readonly leftover?: unknown
 }
 
-export async function moveBuckets(mover: Mover): Promise<Moved> {
+export async function moveBuckets(mover: Mover): Promise<MoveResult> {
   const { signal, node, goal } = mover
   const shards = [...mover.shards.values()]
   for (const shard of shards) await endPauses(mover, shard)
@@ -52,51 +59,52 @@ export async function moveBuckets(mover: Mover): Promise<Moved> {
   for (const shard of shards) sides.set(shard.name, await readSide(shard, mover.tables))
   // The schema may have changed since the preflight, and that of release 0.2 checked less.
   if (!mover.isRollback) requireMovable([...sides.values()])
-  for (const { shard, schema } of sides.values()) await keepUnwanted(mover, shard, schema.catalog)
+  for (const { shard, schema } of sides.values())
+    await cancelUnwantedMoves(mover, shard, schema.catalog)
   for (const side of sides.values()) {
-    await giveUpAbandoned(mover, side.shard)
-    await deleteLeft(mover, side)
+    await discardAbandoned(mover, side.shard)
+    await deleteMovedRows(mover, side)
   }
   for (const source of sides.values()) {
     await beginLogging(mover, source.shard, source.schema.catalog)
     const moves = movesIn(await readHoldings(source.shard), 'leaving')
     if (moves.length === 0) continue
-    await scanKeys(mover, seeingAll(source))
+    await scanKeys(mover, withAllRowsVisible(source))
     for (const move of moves) {
       const target = sides.get(shardNamed(mover, move.peer).name) as Side
-      requireAlike(source, target, 'columns')
-      await moveGroups(mover, { source, target }, groupsOf(mover, move))
+      requireSameSchema(source, target, 'columns')
+      await moveGroups(mover, { source, target }, splitIntoGroups(mover, move))
     }
-    if (!mover.isRollback) await requireNoStrays(mover, seeingAll(source))
+    if (!mover.isRollback) await requireNoStrays(mover, withAllRowsVisible(source))
   }
   for (const shard of shards) await finish(mover, shard)
-  return { owners: await ownersOf(shards) }
+  return { owners: await readOwners(shards) }
 }
 
 /** After a failed rollback: each bucket stays where it is. This must end, even if rows cannot be deleted. */
-async function stayInPlace(mover: Mover): Promise<Moved> {
+async function stayInPlace(mover: Mover): Promise<MoveResult> {
   const shards = [...mover.shards.values()]
   let leftover: unknown
-  for (const shard of shards) await keepUnwanted(mover, shard, new Map())
+  for (const shard of shards) await cancelUnwantedMoves(mover, shard, new Map())
   for (const shard of shards) {
-    await giveUpAbandoned(mover, shard)
+    await discardAbandoned(mover, shard)
     try {
       const listed = shard.sql(
         'SELECT bucket FROM holdfast_shard_copied WHERE scope = ? LIMIT 1',
         shard.scope,
       )
       if ((await shard.run(listed)).rows.length > 0)
-        await deleteLeft(mover, await readSide(shard, mover.tables))
+        await deleteMovedRows(mover, await readSide(shard, mover.tables))
       await finish(mover, shard)
     } catch (error) {
       if (outcomeOf(error) !== 'invalid') throw error
       leftover = error
     }
   }
-  return { owners: await ownersOf(shards), leftover }
+  return { owners: await readOwners(shards), leftover }
 }
 
-async function ownersOf(shards: readonly Shard[]): Promise<Moved['owners']> {
+async function readOwners(shards: readonly Shard[]): Promise<MoveResult['owners']> {
   const owners: (string | undefined)[] = []
   for (const shard of shards)
     for (const [at, bucket] of (await readHoldings(shard)).buckets)
@@ -105,7 +113,7 @@ async function ownersOf(shards: readonly Shard[]): Promise<Moved['owners']> {
 }
 
 async function finish(mover: Mover, shard: Shard): Promise<void> {
-  await throttled(mover, () => shard.write(dropChanges(shard, 'times')))
+  await repeatThrottled(mover, () => shard.write(dropChanges(shard, 'times')))
   await shard.write(setMoving(shard, false))
 }
 
@@ -114,7 +122,7 @@ async function requireNoStrays(mover: Mover, source: Shard): Promise<void> {
   const { buckets } = await readHoldings(source)
   for (const table of mover.tables) {
     let keys: readonly CanonicalKey[] = []
-    await throttled(mover, async () => {
+    await repeatThrottled(mover, async () => {
       keys = await readKeys(source, table, mover.kinds, keys.at(-1))
       const stray = keys.find((key) => !isHeld(buckets.get(mover.bucketOf(key))))
       if (stray !== undefined)
@@ -134,20 +142,20 @@ async function endPauses(mover: Mover, source: Shard): Promise<void> {
 }
 
 /** Cancels the moves out of this database that do not match the goal or the current schema. */
-async function keepUnwanted(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
+async function cancelUnwantedMoves(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
   const { goal, pauseMaxMs } = mover
   for (const move of movesIn(await readHoldings(source), 'leaving')) {
-    const isCurrent = move.moveId.startsWith(stampOf(catalog))
+    const isCurrent = move.moveId.startsWith(schemaStamp(catalog))
     const buckets = move.buckets.filter((bucket) => !isCurrent || goal[bucket] !== move.peer)
-    for (const group of groupsOf(mover, { ...move, buckets })) {
+    for (const group of splitIntoGroups(mover, { ...move, buckets })) {
       await transition(source, { ...group, from: 'leaving', state: 'owned', pauseMaxMs })
     }
   }
-  await throttled(mover, () => source.write(dropChanges(source, 'keys')))
+  await repeatThrottled(mover, () => source.write(dropChanges(source, 'keys')))
 }
 
 /** Marks for deletion the rows that were copied by moves that their source has cancelled. */
-async function giveUpAbandoned(mover: Mover, target: Shard): Promise<void> {
+async function discardAbandoned(mover: Mover, target: Shard): Promise<void> {
   for (const { peer, moveId, buckets } of movesIn(await readHoldings(target), 'arriving')) {
     const atSource = (await readHoldings(shardNamed(mover, peer))).buckets
     const abandoned = buckets.filter(
@@ -162,9 +170,9 @@ async function giveUpAbandoned(mover: Mover, target: Shard): Promise<void> {
 }
 
 /** The last key of each table that the scan has put into the change log. */
-type Scanned = Map<string, readonly string[]>
+type ScanProgress = Map<string, readonly string[]>
 
-const saveScan = ({ sql, scope }: Shard, scanned: Scanned): Statement =>
+const saveScan = ({ sql, scope }: Shard, scanned: ScanProgress): Statement =>
   sql('UPDATE holdfast_shard SET scanned = ? WHERE scope = ?', JSON.stringify([...scanned]), scope)
 
 /** From here on, each transaction on a bucket that must go adds its key to the change log. */
@@ -174,8 +182,8 @@ async function beginLogging(mover: Mover, source: Shard, catalog: Catalog): Prom
   for (const peer of new Set(goal)) {
     if (peer === source.name) continue
     const buckets = bucketsAt(goal, peer).filter((bucket) => held.get(bucket)?.state === 'owned')
-    const moveId = stampOf(catalog) + node.runtime.random.id('resharding')
-    for (const group of groupsOf(mover, { peer, moveId, buckets })) {
+    const moveId = schemaStamp(catalog) + node.runtime.random.id('resharding')
+    for (const group of splitIntoGroups(mover, { peer, moveId, buckets })) {
       const change = { ...group, from: 'owned', state: 'leaving', pauseMaxMs } as const
       await transition(source, change, statements(saveScan(source, new Map())))
     }
@@ -186,9 +194,9 @@ async function beginLogging(mover: Mover, source: Shard, catalog: Catalog): Prom
 async function scanKeys(mover: Mover, source: Shard): Promise<void> {
   const { buckets } = await readHoldings(source)
   const [head] = (await source.run(headOf(source))).rows
-  const scanned: Scanned = new Map(JSON.parse(String(head?.scanned)))
+  const scanned: ScanProgress = new Map(JSON.parse(String(head?.scanned)))
   for (const table of mover.tables) {
-    await throttled(mover, async () => {
+    await repeatThrottled(mover, async () => {
       const after = scanned.get(table[0])
       const keys = await readKeys(
         source,
@@ -204,8 +212,8 @@ async function scanKeys(mover: Mover, source: Shard): Promise<void> {
         if (state === 'leaving') leaving.set(keyText(key), bucket)
         scanned.set(table[0], key.map(String))
       }
-      const notes = leaving.size > 0 ? [noteKeys(source, 'change', leaving)] : []
-      await source.write(statements(...notes, saveScan(source, scanned)))
+      const inserts = leaving.size > 0 ? [noteKeys(source, 'change', leaving)] : []
+      await source.write(statements(...inserts, saveScan(source, scanned)))
       // A short page is the last: on a table that grows at its end, an empty one may never come.
       return keys.length < keysPerPage
     })

@@ -8,9 +8,9 @@ import { enrol, ensureShardTables, findHoldings, readHoldings } from '../shardin
 import type { Shard } from '../sharding/shard.ts'
 import { type CanonicalKey, keyText } from '../sharding/shard-key.ts'
 import { misplaced, type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
-import { moverShard, requireSameDatabase } from './mover-shards.ts'
+import { openMoverShard, requireSameDatabase } from './mover-shards.ts'
 import { read } from './rows/copy.ts'
-import { looseKeys, requireSameKey } from './rows/references.ts'
+import { findLooseKeys, requireSameKey } from './rows/references.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { readSide, requireMovable, type Side } from './schema/schema.ts'
 
@@ -28,12 +28,13 @@ export async function preflight(
   for (const shard of shards) {
     await shard.read(readKeyKinds(shard, set.tables, map.kinds))
     await requireAllTables(set, map, shard)
-    sides.push(await readSide(await moverShard(set, shard.name), set.tables))
+    sides.push(await readSide(await openMoverShard(set, shard.name), set.tables))
   }
   requireMovable(sides)
   await requireSameShapes(set, shards)
   await requireSuccessor(set, goal)
-  for (const side of sides) await requireNoCrossing(side, { tables: set.tables, kinds: map.kinds })
+  for (const side of sides)
+    await requireNoCrossKeyLinks(side, { tables: set.tables, kinds: map.kinds })
   for (const [at, shard] of shards.entries()) {
     if (map.owners.includes(shard.name)) continue
     await ensureShardTables(set.node, shard)
@@ -54,10 +55,12 @@ export async function preflight(
 async function requireAllTables(set: ShardSet, map: ShardMap, shard: Shard): Promise<void> {
   for (const table of map.tables) {
     if (set.tables.has(table[0]) || set.broadcast.includes(table[0])) continue
-    const found = await shard.read(readCatalog(shard, new Map([table]))).catch((error: unknown) => {
-      if (!(error instanceof ConfigurationError)) throw error
-    })
-    if (found === undefined) continue
+    const catalog = await shard
+      .read(readCatalog(shard, new Map([table])))
+      .catch((error: unknown) => {
+        if (!(error instanceof ConfigurationError)) throw error
+      })
+    if (catalog === undefined) continue
     throw new ConfigurationError(
       `another process ${table[1].length > 0 ? 'shards' : 'broadcasts'} ${table[0]}; expected it in the tables of this one`,
     )
@@ -65,8 +68,8 @@ async function requireAllTables(set: ShardSet, map: ShardMap, shard: Shard): Pro
 }
 
 /** A foreign key that does not include the shard key may still link only rows of one key, so the rows decide. */
-async function requireNoCrossing(side: Side, layout: Layout): Promise<void> {
-  for (const key of looseKeys(side, layout)) {
+async function requireNoCrossKeyLinks(side: Side, layout: Layout): Promise<void> {
+  for (const key of findLooseKeys(side, layout)) {
     const table = [key.childTable, layout.tables.get(key.childTable) ?? []] as const
     let keys: readonly CanonicalKey[] = []
     do {

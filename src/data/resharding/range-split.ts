@@ -9,7 +9,7 @@ import { isRetired, type SplitPlan, saveSplits, splitPeer } from '../sharding/sp
 import { transition } from './mover-fence.ts'
 
 /** @returns the map to write next. */
-export async function addParts(
+export async function addChildBuckets(
   shards: Iterable<Shard>,
   map: ShardMap,
   { parents, ...splits }: SplitPlan,
@@ -22,10 +22,10 @@ export async function addParts(
       `DELETE FROM holdfast_shard_bucket WHERE scope = ? AND bucket >= ${first}`,
       shard.scope,
     )
-    const own = [...owners.keys()].filter(
+    const children = [...owners.keys()].filter(
       (bucket) => bucket >= first && owners[bucket] === shard.name,
     )
-    if (own.length > 0) yield addBuckets(shard, own, 'owned')
+    if (children.length > 0) yield addBuckets(shard, children, 'owned')
     yield nextVersion(shard)
   }
   for (const shard of shards) await shard.write(add(shard))

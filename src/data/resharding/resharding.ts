@@ -24,7 +24,7 @@ import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, placementOf, type ShardPlacement } from '../sharding/placement.ts'
 import { type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../sharding/split-ranges.ts'
-import { controlResharding, endOf, type ReshardingState } from './controller.ts'
+import { controlResharding, type ReshardingState, toEnd } from './controller.ts'
 
 export interface ReshardingInput {
   /** The databases that hold buckets afterwards. One that is left out ends up empty. */
@@ -60,7 +60,7 @@ const remindMs = 30_000
 
 const beginNames = optionNames<BeginOptions & Waiting>({ id: true, signal: true })
 
-export function reshardingPart(set: ShardSet): Part & { readonly verbs: Resharding } {
+export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Resharding } {
   const { node, name } = set
   const { runtime } = node
   const prefix = `resharding/${name}/`
@@ -84,11 +84,11 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
         (table) =>
           table === verifyingMover || set.tables.has(table) || set.broadcast.includes(table),
       ),
-    work: (own) => controlResharding(set, own, lifecycle.signal),
+    work: (ownership) => controlResharding(set, ownership, lifecycle.signal),
     left: ({ key }) => waiters.onFinished(key, undefined),
   }
 
-  async function stored() {
+  async function openDecisions() {
     lifecycle.signal.throwIfAborted()
     const records = await node.port('records')
     requireDueTimes(records, 'shards')
@@ -96,9 +96,10 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   }
 
   async function read(key: string): Promise<End | undefined> {
-    const found = await (await stored()).find<ReshardingState | null, End>(key)
-    if (found?.status === 'settled' && found.outcome) return endOf(found.outcome, found.state)
-    if (found === undefined || found.owner !== undefined) warnAtMs.delete(key)
+    const decision = await (await openDecisions()).find<ReshardingState | null, End>(key)
+    if (decision?.status === 'settled' && decision.outcome)
+      return toEnd(decision.outcome, decision.state)
+    if (decision === undefined || decision.owner !== undefined) warnAtMs.delete(key)
     else warnIfDue(key)
     return undefined
   }
@@ -111,11 +112,11 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     node.observer.event('reshardingUnclaimed', { name, id: key.slice(prefix.length) })
   }
 
-  async function runner() {
-    await stored()
-    const made = await shared.runner()
-    made.add(kind)
-    return made
+  async function openRunner() {
+    await openDecisions()
+    const instance = await shared.runner()
+    instance.add(kind)
+    return instance
   }
 
   function keyOf(id: string): string {
@@ -130,12 +131,12 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
       checkOptionNames(node, subject, options, beginNames)
       const { id = runtime.random.id('resharding') } = options ?? {}
       keyOf(id)
-      const state = await firstState(set, input)
-      const begun = await (await runner()).open(kind, id, () => state)
+      const state = await initialState(set, input)
+      const begun = await (await openRunner()).open(kind, id, () => state)
       const first = begun.status === 'found' ? begun.decision.state : undefined
-      if (!first?.databases || targetOf(first) === targetOf(state)) return { id }
+      if (!first?.databases || describeTarget(first) === describeTarget(state)) return { id }
       throw new KeyReusedError(
-        `the id "${id}" names the resharding to ${targetOf(first)}, not to ${targetOf(state)}`,
+        `the id "${id}" names the resharding to ${describeTarget(first)}, not to ${describeTarget(state)}`,
       )
     },
     async run(input, options) {
@@ -153,33 +154,34 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     },
     async find(id) {
       const key = keyOf(id)
-      const found = await (await stored()).find<ReshardingState | null, End>(key)
-      if (found === undefined) return undefined
-      const { state, outcome, status } = found
-      const view = { name, id, steps: state === null ? [] : [stepOf(state, outcome)] }
+      const decision = await (await openDecisions()).find<ReshardingState | null, End>(key)
+      if (decision === undefined) return undefined
+      const { state, outcome, status } = decision
+      const view = { name, id, steps: state === null ? [] : [toStep(state, outcome)] }
       if (status !== 'settled' || outcome === undefined) return { ...view, status: 'running' }
-      return { ...view, status: 'ended', end: endOf(outcome, state) }
+      return { ...view, status: 'ended', end: toEnd(outcome, state) }
     },
     async cancel(id, reason) {
       const key = keyOf(id)
       requireText('reason', reason, 1_000)
       const end: End = { status: 'rolled-back', reason }
-      const all = await stored()
+      const all = await openDecisions()
       const decided =
-        (await all.decide<unknown, End>(key, end, { when: (found) => found === undefined })) ??
-        (await all.decide<unknown, End>(key, end, { followUp: true }))
+        (await all.decide<unknown, End>(key, end, {
+          when: (decision) => decision === undefined,
+        })) ?? (await all.decide<unknown, End>(key, end, { followUp: true }))
       return decided?.outcome.status === 'rolled-back'
     },
   }
 
-  const start = async (): Promise<void> => (await runner()).start()
+  const start = async (): Promise<void> => (await openRunner()).start()
   return { verbs, role: 'worker', start, ...lifecycle.running }
 }
 
-const targetOf = ({ databases, placement }: ReshardingState): string =>
+const describeTarget = ({ databases, placement }: ReshardingState): string =>
   placement === undefined ? String(databases) : `${databases} by ${placement}`
 
-async function firstState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {
+async function initialState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {
   requireObject('input of the resharding', input)
   const { pauseMaxMs = 1_000 } = input
   requireList('databases of the resharding', input.databases, 64)
@@ -192,7 +194,7 @@ async function firstState(set: ShardSet, input: ReshardingInput): Promise<Reshar
     input.placement === undefined ? set.placement : input.placement,
   )
   const { map } = await adoptBroadcast(set)
-  const { goal, split } = goalFor(set, map, placement, databases)
+  const { goal, split } = computeGoal(set, map, placement, databases)
   const owners = [
     ...map.owners,
     ...(split?.parents ?? []).map((parent) => map.owners[parent] ?? ''),
@@ -218,7 +220,7 @@ async function firstState(set: ShardSet, input: ReshardingInput): Promise<Reshar
   }
 }
 
-function goalFor(
+function computeGoal(
   set: ShardSet,
   map: ShardMap,
   placement: Placement,
@@ -245,7 +247,7 @@ function goalFor(
   return { goal: assignRanges(split, placement, databases, map.kinds), split }
 }
 
-function stepOf(
+function toStep(
   state: ReshardingState,
   outcome: End | undefined,
 ): DurableView<End>['steps'][number] {

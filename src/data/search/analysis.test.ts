@@ -7,7 +7,7 @@ import {
 } from '../../testing/scenarios/search/text-cases.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { loadAnalysis } from './analysis.ts'
-import { wordsOf } from './analyzer.ts'
+import { tokenize } from './analyzer.ts'
 import { type SearchLanguage, searchLanguages } from './languages.ts'
 import { searchIndex } from './search-index.ts'
 
@@ -83,7 +83,7 @@ it('a text in ASCII has the words that it has beside other letters', () => {
   fc.assert(
     fc.property(fc.array(piece), (pieces) => {
       const text = pieces.join('')
-      expect([...wordsOf(text), 'e']).toEqual(wordsOf(`${text} é`))
+      expect([...tokenize(text), 'e']).toEqual(tokenize(`${text} é`))
     }),
   )
 })

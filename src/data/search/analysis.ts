@@ -9,8 +9,8 @@
  */
 import type { IndexedDocument, SearchConditions } from '../../ports/search/search-store.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { eachWord, wordLengthMax, wordsOf } from './analyzer.ts'
-import { folded } from './folding.ts'
+import { eachWord, tokenize, wordLengthMax } from './analyzer.ts'
+import { foldWord } from './folding.ts'
 import type { SearchLanguage } from './languages.ts'
 
 /** A piece of a field. The pieces in their order are the whole field; none is escaped for HTML. */
@@ -29,24 +29,24 @@ export interface TextAnalysis {
   spell(text: string): Spellings
 }
 
-const stemmerCode = lazyModule(() => import('./stemmers.ts'))
+const loadStemmers = lazyModule(() => import('./stemmers.ts'))
 
 /** Soft hyphens, joiners and direction marks do not end a word. The zero-width space does. */
 const runs = /[\p{L}\p{N}](?:[\p{L}\p{N}\p{M}]|(?!\u200b)\p{Cf}){0,999}/gu
 const isAscii = (text: string): boolean => !/[\u0080-\uffff]/.test(text)
 const cachedStemsMax = 20_000
 
-const shortened = (word: string): string =>
+const truncate = (word: string): string =>
   word.length <= wordLengthMax ? word : [...word].slice(0, wordLengthMax).join('')
 
-function wordsBy(text: string, spell: (written: string) => string): string[] {
+function tokenizeWith(text: string, spell: (written: string) => string): string[] {
   const words: string[] = []
-  eachWord(text, (written) => words.push(shortened(spell(written))), runs)
+  eachWord(text, (written) => words.push(truncate(spell(written))), runs)
   return words.filter((word) => word !== '')
 }
 
 /** For a text in ASCII, both spellings are one. */
-function analysisOf(
+function createAnalysis(
   isStemmed: boolean,
   firstOf: (text: string) => string[],
   secondOf: (text: string) => string[],
@@ -61,19 +61,20 @@ function analysisOf(
   }
 }
 
-const fold = (word: string): string => (isAscii(word) ? word.toLowerCase() : folded(word))
+const fold = (word: string): string => (isAscii(word) ? word.toLowerCase() : foldWord(word))
 
 export async function loadAnalysis(language: SearchLanguage | undefined): Promise<TextAnalysis> {
-  if (language === undefined) return analysisOf(false, (text) => wordsBy(text, fold), wordsOf)
-  const stemmer = (await stemmerCode()).stemmers[language]
+  if (language === undefined)
+    return createAnalysis(false, (text) => tokenizeWith(text, fold), tokenize)
+  const stemmer = (await loadStemmers()).stemmers[language]
   const stems = new Map<string, string>()
   function stem(word: string): string {
-    const known = stems.get(word)
-    if (known !== undefined) return known
+    const cached = stems.get(word)
+    if (cached !== undefined) return cached
     if (stems.size >= cachedStemsMax) stems.clear()
-    const found = fold(stemmer(word)) || fold(word)
-    stems.set(word, found)
-    return found
+    const stemmed = fold(stemmer(word)) || fold(word)
+    stems.set(word, stemmed)
+    return stemmed
   }
   // In Turkish, the lower case of I is ı.
   const isTurkish = language === 'turkish'
@@ -82,10 +83,10 @@ export async function loadAnalysis(language: SearchLanguage | undefined): Promis
       .replace(/\p{DI}/gu, '')
       .normalize('NFKC')
       .toLocaleLowerCase(isTurkish ? 'tr' : 'en')
-  return analysisOf(
+  return createAnalysis(
     true,
-    (text) => wordsBy(text, (written) => stem(shortened(lowerCase(written)))),
-    (text) => wordsBy(text, (written) => stem(shortened(fold(written)))),
+    (text) => tokenizeWith(text, (written) => stem(truncate(lowerCase(written)))),
+    (text) => tokenizeWith(text, (written) => stem(truncate(fold(written)))),
     isTurkish ? () => false : isAscii,
   )
 }
@@ -101,8 +102,8 @@ export function indexedWords(
     .filter(({ first, second }) => first !== second && first.join() !== second.join())
     .map(({ second }) => second)
   if (differing.length > 0) {
-    const known = new Set(passages.flat())
-    for (const word of new Set(differing.flat())) if (!known.has(word)) passages.push([word])
+    const seen = new Set(passages.flat())
+    for (const word of new Set(differing.flat())) if (!seen.has(word)) passages.push([word])
   }
   const words: string[] = []
   const breaks: number[] = []
@@ -118,7 +119,7 @@ export function indexedWords(
   return variants.length > 0 ? { ...indexed, variants } : indexed
 }
 
-export function highlighted(
+export function highlightMatches(
   analysis: TextAnalysis,
   text: string,
   { words, otherWords = [] }: SearchConditions,

@@ -13,7 +13,7 @@ const unspaced =
   /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}\p{sc=Lao}\p{sc=Khmer}\p{sc=Myanmar}]/u
 let segmenter: Intl.Segmenter | undefined
 
-function normalized(word: string): string {
+function normalizeWord(word: string): string {
   if (/^\w+$/.test(word)) return word.slice(0, wordLengthMax).toLowerCase()
   const folded = word
     .normalize('NFKD')
@@ -44,10 +44,10 @@ function asciiWords(text: string): string[] | undefined {
   return words.some((word) => word.length > wordLengthMax) ? undefined : words
 }
 
-export function wordsOf(text: string): string[] {
+export function tokenize(text: string): string[] {
   const plain = asciiWords(text)
   if (plain !== undefined) return plain
   const words: string[] = []
-  eachWord(text, (written) => words.push(normalized(written)))
+  eachWord(text, (written) => words.push(normalizeWord(written)))
   return words.filter((word) => word !== '')
 }

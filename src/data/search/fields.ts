@@ -33,7 +33,7 @@ const conditionsMax = 32
 const numberMax = Number.MAX_VALUE
 
 /** Sorted by name. @throws {InvalidArgumentError} */
-export function fieldsOf(subject: string, fields: object): Fields {
+export function validateFields(subject: string, fields: object): Fields {
   requireObject(`fields of ${subject}`, fields)
   const entries = Object.entries(fields).sort(([one], [other]) => (one < other ? -1 : 1))
   requireList(`fields of ${subject}`, entries, 64)
@@ -56,25 +56,25 @@ export function requireStorable(subject: string, text: string, lengthMax: number
     throw new InvalidArgumentError(`${subject} has a NUL character; expected text without one`)
 }
 
-function numberOf(subject: string, kind: FieldKind, value: unknown): number {
+function toNumber(subject: string, kind: FieldKind, value: unknown): number {
   if (kind === 'number') {
     requireNumber(subject, value as number, -numberMax, numberMax)
     return value as number
   }
-  const given = typeof value === 'string' ? parseInstant(value) : value
-  const isDate = given instanceof Date || typeof given === 'number'
-  const timeMs = isDate ? new Date(given).getTime() : Number.NaN
+  const input = typeof value === 'string' ? parseInstant(value) : value
+  const isDate = input instanceof Date || typeof input === 'number'
+  const timeMs = isDate ? new Date(input).getTime() : Number.NaN
   if (!Number.isNaN(timeMs)) return timeMs
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(value)}; expected a Date, milliseconds, or ISO 8601 with its zone`,
   )
 }
 
-function valuesOf(subject: string, kind: FieldKind, value: unknown): FieldValue[] {
-  if (kind !== 'keyword') return [numberOf(subject, kind, value)]
+function toFieldValues(subject: string, kind: FieldKind, value: unknown): FieldValue[] {
+  if (kind !== 'keyword') return [toNumber(subject, kind, value)]
   const keywords = [value]
     .flat()
-    .map((one) => (typeof one === 'boolean' ? String(one) : (one as string)))
+    .map((item) => (typeof item === 'boolean' ? String(item) : (item as string)))
   for (const keyword of keywords) requireStorable(subject, keyword, 200)
   return [...new Set(keywords)]
 }
@@ -90,13 +90,14 @@ export function textsOf(document: unknown, name: string): readonly string[] {
 }
 
 /** @throws {InvalidArgumentError} a field holds something else than its kind. */
-export function contentOf(fields: Fields, analysis: TextAnalysis, document: unknown): Content {
+export function extractContent(fields: Fields, analysis: TextAnalysis, document: unknown): Content {
   const texts: string[] = []
   const values: Record<string, FieldValue[]> = {}
   for (const [name, kind] of fields) {
     const value = fieldOf(document, name)
     if (kind === 'text') for (const text of textsOf(document, name)) texts.push(text)
-    else if (value !== undefined) values[name] = valuesOf(`${kind} field "${name}"`, kind, value)
+    else if (value !== undefined)
+      values[name] = toFieldValues(`${kind} field "${name}"`, kind, value)
   }
   return { values, ...indexedWords(analysis, texts) }
 }
@@ -110,19 +111,19 @@ export function requireFields(
 ): void {
   if (Array.isArray(names) && names.length === 0) return
   requireList(subject, names, conditionsMax)
-  const fitting = [...fields.keys()].filter(
+  const allowed = [...fields.keys()].filter(
     (name) => (fields.get(name) === 'text') === (holding === 'text'),
   )
   for (const name of names) {
-    if (fitting.includes(name)) continue
+    if (allowed.includes(name)) continue
     throw new InvalidArgumentError(
-      `${subject} has ${shownValue(name)}; expected a field with ${holding}: ${fitting.join(', ') || 'the index has none'}`,
+      `${subject} has ${shownValue(name)}; expected a field with ${holding}: ${allowed.join(', ') || 'the index has none'}`,
     )
   }
 }
 
 /** A filter without a value is refused: to leave it out would show one tenant the documents of all. */
-export function conditionsOf(
+export function buildConditions(
   fields: Fields,
   analysis: TextAnalysis,
   text: string,
@@ -131,23 +132,24 @@ export function conditionsOf(
   requireLength('text to find', text, 1_000)
   requireOptions('where', where)
   requireFields('where', fields, Object.keys(where), 'values')
-  const ofText = wordConditions(analysis, text)
-  if (ofText.words.length > 0) requireList('words to find', ofText.words, conditionsMax)
+  const textConditions = wordConditions(analysis, text)
+  if (textConditions.words.length > 0)
+    requireList('words to find', textConditions.words, conditionsMax)
   const equal: [string, FieldValue][] = []
   const ranges: [string, number, number][] = []
   for (const [name, value] of Object.entries(where)) {
     const kind = fields.get(name) as FieldKind
     const subject = `where.${name}`
     if (kind !== 'keyword' && isRange(value)) {
-      const bound = (given: unknown, open: number) =>
-        given === undefined ? open : numberOf(subject, kind, given)
+      const bound = (input: unknown, open: number) =>
+        input === undefined ? open : toNumber(subject, kind, input)
       ranges.push([name, bound(value.min, -numberMax), bound(value.max, numberMax)])
     } else {
       if (Array.isArray(value)) requireList(subject, value, conditionsMax)
-      for (const one of valuesOf(subject, kind, value)) equal.push([name, one])
+      for (const item of toFieldValues(subject, kind, value)) equal.push([name, item])
     }
   }
-  return { ...ofText, equal, ranges }
+  return { ...textConditions, equal, ranges }
 }
 
 function isRange(value: unknown): value is { min?: unknown; max?: unknown } {
@@ -155,7 +157,7 @@ function isRange(value: unknown): value is { min?: unknown; max?: unknown } {
   return keys.length > 0 && keys.every((key) => key === 'min' || key === 'max')
 }
 
-export function meets(content: Content, conditions: SearchConditions): boolean {
+export function matchesConditions(content: Content, conditions: SearchConditions): boolean {
   const { words, values } = content
   const hasAll = (wanted?: readonly string[]) => !!wanted?.every((word) => words.includes(word))
   return (

@@ -12,7 +12,7 @@ const replaced: Readonly<Record<string, string>> = {
   ...{ '\u0627': '\u0671', '\u064a': '\u0649\u06cc', '\u0647': '\u0629', '\u0643': '\u06a9' },
 }
 const replacements = new Map(
-  Object.entries(replaced).flatMap(([by, letters]) => [...letters].map((one) => [one, by])),
+  Object.entries(replaced).flatMap(([by, letters]) => [...letters].map((letter) => [letter, by])),
 )
 
 /** What is no part of a word, invisible characters, apostrophes that count as letters, and the Arabic tatweel. */
@@ -23,14 +23,14 @@ const cyrillicMarks = /(?<=е)\u0308[\u0300\u0301]?|(?<=[аеиоуыэюяіє�
 const digit = /\p{Nd}/u
 
 /** Unicode encodes each set of decimal digits as a run from zero to nine. */
-function asciiDigit(sign: string): string {
-  const code = sign.codePointAt(0) ?? 0
+function asciiDigit(character: string): string {
+  const code = character.codePointAt(0) ?? 0
   let zero = code
   while (digit.test(String.fromCodePoint(zero - 1))) zero -= 1
   return String((code - zero) % 10)
 }
 
-export function folded(word: string): string {
+export function foldWord(word: string): string {
   return word
     .normalize('NFKD')
     .toLowerCase()
@@ -39,7 +39,8 @@ export function folded(word: string): string {
     .replace(cyrillicMarks, '')
     .replace(
       /[^a-z\d]/gu,
-      (sign) => replacements.get(sign) ?? (digit.test(sign) ? asciiDigit(sign) : sign),
+      (character) =>
+        replacements.get(character) ?? (digit.test(character) ? asciiDigit(character) : character),
     )
     .normalize('NFC')
 }

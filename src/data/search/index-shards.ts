@@ -19,13 +19,13 @@ export interface IndexShards {
   /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
   write(id: string, prepare: () => Promise<PreparedDocument>): Promise<void>
   /** Resolves when the writes in flight have ended. */
-  drained(): Promise<unknown>
+  drain(): Promise<unknown>
 }
 
 const repairEveryMs = 5_000
 const writesMax = 100_000
 
-export function indexShards(
+export function createIndexShards(
   node: HoldfastNode,
   { confirmedBy, ...definition }: IndexDefinition,
   signal: AbortSignal,
@@ -45,17 +45,17 @@ export function indexShards(
         `the search index "${index}" has ${copies} copies on ${copiesMax} engine(s); expected an engine for each: holdfast({ search: searchEngines([…]) })`,
       )
     }
-    const own = (count: number) => (distributes ? 1 : count)
-    sets ??= Array.from({ length: own(shards) }, (_, shard) => {
+    const managed = (count: number) => (distributes ? 1 : count)
+    sets ??= Array.from({ length: managed(shards) }, (_, shard) => {
       const set = replicaSet(node, {
         name: distributes ? index : `${index}/${shard}`,
-        copies: Array.from({ length: own(copies) }, (_, copy) =>
+        copies: Array.from({ length: managed(copies) }, (_, copy) =>
           shardCopy(node, store, { ...definition, shard, copy }),
         ),
-        confirmedBy: own(confirmedBy),
+        confirmedBy: managed(confirmedBy),
         signal,
       })
-      if (own(copies) > 1) keepRepaired(node, set, AbortSignal.any([signal]))
+      if (managed(copies) > 1) keepRepaired(node, set, AbortSignal.any([signal]))
       return set
     })
     return sets
@@ -68,13 +68,13 @@ export function indexShards(
   ): Promise<void> {
     if (earlier !== undefined) await Promise.allSettled([prepared, earlier])
     const document = await prepared
-    const known = sets ?? (await all())
-    await known[known.length > 1 ? jumpBucket(hash(id), known.length) : 0]?.write(id, document)
+    const opened = sets ?? (await all())
+    await opened[opened.length > 1 ? jumpBucket(hash(id), opened.length) : 0]?.write(id, document)
   }
 
   return {
     all,
-    drained: () => Promise.allSettled(lastWrites.values()),
+    drain: () => Promise.allSettled(lastWrites.values()),
     async write(id, prepare) {
       if (writeCount >= writesMax) {
         throw new LimitExceededError(

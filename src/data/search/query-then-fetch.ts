@@ -13,7 +13,7 @@ import type {
   StoredDocument,
 } from '../../ports/search/search-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { byRank, type Cursor, cursorText, rankingOf } from './ranking.ts'
+import { byRank, type Cursor, computeRanking, encodeCursor } from './ranking.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
 export interface SearchRequest {
@@ -49,15 +49,15 @@ export async function queryThenFetch(
   const { round, miss, missing } = scatterGather(runtime, request, shards.length)
 
   let candidates = shards
-  let ranking = cursor?.ranking ?? rankingOf(words, [])
+  let ranking = cursor?.ranking ?? computeRanking(words, [])
   if (cursor === undefined && words.length > 0) {
-    const counted = await round(shards, async (shard) => shard.statistics?.(words))
-    ranking = rankingOf(
+    const statistics = await round(shards, async (shard) => shard.statistics?.(words))
+    ranking = computeRanking(
       words,
-      [...counted.values()].filter((one) => one !== undefined),
+      [...statistics.values()].filter((one) => one !== undefined),
     )
-    candidates = [...counted.keys()].filter(
-      (set) => conditions.otherWords !== undefined || !counted.get(set)?.frequencies.includes(0),
+    candidates = [...statistics.keys()].filter(
+      (set) => conditions.otherWords !== undefined || !statistics.get(set)?.frequencies.includes(0),
     )
   }
 
@@ -70,12 +70,12 @@ export async function queryThenFetch(
     limit: limit + 1,
     after: cursor?.after,
   }
-  const answered = await round(candidates, (shard) => shard.query(query))
-  const answers = [...answered.values()]
-  for (const { shardsMissing } of answers) {
+  const byShard = await round(candidates, (shard) => shard.query(query))
+  const responses = [...byShard.values()]
+  for (const { shardsMissing } of responses) {
     if (shardsMissing) miss(`${index}/?`, `the engine lacks ${shardsMissing} of its shards`)
   }
-  const ranked = [...answered]
+  const ranked = [...byShard]
     .flatMap(([set, { hits }]) => hits.map((hit) => ({ set, hit })))
     .sort((one, other) => byRank(one.hit, other.hit))
   const page = ranked.slice(0, limit)
@@ -91,20 +91,20 @@ export async function queryThenFetch(
       const stored = documents.get(hit.id)
       return stored === undefined ? [] : [{ hit, stored }]
     }),
-    total: answers.reduce((sum, { total }) => sum + total, 0),
-    facets: facets.map((field, position) => mergedFacet(field, position, answers)),
+    total: responses.reduce((sum, { total }) => sum + total, 0),
+    facets: facets.map((field, position) => mergeFacet(field, position, responses)),
     missing: missing.sort(),
-    next: after && cursorText({ ranking, after }),
+    next: after && encodeCursor({ ranking, after }),
   }
 }
 
-function mergedFacet(
+function mergeFacet(
   field: string,
   position: number,
-  answers: readonly ShardAnswer[],
+  responses: readonly ShardAnswer[],
 ): ReadonlyMap<FieldValue, number> {
   const counts = new Map<FieldValue, number>()
-  for (const { facets } of answers) {
+  for (const { facets } of responses) {
     for (const [value, count] of facets[position] ?? [])
       counts.set(value, (counts.get(value) ?? 0) + count)
   }
@@ -136,9 +136,9 @@ function scatterGather(
   /** Returns the responses of the shards that responded in time. */
   async function round<Value>(
     sets: readonly ReplicaSet[],
-    ask: (shard: SearchShard, set: ReplicaSet) => Promise<Value>,
+    send: (shard: SearchShard, set: ReplicaSet) => Promise<Value>,
   ): Promise<ReadonlyMap<ReplicaSet, Value>> {
-    const answers = new Map<ReplicaSet, Value>()
+    const responses = new Map<ReplicaSet, Value>()
     const errors = new Map<ReplicaSet, unknown>()
     // A silent shard must leave the others time for the next rounds.
     const waitMs = Math.ceil(Math.max(0, deadlineMs - clock.monotonicMs()) / (partial ? 2 : 1))
@@ -151,22 +151,22 @@ function scatterGather(
         resolve()
       }
       signal?.addEventListener('abort', end)
-      const asking = sets.map(async (set) => {
+      const pending = sets.map(async (set) => {
         try {
-          answers.set(set, await set.read((shard) => ask(shard, set)))
+          responses.set(set, await set.read((shard) => send(shard, set)))
         } catch (error) {
           errors.set(set, error)
         }
       })
-      void Promise.all(asking).then(end)
+      void Promise.all(pending).then(end)
     })
     if (signal?.aborted)
       throw new CancelledError('the search was aborted', { cause: signal.reason })
-    for (const set of sets.filter((one) => !answers.has(one))) {
+    for (const set of sets.filter((one) => !responses.has(one))) {
       silentCount += 1
       miss(set.name, errors.get(set) ?? `silent for ${waitMs} ms`)
     }
-    return new Map(answers) // A copy, which late responses cannot change.
+    return new Map(responses) // A copy, which late responses cannot change.
   }
   return { round, miss, missing }
 }

@@ -12,7 +12,10 @@ import { requireStorable } from './fields.ts'
 const k1 = 1.2
 const b = 0.75
 
-export function rankingOf(words: readonly string[], shards: readonly ShardStatistics[]): Ranking {
+export function computeRanking(
+  words: readonly string[],
+  shards: readonly ShardStatistics[],
+): Ranking {
   const sum = (part: (shard: ShardStatistics) => number) =>
     shards.reduce((total, shard) => total + part(shard), 0)
   const documents = sum((shard) => shard.documents)
@@ -32,7 +35,7 @@ export interface Cursor {
   readonly after: Pick<ShardHit, 'id' | 'score'>
 }
 
-export function cursorText({ ranking, after }: Cursor): string {
+export function encodeCursor({ ranking, after }: Cursor): string {
   return `${[after.score, ranking.slope, ...ranking.weights].join('_')}~${after.id}`
 }
 
@@ -40,13 +43,13 @@ export function cursorText({ ranking, after }: Cursor): string {
  * A cursor may come from a browser, so it must not affect which documents match.
  * @throws {InvalidArgumentError}
  */
-export function cursorOf(text: string, words: readonly string[]): Cursor {
+export function parseCursor(text: string, words: readonly string[]): Cursor {
   requireText('after', text, 1_000)
   requireStorable('after', text, 1_000)
   const [head = '', id] = text.split(/~(.+)/s)
   const numbers = head.split('_').map(Number)
-  const isSound = numbers.every((number) => number === 0 || (number > 1e-30 && number < 1e30))
-  if (id === undefined || !isSound || numbers.length !== words.length + 2) {
+  const isValid = numbers.every((number) => number === 0 || (number > 1e-30 && number < 1e30))
+  if (id === undefined || !isValid || numbers.length !== words.length + 2) {
     throw new InvalidArgumentError(
       `after is ${shownValue(text)}; expected the \`next\` of the same search`,
     )

@@ -4,7 +4,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { expectRankingOfOneIndex } from '../../testing/scenarios/search/reference-ranking.sim.ts'
 import { unreliableEngine } from '../../testing/scenarios/search/unreliable-engine.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { wordsOf } from './analyzer.ts'
+import { tokenize } from './analyzer.ts'
 import { type Found, searchIndex } from './search-index.ts'
 
 const schema = z.object({
@@ -24,7 +24,7 @@ it(
 )
 
 it('SE-1: case, width and accents make no difference, but the vowels of Hindi do', () => {
-  expect(wordsOf('CAFÉ cafe\u0301 Ｓｏａｐ Straße "a_b"* हिंदी').join(' ')).toBe(
+  expect(tokenize('CAFÉ cafe\u0301 Ｓｏａｐ Straße "a_b"* हिंदी').join(' ')).toBe(
     'cafe cafe soap strasse a b हिंदी',
   )
 })

@@ -28,23 +28,28 @@ import {
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type HighlightPart, highlighted, loadAnalysis, type TextAnalysis } from './analysis.ts'
 import {
-  conditionsOf,
-  contentOf,
+  type HighlightPart,
+  highlightMatches,
+  loadAnalysis,
+  type TextAnalysis,
+} from './analysis.ts'
+import {
+  buildConditions,
   documentLengthMax,
+  extractContent,
   type FieldKind,
   type Fields,
-  fieldsOf,
-  meets,
+  matchesConditions,
   requireFields,
   requireStorable,
   textsOf,
+  validateFields,
 } from './fields.ts'
-import { type IndexDefinition, indexShards } from './index-shards.ts'
+import { createIndexShards, type IndexDefinition } from './index-shards.ts'
 import { type SearchLanguage, searchLanguages } from './languages.ts'
 import { type MergedPage, queryThenFetch, type SearchRequest } from './query-then-fetch.ts'
-import { cursorOf } from './ranking.ts'
+import { parseCursor } from './ranking.ts'
 
 /** `fields`, `language`, `shards` and `copies` are stored with the index, and cannot be changed. */
 export interface SearchIndexOptions<Document, Input = unknown>
@@ -200,7 +205,7 @@ export function searchIndex<Document>(
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
-  const fields = fieldsOf(subject, options.fields)
+  const fields = validateFields(subject, options.fields)
   const { language, shards = 1, copies = 1, confirmedBy = copies } = options
   if (language !== undefined) requireOneOf(`language of ${subject}`, language, searchLanguages)
   requireInteger(`shards of ${subject}`, shards, 1, 64)
@@ -230,11 +235,11 @@ function indexPart<Document>(
   const { index } = definition
   const lifecycle = createLifecycle(`the search index "${index}"`, {
     close: (_reason, drainMs): Promise<unknown> =>
-      settledWithin(node.runtime.timers, drainMs, shards.drained()),
+      settledWithin(node.runtime.timers, drainMs, shards.drain()),
   })
   const { signal } = lifecycle
   const findSubject = `find() of the search index "${index}"`
-  const shards = indexShards(node, definition, signal)
+  const shards = createIndexShards(node, definition, signal)
   const loaded = openOnce(() => loadAnalysis(language))
 
   const write: typeof shards.write = async (id, prepare) => {
@@ -250,7 +255,7 @@ function indexPart<Document>(
         requireLength(`document "${id}" as JSON`, body, documentLengthMax)
         const analysis = loaded.current ?? (await loaded())
         // As a search will give it back: with the schema's defaults, and refused now if it cannot be read then.
-        return { body, ...contentOf(fields, analysis, await values.read(stored)) }
+        return { body, ...extractContent(fields, analysis, await values.read(stored)) }
       }),
     delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),
     async find(text, options = {}) {
@@ -293,13 +298,13 @@ function requestOf<Document>(
   requireOptions('options of find', options)
   const { where = {}, facets = [], highlight = [], limit = 10, after } = options
   const { partial = false, timeoutMs = 10_000, signal } = options
-  const conditions = conditionsOf(fields, analysis, text, where)
+  const conditions = buildConditions(fields, analysis, text, where)
   requireFields('facets', fields, facets, 'values')
   requireFields('highlight', fields, highlight, 'text')
   requireInteger('limit', limit, 1, 1_000)
   requireBoolean('partial', partial)
   requireInteger('timeoutMs', timeoutMs, 1, 600_000)
-  const cursor = after === undefined ? undefined : cursorOf(after, conditions.words)
+  const cursor = after === undefined ? undefined : parseCursor(after, conditions.words)
   return { index, conditions, facets, highlight, limit, cursor, partial, timeoutMs, signal }
 }
 
@@ -314,10 +319,11 @@ async function hitsOf<Document>(
   for (const { hit, stored } of page.hits) {
     const document = await values.read(JSON.parse(stored.body))
     const isReplaced = stored.version !== hit.version
-    if (isReplaced && !meets(contentOf(fields, analysis, document), conditions)) continue
+    if (isReplaced && !matchesConditions(extractContent(fields, analysis, document), conditions))
+      continue
     const marked = highlight.map((name) => [
       name,
-      highlighted(analysis, textsOf(document, name).join('\n'), conditions),
+      highlightMatches(analysis, textsOf(document, name).join('\n'), conditions),
     ])
     hits.push({ id: hit.id, score: hit.score, document, highlights: Object.fromEntries(marked) })
   }

@@ -7,11 +7,11 @@ import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { copiesOf } from '../keyspace/copies.ts'
-import { type CopiesOptions, placementOf } from '../keyspace/placement.ts'
+import { getReplicatedStore } from '../keyspace/copies.ts'
+import { type ReplicaPlacement, validatePlacement } from '../keyspace/placement.ts'
 import { central, type SessionStorage, type SessionStore } from './session-store.ts'
 
-export interface ReplicatedOptions extends CopiesOptions {
+export interface ReplicatedOptions extends ReplicaPlacement {
   /** The directory in which each member keeps its file. It must survive restarts. */
   readonly folder: string
 }
@@ -28,7 +28,7 @@ const replicatedNames = optionNames<ReplicatedOptions>({
  */
 export function replicated(options: ReplicatedOptions): SessionStore {
   requireObject('options of replicated()', options)
-  const placement = placementOf('replicated()', options)
+  const placement = validatePlacement('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
   const made = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
   return deferUnknownOptions('replicated()', options, replicatedNames, made)
@@ -38,7 +38,7 @@ export function replicated(options: ReplicatedOptions): SessionStore {
 function storage(this: ReplicatedOptions, node: HoldfastNode, name: string): SessionStorage {
   const { members, copies, folder } = this
   const definition = { kind: 'sessions', name, members, copies, folder, timeoutMs: 5_000 }
-  const { call } = copiesOf(node, definition)
+  const { call } = getReplicatedStore(node, definition)
   const fresh = (): bigint => BigInt(`0x${node.runtime.random.id('session-version')}`)
   const consistency = 'serial'
   return {

@@ -23,7 +23,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { type Resharding, reshardingPart } from '../resharding/resharding.ts'
+import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
 import { broadcastPart } from './broadcast/broadcast.ts'
 import { adoptBroadcast } from './broadcast/membership.ts'
 import { definitionOf, requireName, type TablesOption } from './definition.ts'
@@ -197,7 +197,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
   const { node, name } = set
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
-  const { verbs: resharding } = node.part('resharding', name, {}, () => reshardingPart(set))
+  const { verbs: resharding } = node.part('resharding', name, {}, () => createReshardingPart(set))
   const open = openOnce<Router>(async () => router(set, await adoptBroadcast(set)))
   const copies =
     set.broadcast.length > 0

@@ -8,13 +8,13 @@ import { LeaseLostError } from '../../../errors.ts'
 import type { Database, PartAnswer } from '../../../ports/transaction.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type Ask, reservedConnection } from '../reserved-connection.ts'
+import { type RunQuery, reserveConnection } from '../reserved-connection.ts'
 import type { ReplicatedServer } from '../server.ts'
 import { conninfoTo, literal } from './rewind.ts'
 import {
   checkSetup,
   confirmedPositions,
-  definitionOf,
+  encodeDefinition,
   type MemberSettings,
   promisedTerm,
   readStatus,
@@ -33,26 +33,26 @@ const openTransactions = `SELECT 1 FROM pg_stat_activity
 const isPrimaryIn = (term: number): string =>
   `current_setting('holdfast.term', true) = '${term}' AND NOT pg_is_in_recovery()`
 
-export function postgresMember<Tx>(
+export function createPostgresMember<Tx>(
   runtime: Runtime,
   database: Database<Tx>,
   settings: MemberSettings,
 ): ReplicatedServer<Tx> {
   const { name, ttlMs } = settings
-  const connection = reservedConnection(runtime, database)
-  const answerMs = Math.ceil(ttlMs / 2)
-  let checked: Ask | undefined
+  const connection = reserveConnection(runtime, database)
+  const timeoutMs = Math.ceil(ttlMs / 2)
+  let checked: RunQuery | undefined
 
   function command<Result>(
     term: number,
     promisedMax: number,
     work: (session: CommandSession) => Promise<Result>,
   ): Promise<Result> {
-    return connection.use(Math.max(ttlMs, commandMsMin), async (ask) => {
-      const session = new CommandSession(runtime, ask, settings, term)
+    return connection.use(Math.max(ttlMs, commandMsMin), async (query) => {
+      const session = new CommandSession(runtime, query, settings, term)
       await session.promise(promisedMax)
       const result = await work(session)
-      await ask(`SELECT pg_advisory_unlock(${commandLock})`)
+      await query(`SELECT pg_advisory_unlock(${commandLock})`)
       return result
     })
   }
@@ -61,22 +61,22 @@ export function postgresMember<Tx>(
     database,
     close: connection.close,
     seal: (term) => command(term, term - 1, (session) => session.seal()),
-    lead: (term) => command(term, term, (session) => session.lead()),
+    promote: (term) => command(term, term, (session) => session.promote()),
     follow: (term, address) => command(term, term, (session) => session.follow(address)),
     fence: (term) => command(term, term, (session) => session.fence()),
     status: () =>
-      connection.use(answerMs, async (ask) => {
-        if (checked !== ask) await checkSetup(ask, name)
-        checked = ask
-        return readStatus(ask, settings)
+      connection.use(timeoutMs, async (query) => {
+        if (checked !== query) await checkSetup(query, name)
+        checked = query
+        return readStatus(query, settings)
       }),
     hasTerm: (term) =>
-      connection.use(answerMs, async (ask) => {
-        return (await ask('SELECT 1 FROM holdfast_replication WHERE term = ?', term)).length > 0
+      connection.use(timeoutMs, async (query) => {
+        return (await query('SELECT 1 FROM holdfast_replication WHERE term = ?', term)).length > 0
       }),
     isIdle: () =>
-      connection.use(answerMs, async (ask) => (await ask(openTransactions)).length === 0),
-    async admits(tx, term) {
+      connection.use(timeoutMs, async (query) => (await query(openTransactions)).length === 0),
+    async acceptsWrites(tx, term) {
       // A commit that is not flushed would lie behind the position that `progress` gives.
       const { rows } = await (tx as { query(text: string): Promise<PartAnswer> }).query(
         `SELECT CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', 'on', true) END
@@ -87,7 +87,7 @@ export function postgresMember<Tx>(
     async progress(term) {
       const text = `SELECT (pg_current_wal_flush_lsn() - '0/0')::text AS position,
         ${confirmedPositions} AS standbys WHERE ${isPrimaryIn(term)}`
-      const [row] = await connection.use(ttlMs, (ask) => ask(text))
+      const [row] = await connection.use(ttlMs, (query) => query(text))
       if (row === undefined) throw new LeaseLostError(`term ${term} of "${name}" is over`)
       return {
         position: BigInt(String(row.position)),
@@ -100,13 +100,13 @@ export function postgresMember<Tx>(
 /** One command. Its waits end when the time limit closes the connection. */
 class CommandSession {
   readonly #runtime: Runtime
-  readonly #ask: Ask
+  readonly #query: RunQuery
   readonly #settings: MemberSettings
   readonly #term: number
 
-  constructor(runtime: Runtime, ask: Ask, settings: MemberSettings, term: number) {
+  constructor(runtime: Runtime, query: RunQuery, settings: MemberSettings, term: number) {
     this.#runtime = runtime
-    this.#ask = ask
+    this.#query = query
     this.#settings = settings
     this.#term = term
   }
@@ -114,17 +114,17 @@ class CommandSession {
   /** Takes the lock and promises the term. @throws {LeaseLostError} the server has promised more than `promisedMax`. */
   async promise(promisedMax: number): Promise<void> {
     for (;;) {
-      const isLocked = await this.#value(`pg_try_advisory_lock(${commandLock})`)
-      const promised = Number(await this.#value(promisedTerm))
+      const isLocked = await this.#evaluate(`pg_try_advisory_lock(${commandLock})`)
+      const promised = Number(await this.#evaluate(promisedTerm))
       if (promised > promisedMax) {
         throw new LeaseLostError(`"${this.#settings.name}" has promised term ${promised}`)
       }
       if (isLocked) break
-      await this.#ask(`SELECT pg_terminate_backend(pid, 1000) FROM pg_locks
+      await this.#query(`SELECT pg_terminate_backend(pid, 1000) FROM pg_locks
         WHERE locktype = 'advisory' AND classid = 0 AND objid = ${commandLock} AND granted`)
     }
     // ALTER SYSTEM accepts a custom setting only if this session already knows it.
-    await this.#value(`set_config('holdfast.term', '', true)`)
+    await this.#evaluate(`set_config('holdfast.term', '', true)`)
     await this.#set('holdfast.term', String(this.#term))
   }
 
@@ -134,31 +134,31 @@ class CommandSession {
     // The postmaster signals its children one by one. When the second signal is here, all have had the first.
     await this.#reload()
     // Recovery waits like this only when it has replayed all that is on its disk, and has no connection.
-    await this.#until(`NOT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_stat_activity
+    await this.#waitUntil(`NOT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_stat_activity
       WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval')`)
-    return readStatus(this.#ask, this.#settings)
+    return readStatus(this.#query, this.#settings)
   }
 
-  async lead(): Promise<void> {
+  async promote(): Promise<void> {
     await this.#set('synchronous_standby_names', synchronousNames(this.#settings, this.#term))
     await this.#set('default_transaction_read_only', 'off')
     await this.#reload()
-    await this.#value('CASE WHEN pg_is_in_recovery() THEN pg_promote(false) END')
+    await this.#evaluate('CASE WHEN pg_is_in_recovery() THEN pg_promote(false) END')
     // The reload wakes recovery, which may otherwise sleep for `wal_retrieve_retry_interval` once more.
-    await this.#until('pg_reload_conf() AND NOT pg_is_in_recovery()', 50)
-    await this.#ask('BEGIN')
+    await this.#waitUntil('pg_reload_conf() AND NOT pg_is_in_recovery()', 50)
+    await this.#query('BEGIN')
     // No standby counts before it has this row.
-    await this.#ask('SET LOCAL synchronous_commit = local')
-    await this.#ask(`CREATE TABLE IF NOT EXISTS holdfast_replication
+    await this.#query('SET LOCAL synchronous_commit = local')
+    await this.#query(`CREATE TABLE IF NOT EXISTS holdfast_replication
       (term integer PRIMARY KEY, server text NOT NULL, definition text NOT NULL)`)
-    const row = [this.#term, this.#settings.name, definitionOf(this.#settings)]
-    await this.#ask('INSERT INTO holdfast_replication VALUES (?, ?, ?)', ...row)
-    await this.#ask('COMMIT')
+    const row = [this.#term, this.#settings.name, encodeDefinition(this.#settings)]
+    await this.#query('INSERT INTO holdfast_replication VALUES (?, ?, ?)', ...row)
+    await this.#query('COMMIT')
   }
 
   async follow(address: string): Promise<void> {
     // A standby that has diverged can connect, and reports positions of its own history.
-    const { logTerm } = await readStatus(this.#ask, this.#settings)
+    const { logTerm } = await readStatus(this.#query, this.#settings)
     await this.#streamFrom(logTerm === this.#term ? 'confirming' : 'joining', address)
   }
 
@@ -168,30 +168,30 @@ class CommandSession {
   }
 
   async #streamFrom(following: Parameters<typeof standbyName>[0], address: string): Promise<void> {
-    const current = String(await this.#value(`current_setting('primary_conninfo')`))
+    const current = String(await this.#evaluate(`current_setting('primary_conninfo')`))
     const name = standbyName(following, this.#term, this.#settings.name)
     await this.#set('primary_conninfo', conninfoTo(current, name, address))
     await this.#reload()
   }
 
   async #set(setting: string, value: string): Promise<void> {
-    await this.#ask(`ALTER SYSTEM SET ${setting} = ${literal(value)}`)
+    await this.#query(`ALTER SYSTEM SET ${setting} = ${literal(value)}`)
   }
 
   /** Returns when this session has what `ALTER SYSTEM` wrote. A broken configuration file prevents that. */
   async #reload(): Promise<void> {
     const mark = this.#runtime.random.id('replication-reload')
-    await this.#value(`set_config('holdfast.reload', '', true)`)
+    await this.#evaluate(`set_config('holdfast.reload', '', true)`)
     await this.#set('holdfast.reload', mark)
-    await this.#value('pg_reload_conf()')
-    await this.#until(`current_setting('holdfast.reload') = '${mark}'`)
+    await this.#evaluate('pg_reload_conf()')
+    await this.#waitUntil(`current_setting('holdfast.reload') = '${mark}'`)
   }
 
-  async #until(condition: string, everyMs = 5): Promise<void> {
-    while (!(await this.#value(condition))) await sleep(this.#runtime.timers, everyMs)
+  async #waitUntil(condition: string, everyMs = 5): Promise<void> {
+    while (!(await this.#evaluate(condition))) await sleep(this.#runtime.timers, everyMs)
   }
 
-  async #value(expression: string): Promise<unknown> {
-    return (await this.#ask(`SELECT ${expression} AS value`))[0]?.value
+  async #evaluate(expression: string): Promise<unknown> {
+    return (await this.#query(`SELECT ${expression} AS value`))[0]?.value
   }
 }

@@ -5,7 +5,7 @@
 import { ConfigurationError } from '../../../errors.ts'
 import type { Database } from '../../../ports/transaction.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type Ask, reservedConnection } from '../reserved-connection.ts'
+import { type RunQuery, reserveConnection } from '../reserved-connection.ts'
 import type { RejoinRequest } from '../server.ts'
 import { standbyName } from './status.ts'
 
@@ -19,9 +19,9 @@ interface Rewind {
 const checkpointWithinMs = 600_000
 
 /** This folder is the lock for one attempt in a term, and keeps the log of a failure. A successful rewind deletes it. */
-const folderOf = (term: number): string => `holdfast_rejoin_${term}`
+const lockFolder = (term: number): string => `holdfast_rejoin_${term}`
 
-const inShell = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
+const shellQuote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
 /** Quotes a value for statements that take no parameters. A question mark is escaped, because it would be read as one. */
 export const literal = (text: string): string =>
@@ -29,30 +29,36 @@ export const literal = (text: string): string =>
 
 /** Of two equal keywords the later counts, so the operator's user, password and TLS settings stay. */
 export function conninfoTo(current: string, applicationName: string, address: string): string {
-  const [own] = current.split(' application_name=holdfast_')
+  const [base] = current.split(' application_name=holdfast_')
   const target = address.replace(/^(.*):(\d+)$/, "hostaddr='' host=$1 port=$2")
-  return `${own} application_name=${applicationName} ${target}`
+  return `${base} application_name=${applicationName} ${target}`
 }
 
 /** @param custom stops, rewinds and starts the server in place of the script. */
-export function postgresRejoin(
+export function createPostgresRejoin(
   runtime: Runtime,
   servers: Readonly<Record<string, Database<unknown>>>,
   custom: ((request: RejoinRequest) => unknown) | undefined,
 ): (request: RejoinRequest, term: number) => Promise<void> {
   /** Not the connection of the health checks, which would wait behind a checkpoint. */
-  function on<Result>(server: string, work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    const connection = reservedConnection(runtime, servers[server] as Database<unknown>)
+  function withServer<Result>(
+    server: string,
+    work: (query: RunQuery) => Promise<Result>,
+  ): Promise<Result> {
+    const connection = reserveConnection(runtime, servers[server] as Database<unknown>)
     return connection.use(checkpointWithinMs, work).finally(connection.close)
   }
   return async (request, term) => {
-    const [row] = await on(request.primary, async (ask) => {
+    const [row] = await withServer(request.primary, async (query) => {
       // pg_rewind may read the timeline of the primary from its last checkpoint.
-      await ask('CHECKPOINT')
-      return ask(`SELECT current_setting('primary_conninfo') AS conninfo`)
+      await query('CHECKPOINT')
+      return query(`SELECT current_setting('primary_conninfo') AS conninfo`)
     })
     if (custom !== undefined) await custom(request)
-    else await on(request.server, (ask) => startRewind(ask, request, term, String(row?.conninfo)))
+    else
+      await withServer(request.server, (query) =>
+        startRewind(query, request, term, String(row?.conninfo)),
+      )
   }
 }
 
@@ -61,13 +67,13 @@ export function postgresRejoin(
  * @throws {ConfigurationError} if an earlier attempt in this term has failed.
  */
 async function startRewind(
-  ask: Ask,
+  query: RunQuery,
   { server, address }: RejoinRequest,
   term: number,
-  borrowed: string,
+  fallbackConninfo: string,
 ): Promise<void> {
-  const folder = folderOf(term)
-  const [row = {}] = await ask(
+  const folder = lockFolder(term)
+  const [row = {}] = await query(
     `SELECT right(pg_read_file('${folder}/failed', 0, 100000, true), 1000) AS failure,
       (SELECT setting FROM pg_config WHERE name = 'BINDIR') AS programs,
       current_setting('primary_conninfo') AS conninfo, session_user AS login, current_database() AS name`,
@@ -77,27 +83,27 @@ async function startRewind(
       `server "${server}" could not be rewound: ${row.failure.trim()}. To try again, delete ${folder} in its data directory`,
     )
   }
-  const [login, database] = [row.login, row.name].map((one) =>
-    String(one).replaceAll(/['\\]/g, '\\$&'),
+  const [login, database] = [row.login, row.name].map((value) =>
+    String(value).replaceAll(/['\\]/g, '\\$&'),
   )
-  const own = String(row.conninfo) || borrowed
+  const base = String(row.conninfo) || fallbackConninfo
   const rewind = {
     term,
-    follow: conninfoTo(own, standbyName('joining', term, server), address),
-    source: `${conninfoTo(own, 'holdfast_rewind', address)} user='${login}' dbname='${database}' connect_timeout=10`,
+    follow: conninfoTo(base, standbyName('joining', term, server), address),
+    source: `${conninfoTo(base, 'holdfast_rewind', address)} user='${login}' dbname='${database}' connect_timeout=10`,
   }
-  const detached = `setsid sh -c ${inShell(script(rewind, String(row.programs)))} </dev/null >/dev/null 2>&1 &`
-  await ask(`COPY (SELECT WHERE false) TO PROGRAM ${literal(detached)}`)
+  const detached = `setsid sh -c ${shellQuote(buildScript(rewind, String(row.programs)))} </dev/null >/dev/null 2>&1 &`
+  await query(`COPY (SELECT WHERE false) TO PROGRAM ${literal(detached)}`)
 }
 
 /** `pg_rewind` copies the primary's configuration, so the server's own is put back, with its promise of the term. */
-function script({ term, follow, source }: Rewind, programs: string): string {
+function buildScript({ term, follow, source }: Rewind, programs: string): string {
   const setting = `primary_conninfo = '${follow.replaceAll(/['\\]/g, '$&$&')}'`
-  return `umask 077; data=$PWD; bin=${inShell(programs)}; lock=$data/${folderOf(term)}
+  return `umask 077; data=$PWD; bin=${shellQuote(programs)}; lock=$data/${lockFolder(term)}
 mkdir "$lock" && work=$(mktemp -d) || exit
 exec >"$work/log" 2>&1
 start() { "$bin/pg_ctl" restart -D "$data" -W -s -l "$data/holdfast_server.log"; }
-rewind() { "$bin/pg_rewind" -D "$data" --source-server=${inShell(source)} "$@"; }
+rewind() { "$bin/pg_rewind" -D "$data" --source-server=${shellQuote(source)} "$@"; }
 fail() { cp "$work/log" "$lock/failed"; rm -r "$work"; exit; }
 pid=$(head -n 1 postmaster.pid)
 if [ "$pid" = 1 ] || [ -n "$INVOCATION_ID" ] || [ -n "$KUBERNETES_SERVICE_HOST" ]; then
@@ -109,7 +115,7 @@ rewind --dry-run || { sleep 5; rewind --dry-run; } || { start; fail; }
 cp -p ./*.conf postmaster.opts "$work" || { start; fail; }
 rewind || exit
 mv "$work"/*.conf "$work/postmaster.opts" .
-printf '%s\\n' ${inShell(setting)} >>postgresql.auto.conf
+printf '%s\\n' ${shellQuote(setting)} >>postgresql.auto.conf
 touch standby.signal
 rm -rf "$work" "$lock"
 start`

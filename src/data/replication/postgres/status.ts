@@ -3,7 +3,7 @@
  * the setting `holdfast.term`, the table `holdfast_replication`, and the `application_name` of standbys.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { Ask } from '../reserved-connection.ts'
+import type { RunQuery } from '../reserved-connection.ts'
 import type { ServerGroup, ServerStatus } from '../server.ts'
 
 export interface MemberSettings extends Pick<ServerGroup, 'names' | 'confirmedBy' | 'ttlMs'> {
@@ -28,7 +28,7 @@ export function synchronousNames(
 }
 
 /** What the size of a quorum depends on, and so all processes must agree on. */
-export const definitionOf = ({ names, confirmedBy }: MemberSettings): string =>
+export const encodeDefinition = ({ names, confirmedBy }: MemberSettings): string =>
   `${names.join(' ')}, confirmed by ${confirmedBy}`
 
 /** Reads the file, because a coordinator may have crashed before the server reloaded it. */
@@ -52,15 +52,15 @@ const statusQuery = `SELECT pg_is_in_recovery() AS standby, ${promisedTerm} AS p
   cardinality(${confirmedPositions}) AS confirming,
   to_regclass('holdfast_replication') IS NOT NULL AS adopted`
 
-export async function readStatus(ask: Ask, settings: MemberSettings): Promise<ServerStatus> {
+export async function readStatus(query: RunQuery, settings: MemberSettings): Promise<ServerStatus> {
   const { name } = settings
-  const [row = {}] = await ask(statusQuery)
+  const [row = {}] = await query(statusQuery)
   const [last] = row.adopted
-    ? await ask('SELECT * FROM holdfast_replication ORDER BY term DESC LIMIT 1')
+    ? await query('SELECT * FROM holdfast_replication ORDER BY term DESC LIMIT 1')
     : []
-  if (last !== undefined && last.definition !== definitionOf(settings)) {
+  if (last !== undefined && last.definition !== encodeDefinition(settings)) {
     throw new ConfigurationError(
-      `server "${name}" has the definition '${last.definition}' in holdfast_replication; expected '${definitionOf(settings)}'`,
+      `server "${name}" has the definition '${last.definition}' in holdfast_replication; expected '${encodeDefinition(settings)}'`,
     )
   }
   const address = settings.address ?? row.address
@@ -80,7 +80,8 @@ export async function readStatus(ask: Ask, settings: MemberSettings): Promise<Se
     position: BigInt(String(row.position)),
     role: row.standby ? 'standby' : row.fenced ? 'fenced' : 'primary',
     isAsElected,
-    following: states.find((one) => row.following === standbyName(one, promised, name)) ?? 'nobody',
+    following:
+      states.find((state) => row.following === standbyName(state, promised, name)) ?? 'nobody',
     confirming: Number(row.confirming),
   }
 }
@@ -97,8 +98,8 @@ const setupQuery = `SELECT CASE
   END AS expected`
 
 /** @throws {ConfigurationError} a failover would not work on this server. */
-export async function checkSetup(ask: Ask, name: string): Promise<void> {
-  const [row] = await ask(setupQuery)
+export async function checkSetup(query: RunQuery, name: string): Promise<void> {
+  const [row] = await query(setupQuery)
   if (!row?.expected) return
   throw new ConfigurationError(`server "${name}" cannot fail over; expected ${row.expected}`)
 }

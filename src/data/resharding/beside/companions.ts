@@ -5,14 +5,14 @@
 import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { type Copy, read } from '../rows/copy.ts'
-import { answerLeadMs, copyNotes } from './notes.ts'
+import { type CopyContext, read } from '../rows/copy.ts'
+import { answerLeadMs, copyMarkers } from './notes.ts'
 import { handOverOutbox, type OutboxProgress } from './outbox.ts'
-import { createMissing, type OwnTable, presentTables } from './own-tables.ts'
+import { createMissing, type FeatureTable, listPresentTables } from './own-tables.ts'
 import { advanceSequences } from './sequences.ts'
 
 /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
-export type Companions = (copy: Copy, relayMs: number) => Promise<void>
+export type AuxiliarySync = (copy: CopyContext, relayMs: number) => Promise<void>
 
 /** Allows for a step in a writer's clock, and for writers of release 0.2, which log no time. */
 const slackMs = 2_000
@@ -33,28 +33,28 @@ function* takeTimes({ sql, scope }: Shard, buckets: readonly number[]): Steps<nu
  * @param buckets all that move from this source to this target.
  * @param appTarget the target, connected with the application's role.
  */
-export function companions(
+export function createAuxiliarySync(
   { clock, timers }: Runtime,
   signal: AbortSignal,
   buckets: readonly number[],
-  ownTarget: Shard,
-): Companions {
+  appTarget: Shard,
+): AuxiliarySync {
   const outbox: OutboxProgress = { copied: new Set() }
-  let known: readonly OwnTable[] = []
+  let syncedTables: readonly FeatureTable[] = []
   let previousMs = 0
   let leadMs = 0
 
   return async (copy, relayMs) => {
     const [source, target] = [copy.source.shard, copy.target.shard]
-    const rest = () => copy.rest(true)
+    const throttle = () => copy.throttle(true)
     const untilMs = clock.monotonicMs() + relayMs
     if (copy.target.schema.sequences.length > 0)
       await read(copy.target, advanceSequences(copy.target))
     // On SQLite the first use creates a table, so one can appear at any time.
-    const tables = await presentTables(source)
+    const tables = await listPresentTables(source)
     if (tables.length === 0) return
-    const isNew = String(tables) !== String(known)
-    if (isNew) await createMissing(source, ownTarget, tables)
+    const isNew = String(tables) !== String(syncedTables)
+    if (isNew) await createMissing(source, appTarget, tables)
     const nowMs = Math.floor(clock.wallMs())
     if (isNew && tables.includes('holdfast_answer')) leadMs = await answerLeadMs(source, nowMs)
     let oldestMs = previousMs
@@ -64,11 +64,11 @@ export function companions(
       isMore = times.length === timesMax
     }
     const sinceMs = isNew ? undefined : oldestMs - slackMs
-    await copyNotes({ source, target, tables, sinceMs, answerLeadMs: leadMs, rest })
-    known = tables
+    await copyMarkers({ source, target, tables, sinceMs, answerLeadMs: leadMs, throttle })
+    syncedTables = tables
     previousMs = nowMs
     if (!tables.includes('holdfast_outbox')) return
     const wait = () => sleep(timers, 10, { signal }).then(() => clock.monotonicMs() < untilMs)
-    await handOverOutbox({ source, target, wait, rest }, outbox)
+    await handOverOutbox({ source, target, wait, throttle }, outbox)
   }
 }

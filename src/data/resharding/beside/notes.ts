@@ -7,13 +7,13 @@
 import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
-import { inCondition, tupleSql } from '../rows/row-sql.ts'
-import { insertTuples, nextChunk, readTuples, walkOf } from '../rows/row-steps.ts'
-import { ask } from '../schema/contract.ts'
-import { bytes, integer, type OwnTable, tableIn, text } from './own-tables.ts'
+import { escapeForCondition, tupleSql } from '../rows/row-sql.ts'
+import { insertTuples, nextChunk, readTuples, startWalk } from '../rows/row-steps.ts'
+import { query } from '../schema/contract.ts'
+import { bytes, type FeatureTable, integer, qualifyTable, text } from './own-tables.ts'
 
-interface NoteTable {
-  readonly name: OwnTable
+interface MarkerTable {
+  readonly name: FeatureTable
   /** Comes before `age` in the index, if there is one. */
   readonly group?: Field
   readonly age: Field
@@ -21,7 +21,7 @@ interface NoteTable {
   readonly rest: readonly Field[]
 }
 
-const noteTables: readonly NoteTable[] = [
+const markerTables: readonly MarkerTable[] = [
   {
     name: 'holdfast_effects',
     group: bytes('scope'),
@@ -49,22 +49,22 @@ const heldMs = 4_000_000_000_000_000
 /** A stored response gets its expiry when the request starts, which is before its transaction. */
 const requestMs = 60_000
 
-export interface NoteCopy {
+export interface MarkerCopy {
   readonly source: Shard
   readonly target: Shard
-  readonly tables: readonly OwnTable[]
+  readonly tables: readonly FeatureTable[]
   /** A wall-clock time, or `undefined` to copy all markers. */
   readonly sinceMs: number | undefined
   /** How far the latest expiry of a stored response was ahead of the clock. */
   readonly answerLeadMs: number
-  rest(): Promise<void>
+  throttle(): Promise<void>
 }
 
 /**
  * A marker only moves forward, from new through applied to a final state. The target may have an older one from an earlier
  * move.
  */
-function onConflict({ dialect }: Shard, { name, age }: NoteTable): string {
+function onConflict({ dialect }: Shard, { name, age }: MarkerTable): string {
   const rank = (state: string): string =>
     `CASE ${state} WHEN 'new' THEN 0 WHEN 'applied' THEN 1 ELSE 2 END`
   const columns = name === 'holdfast_effects' ? ['result', 'at_ms', 'state'] : []
@@ -80,7 +80,10 @@ function onConflict({ dialect }: Shard, { name, age }: NoteTable): string {
     WHERE ${rank(`${name}.state`)} < ${rank('excluded.state')}`
 }
 
-function agesOf({ sinceMs, answerLeadMs }: NoteCopy, { name, age }: NoteTable): string[] {
+function ageConditions(
+  { sinceMs, answerLeadMs }: MarkerCopy,
+  { name, age }: MarkerTable,
+): string[] {
   if (sinceMs === undefined) return ['1 = 1']
   if (name === 'holdfast_answer')
     return [`${age.name} >= ${sinceMs + Math.max(0, answerLeadMs - requestMs)}`]
@@ -89,40 +92,45 @@ function agesOf({ sinceMs, answerLeadMs }: NoteCopy, { name, age }: NoteTable): 
 }
 
 /** One condition for each participant or inbox. It skips through the index. */
-function* groupsOf(source: Shard, { name, group }: NoteTable): Steps<string[]> {
+function* groupConditions(source: Shard, { name, group }: MarkerTable): Steps<string[]> {
   if (group === undefined) return ['1 = 1']
-  const found: string[] = []
+  const literals: string[] = []
   for (;;) {
-    const later = found.length > 0 ? `WHERE ${group.name} > ${found.at(-1)}` : ''
-    const [row] = yield* ask(`SELECT ${tupleSql(source.dialect, [group])} AS next
-      FROM (SELECT ${group.name} FROM ${tableIn(source, name)} ${later} ORDER BY ${group.name} LIMIT 1) AS found`)
-    if (row === undefined) return found.map((literal) => `${group.name} = ${literal}`)
-    found.push(inCondition(source.dialect, textOf(row.next)))
+    const later = literals.length > 0 ? `WHERE ${group.name} > ${literals.at(-1)}` : ''
+    const [row] = yield* query(`SELECT ${tupleSql(source.dialect, [group])} AS next
+      FROM (SELECT ${group.name} FROM ${qualifyTable(source, name)} ${later} ORDER BY ${group.name} LIMIT 1) AS found`)
+    if (row === undefined) return literals.map((literal) => `${group.name} = ${literal}`)
+    literals.push(escapeForCondition(source.dialect, textOf(row.next)))
   }
 }
 
-export async function copyNotes(copy: NoteCopy): Promise<void> {
+export async function copyMarkers(copy: MarkerCopy): Promise<void> {
   const { source, target } = copy
   const { dialect } = source
-  for (const note of noteTables.filter(({ name }) => copy.tables.includes(name))) {
-    const fields = [...(note.group ? [note.group] : []), note.age, ...note.id, ...note.rest]
-    const groups = await source.read(groupsOf(source, note))
+  for (const marker of markerTables.filter(({ name }) => copy.tables.includes(name))) {
+    const fields = [
+      ...(marker.group ? [marker.group] : []),
+      marker.age,
+      ...marker.id,
+      ...marker.rest,
+    ]
+    const groups = await source.read(groupConditions(source, marker))
     for (const where of groups.flatMap((group) =>
-      agesOf(copy, note).map((age) => `${group} AND ${age}`),
+      ageConditions(copy, marker).map((age) => `${group} AND ${age}`),
     )) {
-      const walk = walkOf({ table: tableIn(source, note.name), fields, where }, [
-        note.age,
-        ...note.id,
+      const walk = startWalk({ table: qualifyTable(source, marker.name), fields, where }, [
+        marker.age,
+        ...marker.id,
       ])
       function* next() {
         return yield* readTuples(dialect, yield* nextChunk(dialect, walk))
       }
       while (!walk.isDone) {
         const tuples = await source.read(next())
-        const into = { table: tableIn(target, note.name), fields, where }
+        const into = { table: qualifyTable(target, marker.name), fields, where }
         if (tuples.length > 0)
-          await target.write(insertTuples(dialect, into, tuples, onConflict(target, note)))
-        if (!walk.isDone) await copy.rest()
+          await target.write(insertTuples(dialect, into, tuples, onConflict(target, marker)))
+        if (!walk.isDone) await copy.throttle()
       }
     }
   }

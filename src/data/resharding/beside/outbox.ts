@@ -5,17 +5,17 @@
  */
 import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { inCondition, type Selection, tupleSql } from '../rows/row-sql.ts'
-import { insertTuples, nextChunk, walkOf } from '../rows/row-steps.ts'
-import { ask } from '../schema/contract.ts'
-import { bytes, integer, tableIn, text } from './own-tables.ts'
+import { escapeForCondition, type Selection, tupleSql } from '../rows/row-sql.ts'
+import { insertTuples, nextChunk, startWalk } from '../rows/row-steps.ts'
+import { query } from '../schema/contract.ts'
+import { bytes, integer, qualifyTable, text } from './own-tables.ts'
 
 export interface OutboxCopy {
   readonly source: Shard
   readonly target: Shard
   /** Waits a moment for the relay. @returns `false` when the time for that is over. */
   wait(): Promise<boolean>
-  rest(): Promise<void>
+  throttle(): Promise<void>
 }
 
 /** What one move remembers of the source's outbox. */
@@ -31,7 +31,7 @@ const name = [bytes('outbox'), bytes('target'), bytes('id')]
 const fields = [...name, text('message'), integer('at')]
 const waiting = 'reason IS NULL'
 
-async function boundsOf(
+async function readBounds(
   source: Shard,
 ): Promise<readonly [oldest: string, newest: string] | undefined> {
   const select = `SELECT min(seq) AS oldest, max(seq) AS newest FROM holdfast_outbox WHERE ${waiting}`
@@ -42,24 +42,24 @@ async function boundsOf(
 export async function handOverOutbox(copy: OutboxCopy, progress: OutboxProgress): Promise<void> {
   const { source, target } = copy
   const { dialect } = source
-  let bounds = await boundsOf(source)
+  let bounds = await readBounds(source)
   const last = BigInt(bounds?.[1] ?? 0)
   for (;;) {
     if (bounds === undefined || BigInt(bounds[0]) > last) return
     if (bounds[0] === progress.stalledAt || !(await copy.wait())) break
-    bounds = await boundsOf(source)
+    bounds = await readBounds(source)
   }
   progress.stalledAt = bounds[0]
   const whole = {
-    table: tableIn(source, 'holdfast_outbox'),
+    table: qualifyTable(source, 'holdfast_outbox'),
     fields,
     where: `${waiting} AND seq <= ${last}`,
   }
-  const walk = walkOf(whole, [integer('seq')])
+  const walk = startWalk(whole, [integer('seq')])
   function* next() {
     const { table, where } = yield* nextChunk(dialect, walk)
     const rows =
-      yield* ask(`SELECT seq, ${tupleSql(dialect, [bytes('id')])} AS own, ${tupleSql(dialect, name)} AS name,
+      yield* query(`SELECT seq, ${tupleSql(dialect, [bytes('id')])} AS own, ${tupleSql(dialect, name)} AS name,
       ${tupleSql(dialect, fields)} AS tuple FROM ${table} WHERE ${where} ORDER BY seq`)
     return rows.map((row) => ({
       seq: String(row.seq),
@@ -70,10 +70,10 @@ export async function handOverOutbox(copy: OutboxCopy, progress: OutboxProgress)
   }
   while (!walk.isDone) {
     const rows = (await source.read(next())).filter(({ seq }) => !progress.copied.has(seq))
-    const into = { ...whole, table: tableIn(target, 'holdfast_outbox') }
+    const into = { ...whole, table: qualifyTable(target, 'holdfast_outbox') }
     if (rows.length > 0) await target.write(insertMissing(target, into, rows))
     for (const { seq } of rows) if (progress.copied.size < rememberedMax) progress.copied.add(seq)
-    if (!walk.isDone) await copy.rest()
+    if (!walk.isDone) await copy.throttle()
   }
 }
 
@@ -82,9 +82,9 @@ function* insertMissing(
   into: Selection,
   rows: readonly { readonly id: string; readonly name: string; readonly text: string }[],
 ): Steps<void> {
-  const found = yield* ask(`SELECT ${tupleSql(dialect, name)} AS name FROM ${into.table}
-    WHERE id IN (${rows.map(({ id }) => inCondition(dialect, id))})`)
-  const present = new Set(found.map((row) => textOf(row.name)))
+  const existing = yield* query(`SELECT ${tupleSql(dialect, name)} AS name FROM ${into.table}
+    WHERE id IN (${rows.map(({ id }) => escapeForCondition(dialect, id))})`)
+  const present = new Set(existing.map((row) => textOf(row.name)))
   yield* insertTuples(
     dialect,
     into,

@@ -6,15 +6,15 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import { allExistSql } from '../../../runtime/migrations/sql-schema.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
-import { ask } from '../schema/contract.ts'
+import { query } from '../schema/contract.ts'
 
-export const ownTables = [
+export const featureTables = [
   'holdfast_effects',
   'holdfast_inbox',
   'holdfast_answer',
   'holdfast_outbox',
 ] as const
-export type OwnTable = (typeof ownTables)[number]
+export type FeatureTable = (typeof featureTables)[number]
 
 /** These types decide only the literals of MySQL, where names and ids are bytes. */
 export const bytes = (name: string): Field => ({ name, type: 'varbinary' })
@@ -22,35 +22,35 @@ export const text = (name: string): Field => ({ name, type: 'text' })
 export const integer = (name: string): Field => ({ name, type: 'bigint' })
 
 /** With the schema of Holdfast's tables, if the database has one. */
-export const tableIn = (shard: Shard, table: OwnTable): string => shard.sql(table).text
+export const qualifyTable = (shard: Shard, table: FeatureTable): string => shard.sql(table).text
 
-export async function presentTables(shard: Shard): Promise<OwnTable[]> {
-  const flags = ownTables.map(
+export async function listPresentTables(shard: Shard): Promise<FeatureTable[]> {
+  const flags = featureTables.map(
     (name, at) =>
       `CASE WHEN ${allExistSql(shard.dialect.name, [{ kind: 'table', name }])} THEN 1 ELSE 0 END AS has_${at}`,
   )
   const [row = {}] = (await shard.run(shard.sql(`SELECT ${flags}`))).rows
-  return ownTables.filter((_, at) => Number(row[`has_${at}`]) === 1)
+  return featureTables.filter((_, at) => Number(row[`has_${at}`]) === 1)
 }
 
 /** The statements that create the table as the source has it. Those of Postgres leave out the outbox's storage options. */
-function* definitionOf(source: Shard, target: Shard, table: OwnTable): Steps<string[]> {
-  const [from, to] = [tableIn(source, table), tableIn(target, table)]
+function* readDefinition(source: Shard, target: Shard, table: FeatureTable): Steps<string[]> {
+  const [from, to] = [qualifyTable(source, table), qualifyTable(target, table)]
   if (source.dialect.name === 'mysql')
-    return (yield* ask(`SHOW CREATE TABLE ${table}`)).map((row) => textOf(row['Create Table']))
+    return (yield* query(`SHOW CREATE TABLE ${table}`)).map((row) => textOf(row['Create Table']))
   if (source.dialect.name === 'sqlite') {
-    const rows = yield* ask(
+    const rows = yield* query(
       `SELECT sql FROM sqlite_master WHERE tbl_name = '${table}' AND sql IS NOT NULL ORDER BY rowid`,
     )
     return rows.map(({ sql }) => String(sql))
   }
   const parts =
-    yield* ask(`(SELECT concat(quote_ident(attname), ' ', CASE WHEN atthasdef THEN 'bigserial' ELSE format_type(atttypid, atttypmod) END,
+    yield* query(`(SELECT concat(quote_ident(attname), ' ', CASE WHEN atthasdef THEN 'bigserial' ELSE format_type(atttypid, atttypmod) END,
       (SELECT ' COLLATE "C"' FROM pg_collation c WHERE c.oid = attcollation AND collname = 'C'), CASE WHEN attnotnull THEN ' NOT NULL' END) AS part
     FROM pg_attribute WHERE attrelid = '${from}'::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum)
     UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = '${from}'::regclass AND contype = 'p'`)
   const indexes =
-    yield* ask(`SELECT relname::text AS name, substring(pg_get_indexdef(indexrelid) FROM ' USING .*') AS rest
+    yield* query(`SELECT relname::text AS name, substring(pg_get_indexdef(indexrelid) FROM ' USING .*') AS rest
     FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = '${from}'::regclass AND NOT indisunique`)
   return [
     `CREATE TABLE ${to} (${parts.map(({ part }) => part)})`,
@@ -64,18 +64,18 @@ function* definitionOf(source: Shard, target: Shard, table: OwnTable): Steps<str
 export async function createMissing(
   source: Shard,
   target: Shard,
-  tables: readonly OwnTable[],
+  tables: readonly FeatureTable[],
 ): Promise<void> {
-  const present = await presentTables(target)
+  const present = await listPresentTables(target)
   for (const table of tables.filter((name) => !present.includes(name))) {
     if (target.database.migrate === false) {
       throw new ConfigurationError(
         `"${source.name}" has the table ${table}, and "${target.name}" has not; run "npx holdfast migrate" for it`,
       )
     }
-    const statements = await source.read(definitionOf(source, target, table))
+    const statements = await source.read(readDefinition(source, target, table))
     function* create(): Steps<void> {
-      for (const statement of statements) yield* ask(statement)
+      for (const statement of statements) yield* query(statement)
     }
     await target.write(create())
   }

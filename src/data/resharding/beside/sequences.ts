@@ -3,7 +3,7 @@
  * A sequence keeps its increment and offset. Ids beyond a large gap count as another shard's range, and are not passed.
  */
 import type { Steps } from '../../sharding/shard.ts'
-import { ask } from '../schema/contract.ts'
+import { query } from '../schema/contract.ts'
 import type { Side } from '../schema/schema.ts'
 
 const gapMin = 10_000_000n
@@ -15,14 +15,14 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quoted } = shard.dialect
   for (const { name, table, column, increment, max, maySet, mayDraw } of schema.sequences) {
     if (!mayDraw) continue
-    if ((yield* ask(`SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue
+    if ((yield* query(`SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue
     const sequence = `'${name.replaceAll("'", "''")}'`
-    const [drawn] = yield* ask(`SELECT nextval(${sequence})::text AS id`)
+    const [drawn] = yield* query(`SELECT nextval(${sequence})::text AS id`)
     const position = BigInt(String(drawn?.id))
     let highest = position
     for (;;) {
       const limit = highest + gapMin < max ? highest + gapMin : max
-      const [row] = yield* ask(`SELECT max(${quoted(column)})::text AS id FROM ${quoted(table)}
+      const [row] = yield* query(`SELECT max(${quoted(column)})::text AS id FROM ${quoted(table)}
         WHERE ${quoted(column)} > ${highest} AND ${quoted(column)} <= ${limit}`)
       if (!row?.id) break
       highest = BigInt(String(row.id))
@@ -30,7 +30,7 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
     if (highest === position) continue
     const wanted = position + ((highest - position) / increment + spareIds) * increment
     const value = wanted <= max ? wanted : position + ((max - position) / increment) * increment
-    yield* ask(
+    yield* query(
       maySet
         ? `SELECT setval(${sequence}, ${value}) WHERE nextval(${sequence}) < ${value}`
         : `SELECT count(nextval(${sequence})) FROM generate_series(1, ${(value - position) / increment})`,

@@ -5,16 +5,16 @@ import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { Answer, Statement } from '../../sharding/dialects.ts'
 import { isContention, type Shard, type Steps } from '../../sharding/shard.ts'
 import { engines, type Side } from '../schema/schema.ts'
-import { hasKeys, keyColumns, type Layout, type Selection } from './row-sql.ts'
+import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 
-export interface Copy extends Layout {
+export interface CopyContext extends Layout {
   readonly source: Side
   readonly target: Side
   readonly buckets: readonly number[]
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
   /** Called between the chunks of a large key. It throws if the write pause has lasted too long. */
-  rest(hasWritten: boolean): Promise<void>
+  throttle(hasWritten: boolean): Promise<void>
 }
 
 export const pageKeysMax = 200
@@ -24,12 +24,12 @@ export const read = <Result>({ shard }: Side, steps: Steps<Result>): Promise<Res
   shard.read(engines[shard.dialect.name].reading(steps))
 
 /** Returns a shard whose single statements fail if row-level security would hide rows from them. */
-export function seeingAll(side: Side): Shard {
+export function withAllRowsVisible(side: Side): Shard {
   if (side.shard.dialect.name !== 'postgres') return side.shard
-  function* one(statement: Statement): Steps<Answer> {
+  function* single(statement: Statement): Steps<Answer> {
     return yield statement
   }
-  return { ...side.shard, run: (statement) => read(side, one(statement)) }
+  return { ...side.shard, run: (statement) => read(side, single(statement)) }
 }
 
 /** Retries a transaction that lost a lock conflict. After the last attempt, the controller reports the error. */
@@ -50,7 +50,7 @@ export async function write<Result>(
 }
 
 /** The rows of these keys. It is valid in every shard, whatever the order of its columns. */
-export function rowsOf(
+export function selectKeys(
   { shard, schema }: Side,
   layout: Layout,
   table: string,
@@ -60,11 +60,11 @@ export function rowsOf(
   return {
     table: dialect.quoted(table),
     fields: (schema.catalog.get(table) ?? []).filter(({ isGenerated }) => !isGenerated),
-    where: hasKeys(dialect, layout, keyColumns(dialect, layout, table), keys),
+    where: keysCondition(dialect, layout, keyColumns(dialect, layout, table), keys),
   }
 }
 
-export const changedByTarget = ({ target }: Copy, table: string): Error =>
+export const changedByTargetError = ({ target }: CopyContext, table: string): Error =>
   new CorruptDataError(
     `"${target.shard.name}" has changed rows of ${table} that were copied to it, as a trigger would`,
   )

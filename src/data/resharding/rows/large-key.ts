@@ -6,31 +6,37 @@
 import { CorruptDataError, outcomeOf } from '../../../errors.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { ask } from '../schema/contract.ts'
+import { query } from '../schema/contract.ts'
 import type { Side } from '../schema/schema.ts'
-import { type Copy, changedByTarget, read, rowsOf, write } from './copy.ts'
-import { countOrphans, requireReferred } from './references.ts'
-import { deleteKeys, deleteSql, rowIdOf, rowid } from './row-delete.ts'
-import { type Field, inCondition, joined, type Selection, tupleSql } from './row-sql.ts'
+import { type CopyContext, changedByTargetError, read, selectKeys, write } from './copy.ts'
+import { countOrphans, requireParentRows } from './references.ts'
+import { deleteKeys, deleteSql, readRowIdColumns, rowid } from './row-delete.ts'
+import {
+  escapeForCondition,
+  type Field,
+  joinBalanced,
+  type Selection,
+  tupleSql,
+} from './row-sql.ts'
 import {
   type Checksum,
   checksum,
   deletePage,
   insertTuples,
-  isSame,
+  isSameChecksum,
   measure,
   nextChunk,
   noRows,
   pageRowsMax,
   readTuples,
-  walkOf,
+  startWalk,
 } from './row-steps.ts'
 
 /** `compare` writes nothing. `drop` only deletes the rows that the source does not have. */
 type Mode = 'compare' | 'drop' | 'copy'
 
 interface Pass {
-  readonly copy: Copy
+  readonly copy: CopyContext
   readonly key: string
   readonly mode: Mode
   readonly table: string
@@ -43,19 +49,19 @@ class MustRestart extends CorruptDataError {}
 const idsMax = 200
 
 /** The columns by which both databases sort the rows of a key alike. */
-function* cursorOf({ copy, table, whole }: Pass): Steps<readonly Field[] | undefined> {
+function* chooseCursor({ copy, table, whole }: Pass): Steps<readonly Field[] | undefined> {
   const { shard, schema } = copy.source
   const primary = schema.primaryKeys.get(table) ?? []
   const rest = primary.filter((name) => !copy.tables.get(table)?.includes(name))
   const names = rest.length > 0 ? rest : primary
   const fields = names.flatMap(
-    (name) => schema.catalog.get(table)?.find((one) => one.name === name) ?? [],
+    (name) => schema.catalog.get(table)?.find((column) => column.name === name) ?? [],
   )
   // MySQL compares an ENUM in another order than it sorts it.
   if (fields.length === 0 || fields.some(({ type }) => /^(enum|set)\(/.test(type))) return undefined
   if (shard.dialect.name !== 'sqlite') return fields
   const isNull = names.map((name) => `${shard.dialect.quoted(name)} IS NULL`).join(' OR ')
-  const nulls = yield* ask(
+  const nulls = yield* query(
     `SELECT 1 FROM ${whole.table} WHERE ${whole.where} AND (${isNull}) LIMIT 1`,
   )
   return nulls.length > 0 ? undefined : fields
@@ -64,11 +70,11 @@ function* cursorOf({ copy, table, whole }: Pass): Steps<readonly Field[] | undef
 /** More than a page, and more than one row. */
 function* isOversized(dialect: Dialect, chunk: Selection): Steps<boolean> {
   if ((yield* measure(dialect, [chunk])) <= 1) return false
-  return (yield* ask(`SELECT 1 FROM ${chunk.table} WHERE ${chunk.where} LIMIT 2`)).length > 1
+  return (yield* query(`SELECT 1 FROM ${chunk.table} WHERE ${chunk.where} LIMIT 2`)).length > 1
 }
 
 /** A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes. */
-function* summaryOf(
+function* fingerprint(
   { shard: { dialect } }: Side,
   chunk: Selection,
   cursor: readonly Field[],
@@ -78,12 +84,12 @@ function* summaryOf(
   if (!isMeasured && (yield* isOversized(dialect, chunk))) return 'more than a page'
   const columns = cursor.map(({ name }) => dialect.quoted(name))
   const [row] =
-    yield* ask(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
+    yield* query(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
     FROM (SELECT ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where} ORDER BY ${columns} LIMIT -1))`)
   return `${row?.bytes}:${row?.joined}`
 }
 
-const isReferred = ({ copy, whole }: Pass): boolean =>
+const isReferenced = ({ copy, whole }: Pass): boolean =>
   copy.target.schema.foreignKeys.some(({ parent }) => parent === whole.table)
 
 async function deleteAtTarget(pass: Pass, selection: Selection): Promise<void> {
@@ -91,11 +97,15 @@ async function deleteAtTarget(pass: Pass, selection: Selection): Promise<void> {
   const { target } = copy
   function* page(isEnforced: boolean): Steps<boolean> {
     if ((yield* measure(target.shard.dialect, [selection])) === 0) return true
-    if (isEnforced && isReferred(pass))
+    if (isEnforced && isReferenced(pass))
       throw new MustRestart(`rows of ${pass.table} cannot be replaced`)
-    return yield* deletePage(target.shard.dialect, selection, yield* rowIdOf(target, table))
+    return yield* deletePage(
+      target.shard.dialect,
+      selection,
+      yield* readRowIdColumns(target, table),
+    )
   }
-  while (!(await write(target, page))) await copy.rest(true)
+  while (!(await write(target, page))) await copy.throttle(true)
 }
 
 /** @returns `false`: the chunk has outgrown a page since it was cut. */
@@ -116,33 +126,33 @@ async function repairChunk(
       orphans: yield* countOrphans(source, copy, chunk),
     }
   }
-  const wanted = await read(source, readChunk())
-  if (wanted === undefined) return false
+  const expected = await read(source, readChunk())
+  if (expected === undefined) return false
   if ((await read(target, measure(dialect, [chunk]))) > 2) await deleteAtTarget(pass, chunk)
   await write(target, function* (isEnforced) {
-    const texts = new Set(wanted.tuples.map(({ text }) => text))
+    const texts = new Set(expected.tuples.map(({ text }) => text))
     let kept = yield* readTuples(dialect, chunk, cursor)
     const stale = kept.filter(({ text }) => !texts.has(text))
-    if (stale.length > 0 && isEnforced && isReferred(pass))
+    if (stale.length > 0 && isEnforced && isReferenced(pass))
       throw new MustRestart(`rows of ${pass.table} cannot be replaced`)
     if (stale.length > idsMax) {
-      yield* ask(deleteSql(chunk))
+      yield* query(deleteSql(chunk))
       kept = []
     } else if (stale.length > 0) {
       const columns = cursor.map(({ name }) => dialect.quoted(name))
-      const ids = stale.map(({ id }) => `(${columns}) = (${inCondition(dialect, id)})`)
-      yield* ask(`${deleteSql(chunk)} AND ${joined(ids, 'OR')}`)
+      const ids = stale.map(({ id }) => `(${columns}) = (${escapeForCondition(dialect, id)})`)
+      yield* query(`${deleteSql(chunk)} AND ${joinBalanced(ids, 'OR')}`)
     }
     if (mode === 'drop') return
     for (const { text } of kept) texts.delete(text)
     yield* insertTuples(
       dialect,
       chunk,
-      wanted.tuples.filter(({ text }) => texts.has(text)),
+      expected.tuples.filter(({ text }) => texts.has(text)),
     )
-    if (!isSame(yield* checksum(dialect, chunk), wanted.sum))
-      throw changedByTarget(copy, pass.table)
-    yield* requireReferred(target, copy, chunk, wanted.orphans)
+    if (!isSameChecksum(yield* checksum(dialect, chunk), expected.sum))
+      throw changedByTargetError(copy, pass.table)
+    yield* requireParentRows(target, copy, chunk, expected.orphans)
   })
   return true
 }
@@ -152,20 +162,20 @@ async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boole
   const { copy, mode } = pass
   const { source, target } = copy
   const { dialect } = source.shard
-  const walk = walkOf(pass.whole, cursor)
+  const walk = startWalk(pass.whole, cursor)
   let hasDiffered = false
   while (!walk.isDone) {
     const { after } = walk
     const chunk = await read(source, nextChunk(dialect, walk))
-    const [ours, theirs] = await Promise.all(
-      [source, target].map((side) => read(side, summaryOf(side, chunk, cursor, side === source))),
+    const [atSource, atTarget] = await Promise.all(
+      [source, target].map((side) => read(side, fingerprint(side, chunk, cursor, side === source))),
     )
-    const differs = ours !== theirs
+    const differs = atSource !== atTarget
     hasDiffered ||= differs
     if (differs && mode === 'compare') return true
     if (differs && !(await repairChunk(pass, cursor, chunk)))
       Object.assign(walk, { after, isDone: false })
-    await copy.rest(differs)
+    await copy.throttle(differs)
   }
   return hasDiffered
 }
@@ -178,7 +188,7 @@ async function walkPhysically<Result>(
   visit: (result: Result) => unknown,
 ): Promise<void> {
   const { dialect } = side.shard
-  const walk = walkOf(whole, dialect.name === 'sqlite' ? rowid : [{ name: 'ctid', type: 'tid' }])
+  const walk = startWalk(whole, dialect.name === 'sqlite' ? rowid : [{ name: 'ctid', type: 'tid' }])
   let offset = 0
   function* nextByOffset(): Steps<Selection> {
     for (; ; walk.rows = Math.ceil(walk.rows / 4)) {
@@ -199,7 +209,7 @@ async function walkPhysically<Result>(
   }
   while (!walk.isDone) {
     await visit(await read(side, next()))
-    await copy.rest(false)
+    await copy.throttle(false)
   }
 }
 
@@ -224,7 +234,9 @@ async function passWhole(pass: Pass): Promise<boolean> {
   const { source, target } = copy
   const { dialect } = source.shard
   const isEqual = async () =>
-    isSame(...(await Promise.all([checksumOfAll(pass, source), checksumOfAll(pass, target)])))
+    isSameChecksum(
+      ...(await Promise.all([checksumOfAll(pass, source), checksumOfAll(pass, target)])),
+    )
   if (await isEqual()) return false
   if (mode !== 'compare') await deleteAtTarget(pass, whole)
   if (mode !== 'copy') return true
@@ -234,27 +246,27 @@ async function passWhole(pass: Pass): Promise<boolean> {
     (chunk) => readTuples(dialect, chunk),
     async (tuples) => {
       await write(target, () => insertTuples(dialect, whole, tuples))
-      await copy.rest(true)
+      await copy.throttle(true)
     },
   )
-  if (!(await isEqual())) throw changedByTarget(copy, pass.table)
+  if (!(await isEqual())) throw changedByTargetError(copy, pass.table)
   await read(
     target,
-    requireReferred(target, copy, whole, await read(source, countOrphans(source, copy, whole))),
+    requireParentRows(target, copy, whole, await read(source, countOrphans(source, copy, whole))),
   )
   return true
 }
 
 /** @returns a table that differed. */
 export async function passOverKey(
-  copy: Copy,
+  copy: CopyContext,
   key: string,
   mode: Mode,
 ): Promise<string | undefined> {
   let differing: string | undefined
   for (const table of copy.target.schema.order) {
-    const pass = { copy, key, mode, table, whole: rowsOf(copy.source, copy, table, [key]) }
-    const cursor = await read(copy.source, cursorOf(pass))
+    const pass = { copy, key, mode, table, whole: selectKeys(copy.source, copy, table, [key]) }
+    const cursor = await read(copy.source, chooseCursor(pass))
     if (await (cursor ? passByCursor(pass, cursor) : passWhole(pass))) differing = table
     if (differing !== undefined && mode === 'compare') break
   }
@@ -262,15 +274,15 @@ export async function passOverKey(
 }
 
 /** @throws an `invalid` error, which may be due to a write during the pass. */
-export async function copyLargeKey(copy: Copy, key: string): Promise<void> {
+export async function copyLargeKey(copy: CopyContext, key: string): Promise<void> {
   const { target } = copy
   async function copyUntilEqual(): Promise<void> {
     for (let round = 0; ; round++) {
       const table = await passOverKey(copy, key, 'copy')
       // A trigger may have changed a table that was copied before.
       if (table === undefined || !target.schema.firesTriggers) return
-      if (round > copy.tables.size) throw changedByTarget(copy, table)
-      if (round > 0) await copy.rest(true)
+      if (round > copy.tables.size) throw changedByTargetError(copy, table)
+      if (round > 0) await copy.throttle(true)
     }
   }
   try {
@@ -281,7 +293,7 @@ export async function copyLargeKey(copy: Copy, key: string): Promise<void> {
     await passOverKey(copy, key, 'drop').catch(async (cause: unknown) => {
       if (!(cause instanceof MustRestart)) throw cause
       while (!(await write(target, (isEnforced) => deleteKeys(target, copy, [key], isEnforced))))
-        await copy.rest(true)
+        await copy.throttle(true)
     })
   }
   await copyUntilEqual()

@@ -3,9 +3,9 @@
  */
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { ask, type ForeignKey } from '../schema/contract.ts'
-import { bare, type Side, shardedName } from '../schema/schema.ts'
-import { hasKeys, keyColumns, type Layout, type Selection } from './row-sql.ts'
+import { type ForeignKey, query } from '../schema/contract.ts'
+import { type Side, shardedName, unquote } from '../schema/schema.ts'
+import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 
 /** A foreign key between sharded tables that does not include the shard key, so it can link rows of two keys. */
 export interface LooseKey extends ForeignKey {
@@ -13,7 +13,7 @@ export interface LooseKey extends ForeignKey {
   readonly parentTable: string
 }
 
-export function looseKeys({ schema }: Side, { tables }: Layout): LooseKey[] {
+export function findLooseKeys({ schema }: Side, { tables }: Layout): LooseKey[] {
   return schema.foreignKeys.flatMap((key) => {
     const [childTable, parentTable] = [
       shardedName(tables, key.child),
@@ -22,13 +22,14 @@ export function looseKeys({ schema }: Side, { tables }: Layout): LooseKey[] {
     if (childTable === undefined || parentTable === undefined) return []
     const follows = (column: string, part: number): boolean =>
       key.columns.some(
-        (own, at) => own === column && key.parentColumns[at] === tables.get(parentTable)?.[part],
+        (childColumn, at) =>
+          childColumn === column && key.parentColumns[at] === tables.get(parentTable)?.[part],
       )
     return tables.get(childTable)?.every(follows) ? [] : [{ ...key, childTable, parentTable }]
   })
 }
 
-const linked = ({ shard: { dialect } }: Side, key: ForeignKey, child: string): string =>
+const joinCondition = ({ shard: { dialect } }: Side, key: ForeignKey, child: string): string =>
   key.columns
     .map(
       (column, at) =>
@@ -49,10 +50,10 @@ export function* requireSameKey(
     referring: keyColumns(dialect, layout, key.childTable, 'referring'),
     referred: keyColumns(dialect, layout, key.parentTable, 'referred'),
   }
-  const found =
-    yield* ask(`SELECT 1 AS found FROM ${key.child} referring JOIN ${key.parent} referred ON ${linked(side, key, 'referring')}
-    WHERE ${hasKeys(dialect, layout, columns[end], keys)} AND (${columns.referring}) <> (${columns.referred}) LIMIT 1`)
-  if (found.length === 0) return
+  const rows =
+    yield* query(`SELECT 1 AS found FROM ${key.child} referring JOIN ${key.parent} referred ON ${joinCondition(side, key, 'referring')}
+    WHERE ${keysCondition(dialect, layout, columns[end], keys)} AND (${columns.referring}) <> (${columns.referred}) LIMIT 1`)
+  if (rows.length === 0) return
   throw new ConfigurationError(
     `in "${name}", the foreign key ${key.childTable} (${key.columns}) refers to rows of ${key.parentTable} with another shard key; drop that foreign key`,
   )
@@ -70,10 +71,10 @@ export function* countOrphans(
     const isSet = key.columns
       .map((column) => `${side.shard.dialect.quoted(column)} IS NOT NULL`)
       .join(' AND ')
-    const [row] = yield* ask(`SELECT count(*) AS count FROM ${table} WHERE ${where} AND ${isSet}
-      AND NOT EXISTS (SELECT 1 FROM ${key.parent} referred WHERE ${linked(side, key, table)})`)
+    const [row] = yield* query(`SELECT count(*) AS count FROM ${table} WHERE ${where} AND ${isSet}
+      AND NOT EXISTS (SELECT 1 FROM ${key.parent} referred WHERE ${joinCondition(side, key, table)})`)
     counts.set(
-      `${bare(key.parent)} that ${bare(table)} (${key.columns}) refers to`,
+      `${unquote(key.parent)} that ${unquote(table)} (${key.columns}) refers to`,
       Number(row?.count),
     )
   }
@@ -81,7 +82,7 @@ export function* countOrphans(
 }
 
 /** @param atSource its orphans move like any other row. @throws {ConfigurationError} */
-export function* requireReferred(
+export function* requireParentRows(
   target: Side,
   layout: Layout,
   selection: Selection,

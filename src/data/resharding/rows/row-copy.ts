@@ -5,17 +5,24 @@
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { noteKeys } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { ask } from '../schema/contract.ts'
-import { type Copy, changedByTarget, pageKeysMax, read, rowsOf, write } from './copy.ts'
+import { query } from '../schema/contract.ts'
+import {
+  type CopyContext,
+  changedByTargetError,
+  pageKeysMax,
+  read,
+  selectKeys,
+  write,
+} from './copy.ts'
 import { copyLargeKey } from './large-key.ts'
-import { countOrphans, requireReferred } from './references.ts'
-import { deleteKeys, deleteSql, requireNoCascade, together } from './row-delete.ts'
+import { countOrphans, requireParentRows } from './references.ts'
+import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
 import { insertSql, type Selection } from './row-sql.ts'
 import {
   type Checksum,
   checksum,
   insertTuples,
-  isSame,
+  isSameChecksum,
   measure,
   noRows,
   readTuples,
@@ -44,7 +51,7 @@ interface Page {
 const pageChangesMax = 1_000
 
 /** Copies one page of the change log. @returns whether the log had no more. */
-export async function copyChanges(copy: Copy): Promise<boolean> {
+export async function copyChanges(copy: CopyContext): Promise<boolean> {
   const { source, target } = copy
   const page = await read(source, readPage(copy))
   if (page === undefined) return true
@@ -63,14 +70,14 @@ export async function copyChanges(copy: Copy): Promise<boolean> {
  * Returns the longest prefix of these keys that the adaptive page size allows. `isLarge` means that the first key alone
  * exceeds a page.
  */
-export function* fitting(
-  copy: Copy,
+export function* fitKeysToPage(
+  copy: CopyContext,
   keys: readonly string[],
 ): Steps<{ keys: readonly string[]; isLarge: boolean }> {
   const { source, page } = copy
   for (;;) {
     const taken = keys.slice(0, page.keys)
-    const selections = source.schema.order.map((table) => rowsOf(source, copy, table, taken))
+    const selections = source.schema.order.map((table) => selectKeys(source, copy, table, taken))
     const filled = yield* measure(source.shard.dialect, selections)
     if (filled > 1) page.keys = Math.max(1, Math.floor((0.8 * taken.length) / filled))
     else if (filled < 0.4) page.keys = Math.min(pageKeysMax, 2 * page.keys)
@@ -78,7 +85,7 @@ export function* fitting(
   }
 }
 
-function* readPage(copy: Copy): Steps<Page | undefined> {
+function* readPage(copy: CopyContext): Steps<Page | undefined> {
   const { source, target, buckets } = copy
   const { sql, scope, dialect } = source.shard
   const { rows: changes } = yield sql(
@@ -88,11 +95,11 @@ function* readPage(copy: Copy): Steps<Page | undefined> {
   )
   if (changes.length === 0) return undefined
   const all = new Map(changes.map((row) => [String(row.shard_key), Number(row.bucket)]))
-  const taken = yield* fitting(copy, [...all.keys()])
+  const taken = yield* fitKeysToPage(copy, [...all.keys()])
   const keys = new Map([...all].slice(0, taken.keys.length))
   const rows: TableRows[] = []
   for (const table of taken.isLarge ? [] : target.schema.order) {
-    const selection = rowsOf(source, copy, table, taken.keys)
+    const selection = selectKeys(source, copy, table, taken.keys)
     const tuples = yield* readTuples(dialect, selection)
     const sum = tuples.length > 0 ? yield* checksum(dialect, selection) : noRows
     const orphans = tuples.length > 0 ? yield* countOrphans(source, copy, selection) : new Map()
@@ -118,7 +125,7 @@ function* acknowledge(
 
 /** Commits only if the target has the count and checksum of the source in each table. */
 function* replaceRows(
-  copy: Copy,
+  copy: CopyContext,
   keys: Keys,
   all: readonly TableRows[],
   isEnforced: boolean,
@@ -128,9 +135,9 @@ function* replaceRows(
   yield noteKeys(target.shard, 'copied', keys)
   if (isEnforced) {
     yield* requireNoCascade(target, copy, [...keys.keys()])
-    yield* together(target.shard, all.map(({ selection }) => deleteSql(selection)).reverse())
+    yield* runTogether(target.shard, all.map(({ selection }) => deleteSql(selection)).reverse())
     const filled = all.filter(({ tuples }) => tuples.length > 0)
-    yield* together(
+    yield* runTogether(
       target.shard,
       filled.map(({ selection, tuples }) =>
         insertSql(
@@ -144,22 +151,22 @@ function* replaceRows(
   // A trigger that cannot be skipped may change a table that was written before, which is then written again.
   for (let [round, pending] = [0, isEnforced ? [] : all]; ; round++) {
     for (const { selection, tuples } of pending) {
-      yield* ask(deleteSql(selection))
+      yield* query(deleteSql(selection))
       yield* insertTuples(dialect, selection, tuples)
     }
     const differing: TableRows[] = []
     for (const rows of all)
-      if (!isSame(yield* checksum(dialect, rows.selection), rows.sum)) differing.push(rows)
+      if (!isSameChecksum(yield* checksum(dialect, rows.selection), rows.sum)) differing.push(rows)
     if (differing[0] === undefined) break
-    if (isEnforced || round === all.length) throw changedByTarget(copy, differing[0].table)
+    if (isEnforced || round === all.length) throw changedByTargetError(copy, differing[0].table)
     pending = differing
   }
   for (const { selection, tuples, orphans } of all)
-    if (tuples.length > 0) yield* requireReferred(target, copy, selection, orphans)
+    if (tuples.length > 0) yield* requireParentRows(target, copy, selection, orphans)
 }
 
 /** A unique value may have passed between keys, so this deletes the copies that the log says are outdated. @returns whether there were any. */
-async function dropOutdated(copy: Copy, current: Keys): Promise<boolean> {
+async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> {
   const { source, target, buckets } = copy
   const { rows } = await source.shard.run(
     source.shard.sql(
@@ -171,15 +178,15 @@ async function dropOutdated(copy: Copy, current: Keys): Promise<boolean> {
   const keys = rows.map((row) => String(row.shard_key)).filter((key) => !current.has(key))
   if (keys.length === 0) return false
   while (!(await write(target, (isEnforced) => deleteKeys(target, copy, keys, isEnforced))))
-    await copy.rest(true)
+    await copy.throttle(true)
   return true
 }
 
 /** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
-async function copyLarge(copy: Copy, keys: Keys): Promise<boolean> {
+async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
   const source = copy.source.shard
   const [[key, bucket] = ['', 0]] = keys
-  const ofKey = (head: string, tail = '') =>
+  const keyStatement = (head: string, tail = '') =>
     source.sql(
       `${head} FROM holdfast_shard_change WHERE scope = ? AND bucket = ${bucket} AND shard_key = ? ${tail}`,
       source.scope,
@@ -187,20 +194,20 @@ async function copyLarge(copy: Copy, keys: Keys): Promise<boolean> {
     )
   // One entry replaces all committed ones, so that one pass covers any number of writes.
   function* compact(): Steps<unknown> {
-    yield ofKey('DELETE')
+    yield keyStatement('DELETE')
     yield noteKeys(source, 'change', keys)
-    return (yield ofKey('SELECT id', 'LIMIT 1')).rows[0]?.id
+    return (yield keyStatement('SELECT id', 'LIMIT 1')).rows[0]?.id
   }
   const id = await source.write(compact())
   await copy.target.shard.write(acknowledge(copy.target.shard, { keys, changeIds: [] }))
   try {
     await copyLargeKey(copy, key)
   } catch (error) {
-    const isSpoilt =
+    const wasWritten =
       isHoldfastError(error) &&
       error.outcome === 'invalid' &&
-      (await source.run(ofKey('SELECT id', 'LIMIT 2'))).rows.length > 1
-    if (!isSpoilt) throw error
+      (await source.run(keyStatement('SELECT id', 'LIMIT 2'))).rows.length > 1
+    if (!wasWritten) throw error
     return false
   }
   await source.write(acknowledge(source, { keys, changeIds: [id] }))

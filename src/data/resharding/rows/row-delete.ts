@@ -3,29 +3,29 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { ask } from '../schema/contract.ts'
+import { query } from '../schema/contract.ts'
 import type { Side } from '../schema/schema.ts'
-import { pageKeysMax, rowsOf } from './copy.ts'
-import { looseKeys, requireSameKey } from './references.ts'
+import { pageKeysMax, selectKeys } from './copy.ts'
+import { findLooseKeys, requireSameKey } from './references.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
 import { deletePage } from './row-steps.ts'
 
 export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
 
 /** Only SQLite needs these. Its primary keys may contain NULL, except in a table without rowid. */
-export function* rowIdOf({ shard, schema }: Side, table: string): Steps<readonly Field[]> {
+export function* readRowIdColumns({ shard, schema }: Side, table: string): Steps<readonly Field[]> {
   if (shard.dialect.name !== 'sqlite') return []
-  const isWithoutRowid = (yield* ask(`SELECT 1 FROM pragma_index_info('${table}')`)).length > 0
+  const isWithoutRowid = (yield* query(`SELECT 1 FROM pragma_index_info('${table}')`)).length > 0
   return isWithoutRowid
     ? (schema.primaryKeys.get(table) ?? []).map((name) => ({ name, type: '' }))
     : rowid
 }
 
 /** Postgres checks foreign keys at the end of a statement, so one statement can write rows that refer to each other. */
-export function* together({ dialect }: Shard, statements: readonly string[]): Steps<void> {
-  if (dialect.name !== 'postgres') for (const text of statements) yield* ask(text)
+export function* runTogether({ dialect }: Shard, statements: readonly string[]): Steps<void> {
+  if (dialect.name !== 'postgres') for (const text of statements) yield* query(text)
   else if (statements.length > 0)
-    yield* ask(`WITH ${statements.map((text, at) => `holdfast_${at} AS (${text})`)} SELECT 1`)
+    yield* query(`WITH ${statements.map((text, at) => `holdfast_${at} AS (${text})`)} SELECT 1`)
 }
 
 export const deleteSql = ({ table, where }: Selection): string =>
@@ -37,7 +37,7 @@ export function* requireNoCascade(
   layout: Layout,
   keys: readonly string[],
 ): Steps<void> {
-  for (const key of looseKeys(side, layout))
+  for (const key of findLooseKeys(side, layout))
     yield* requireSameKey(side, layout, key, 'referred', keys)
 }
 
@@ -49,7 +49,7 @@ export function* deleteKeys(
   isEnforced: boolean,
 ): Steps<boolean> {
   const { shard, schema } = side
-  const all = schema.order.map((table) => rowsOf(side, layout, table, keys))
+  const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
   const atOnce = isEnforced ? schema.cyclic : 0
   if (isEnforced) yield* requireNoCascade(side, layout, keys)
   const exists = all.map(
@@ -58,7 +58,7 @@ export function* deleteKeys(
   )
   // A trigger that cannot be skipped may write to a table that was emptied before.
   for (let round = 0; ; round++) {
-    const filled = (yield* ask(exists.join(' UNION ALL ')))
+    const filled = (yield* query(exists.join(' UNION ALL ')))
       .map(({ at }) => Number(at))
       .sort((one, other) => other - one)
     if (filled.length === 0) return true
@@ -68,10 +68,10 @@ export function* deleteKeys(
       )
     }
     for (const at of filled.filter((one) => one >= atOnce)) {
-      const id = yield* rowIdOf(side, schema.order[at] ?? '')
+      const id = yield* readRowIdColumns(side, schema.order[at] ?? '')
       if (!(yield* deletePage(shard.dialect, all[at] as Selection, id))) return false
     }
-    yield* together(shard, all.slice(0, atOnce).reverse().map(deleteSql))
+    yield* runTogether(shard, all.slice(0, atOnce).reverse().map(deleteSql))
   }
 }
 

@@ -25,10 +25,10 @@ export interface Selection {
 }
 
 /** Joins the parts as a balanced tree, because the engines limit the depth of an expression. */
-export function joined(parts: readonly string[], operator: string): string {
+export function joinBalanced(parts: readonly string[], operator: string): string {
   if (parts.length <= 8) return `(${parts.join(` ${operator} `)})`
   const halves = [parts.slice(0, parts.length >> 1), parts.slice(parts.length >> 1)]
-  return `(${halves.map((half) => joined(half, operator)).join(` ${operator} `)})`
+  return `(${halves.map((half) => joinBalanced(half, operator)).join(` ${operator} `)})`
 }
 
 function mysqlLiteral(column: string, type: string): string {
@@ -57,7 +57,7 @@ const literals: Readonly<Record<SqlDialect, (column: string, type: string) => st
 export function tupleSql({ name, quoted }: Dialect, fields: readonly Field[]): string {
   const parts = fields.map((field) => literals[name](quoted(field.name), field.type))
   // CONCAT_WS would skip a value that has outgrown max_allowed_packet.
-  return name === 'mysql' ? `CONCAT(${parts.join(", ',', ")})` : joined(parts, "|| ',' ||")
+  return name === 'mysql' ? `CONCAT(${parts.join(", ',', ")})` : joinBalanced(parts, "|| ',' ||")
 }
 
 const smallType =
@@ -76,11 +76,11 @@ export function sizeSql({ name, quoted }: Dialect, fields: readonly Field[]): st
         : `coalesce(octet_length(${column}::text), 0)::int8`,
     ]
   })
-  return joined([String(16 * fields.length), ...sizes], '+')
+  return joinBalanced([String(16 * fields.length), ...sizes], '+')
 }
 
 /** For a condition on SQLite: `runSync` would take the word "returning" inside a literal for SQL. */
-export const inCondition = ({ name }: Dialect, literal: string): string =>
+export const escapeForCondition = ({ name }: Dialect, literal: string): string =>
   name === 'sqlite' ? literal.replace(/(\sr)(eturning\s)/gi, "$1' || '$2") : literal
 
 function textLiteral(dialect: Dialect, text: string): string {
@@ -93,7 +93,7 @@ function textLiteral(dialect: Dialect, text: string): string {
   const inner = text.replaceAll("'", "''")
   return dialect.name === 'postgres'
     ? `E'${inner.replaceAll('\\', '\\\\')}'`
-    : inCondition(dialect, `'${inner}'`)
+    : escapeForCondition(dialect, `'${inner}'`)
 }
 
 export const keyColumns = (
@@ -105,7 +105,7 @@ export const keyColumns = (
   (tables.get(table) ?? []).map((name) => `${alias ? `${alias}.` : ''}${dialect.quoted(name)}`)
 
 /** The condition that the key columns have one of these keys. */
-export function hasKeys(
+export function keysCondition(
   dialect: Dialect,
   layout: Layout,
   columns: readonly string[],
@@ -119,11 +119,11 @@ export function hasKeys(
   if (columns.length === 1) return `${columns} IN (${values})`
   const equal = (parts: string[]) =>
     parts.map((part, at) => `${columns[at]} = ${part}`).join(' AND ')
-  return joined(values.map(equal), 'OR')
+  return joinBalanced(values.map(equal), 'OR')
 }
 
 /** The condition that the columns sort after these literals, or else not after them. */
-export function beyond(
+export function boundCondition(
   dialect: Dialect,
   fields: readonly Field[],
   bound: readonly string[],
@@ -139,7 +139,7 @@ export function beyond(
       `${column} ${last === columns.length - 1 ? sign : sign[0]} ${bound[last]}`,
     ].join(' AND ')
   })
-  return joined(terms, 'OR')
+  return joinBalanced(terms, 'OR')
 }
 
 export function insertSql(

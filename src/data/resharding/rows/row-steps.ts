@@ -6,11 +6,11 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { ask } from '../schema/contract.ts'
+import { query } from '../schema/contract.ts'
 import {
-  beyond,
+  boundCondition,
+  escapeForCondition,
   type Field,
-  inCondition,
   insertSql,
   type Selection,
   sizeSql,
@@ -28,7 +28,7 @@ export function* measure(dialect: Dialect, selections: readonly Selection[]): St
     ({ table, fields, where }) => `SELECT count(*) AS count, sum(size) AS bytes FROM
       (SELECT ${sizeSql(dialect, fields)} AS size FROM ${table} WHERE ${where} LIMIT ${2 * pageRowsMax}) AS found`,
   )
-  const rows = yield* ask(parts.join(' UNION ALL '))
+  const rows = yield* query(parts.join(' UNION ALL '))
   const total = (name: string): number => rows.reduce((sum, row) => sum + Number(row[name] ?? 0), 0)
   return Math.max(total('count') / pageRowsMax, total('bytes') / pageBytesMax)
 }
@@ -44,7 +44,7 @@ export function* readTuples(
   { table, fields, where }: Selection,
   id?: readonly Field[],
 ): Steps<Tuple[]> {
-  const rows = yield* ask(
+  const rows = yield* query(
     `SELECT ${tupleSql(dialect, fields)} AS tuple, ${id ? tupleSql(dialect, id) : "''"} AS id FROM ${table} WHERE ${where}`,
   )
   if (rows.some(({ tuple }) => tuple === null))
@@ -61,7 +61,7 @@ export interface Checksum {
 }
 
 export const noRows: Checksum = { count: 0, sum: 0n }
-export const isSame = (one: Checksum = noRows, other: Checksum = noRows): boolean =>
+export const isSameChecksum = (one: Checksum = noRows, other: Checksum = noRows): boolean =>
   one.count === other.count && one.sum === other.sum
 
 const hash = textHash()
@@ -73,7 +73,7 @@ function* sqliteChecksums(
   label: string,
 ): Steps<Map<string, Checksum>> {
   // The length in bytes shows text that is no UTF-8, which the client would read alike on both sides.
-  const rows = yield* ask(`SELECT label, tuple, length(CAST(tuple AS BLOB)) AS bytes
+  const rows = yield* query(`SELECT label, tuple, length(CAST(tuple AS BLOB)) AS bytes
     FROM (SELECT ${label} AS label, ${tupleSql(dialect, fields)} AS tuple FROM ${table} WHERE ${where} LIMIT -1 OFFSET 0)`)
   const sums = new Map<string, { count: number; high: number; low: number }>()
   for (const row of rows) {
@@ -104,7 +104,7 @@ export function* checksums(
     dialect.name === 'postgres'
       ? `sum(hashtextextended(ROW(${fields.map(({ name }) => dialect.quoted(name))})::text COLLATE "C", 0))::text`
       : `CONCAT(SUM(CAST(CONV(LEFT(SHA2(${tupleSql(dialect, fields)}, 256), 15), 16, 10) AS UNSIGNED)))`
-  const rows = yield* ask(
+  const rows = yield* query(
     `SELECT ${label} AS label, count(*) AS count, ${sum} AS sum FROM ${table} WHERE ${where} GROUP BY 1`,
   )
   return new Map(
@@ -131,7 +131,7 @@ export function* insertTuples(
     length += text.length
     if (at < tuples.length - 1 && length + (tuples[at + 1]?.text.length ?? 0) < insertLengthMax)
       continue
-    yield* ask(insertSql(dialect, selection, batch) + suffix)
+    yield* query(insertSql(dialect, selection, batch) + suffix)
     ;[batch, length] = [[], 0]
   }
 }
@@ -163,7 +163,7 @@ export interface Walk {
   isDone: boolean
 }
 
-export const walkOf = (whole: Selection, cursor: readonly Field[]): Walk => ({
+export const startWalk = (whole: Selection, cursor: readonly Field[]): Walk => ({
   whole,
   cursor,
   after: undefined,
@@ -175,16 +175,19 @@ export const walkOf = (whole: Selection, cursor: readonly Field[]): Walk => ({
 export function* nextChunk(dialect: Dialect, walk: Walk): Steps<Selection> {
   const { whole, cursor, after } = walk
   const columns = cursor.map(({ name }) => dialect.quoted(name))
-  const rest = after ? `${whole.where} AND ${beyond(dialect, cursor, after, '>')}` : whole.where
+  const rest = after
+    ? `${whole.where} AND ${boundCondition(dialect, cursor, after, '>')}`
+    : whole.where
   for (;;) {
     const [last] =
-      yield* ask(`SELECT ${cursor.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)} FROM
+      yield* query(`SELECT ${cursor.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)} FROM
       (SELECT ${columns.map((column) => `${column} AS ${column}`)} FROM ${whole.table} WHERE ${rest}
         ORDER BY ${columns} LIMIT 1 OFFSET ${walk.rows - 1}) AS found`)
-    const bound = last && cursor.map((_, at) => inCondition(dialect, textOf(last[`part_${at}`])))
+    const bound =
+      last && cursor.map((_, at) => escapeForCondition(dialect, textOf(last[`part_${at}`])))
     const chunk = {
       ...whole,
-      where: bound ? `${rest} AND ${beyond(dialect, cursor, bound, '<=')}` : rest,
+      where: bound ? `${rest} AND ${boundCondition(dialect, cursor, bound, '<=')}` : rest,
     }
     const [filled, rows] = [yield* measure(dialect, [chunk]), walk.rows]
     walk.rows = Math.max(1, Math.min(4 * rows, Math.floor((0.8 * rows) / filled)))

@@ -7,12 +7,12 @@ import { CorruptDataError } from '../../../errors.ts'
 import { noteKeys } from '../../sharding/ownership.ts'
 import type { Steps } from '../../sharding/shard.ts'
 import type { Side } from '../schema/schema.ts'
-import { type Copy, pageKeysMax, read, rowsOf } from './copy.ts'
+import { type CopyContext, pageKeysMax, read, selectKeys } from './copy.ts'
 import { passOverKey } from './large-key.ts'
-import { looseKeys, requireSameKey } from './references.ts'
-import { fitting } from './row-copy.ts'
+import { findLooseKeys, requireSameKey } from './references.ts'
+import { fitKeysToPage } from './row-copy.ts'
 import { keyColumns } from './row-sql.ts'
-import { type Checksum, checksums, isSame, measure } from './row-steps.ts'
+import { type Checksum, checksums, isSameChecksum, measure } from './row-steps.ts'
 
 const roundsMax = 3
 
@@ -20,10 +20,14 @@ const roundsMax = 3
 type Sums = Map<string, Map<string, Checksum>>
 
 /** `undefined`: the rows are far more than a page. */
-function* sumsOf(copy: Copy, side: Side, keys: readonly string[]): Steps<Sums | undefined> {
+function* readChecksums(
+  copy: CopyContext,
+  side: Side,
+  keys: readonly string[],
+): Steps<Sums | undefined> {
   const { dialect } = side.shard
   const tables = [...copy.tables.keys()].map(
-    (table) => [table, rowsOf(copy.source, copy, table, keys)] as const,
+    (table) => [table, selectKeys(copy.source, copy, table, keys)] as const,
   )
   if (
     side === copy.target &&
@@ -50,7 +54,7 @@ interface Page {
   readonly isLast: boolean
 }
 
-function* readSource(copy: Copy, after: string): Steps<Page | undefined> {
+function* readSource(copy: CopyContext, after: string): Steps<Page | undefined> {
   const { source, buckets } = copy
   const { rows } = yield source.shard.sql(
     `SELECT shard_key, bucket FROM holdfast_shard_copied WHERE scope = ? AND bucket IN (${buckets}) AND shard_key > ?
@@ -62,16 +66,21 @@ function* readSource(copy: Copy, after: string): Steps<Page | undefined> {
   const bucketOf = new Map<string, number>(
     rows.map((row) => [String(row.shard_key), Number(row.bucket)]),
   )
-  const { keys, isLarge } = yield* fitting(copy, [...bucketOf.keys()])
-  for (const key of looseKeys(source, copy))
+  const { keys, isLarge } = yield* fitKeysToPage(copy, [...bucketOf.keys()])
+  for (const key of findLooseKeys(source, copy))
     for (const end of ['referring', 'referred'] as const)
       yield* requireSameKey(source, copy, key, end, keys)
   const isLast = rows.length < pageKeysMax && keys.length === rows.length
-  return { keys, bucketOf, isLast, sums: isLarge ? undefined : yield* sumsOf(copy, source, keys) }
+  return {
+    keys,
+    bucketOf,
+    isLast,
+    sums: isLarge ? undefined : yield* readChecksums(copy, source, keys),
+  }
 }
 
 /** Logs the keys that differ. @returns one that differs although it was not in the log. */
-async function compareAll(copy: Copy): Promise<string | undefined> {
+async function compareAll(copy: CopyContext): Promise<string | undefined> {
   const { source, target, buckets } = copy
   const { sql, scope } = source.shard
   let unexplained: string | undefined
@@ -79,12 +88,13 @@ async function compareAll(copy: Copy): Promise<string | undefined> {
     const page: Page | undefined = await read(source, readSource(copy, after))
     if (page === undefined) break
     const { keys, bucketOf, sums }: Page = page
-    const theirs = sums && (await read(target, sumsOf(copy, target, keys)))
+    const targetSums = sums && (await read(target, readChecksums(copy, target, keys)))
     const differing = new Map<string, string>()
     for (const key of keys) {
       const table = sums
         ? [...sums].find(
-            ([name, ours]) => !theirs || !isSame(ours.get(key), theirs.get(name)?.get(key)),
+            ([name, sourceSums]) =>
+              !targetSums || !isSameChecksum(sourceSums.get(key), targetSums.get(name)?.get(key)),
           )?.[0]
         : await passOverKey(copy, key, 'compare')
       if (table !== undefined) differing.set(key, table)
@@ -101,17 +111,17 @@ async function compareAll(copy: Copy): Promise<string | undefined> {
         log(copy, new Map([...bucketOf].filter(([key]) => differing.has(key)))),
       )
     after = page.isLast ? undefined : keys.at(-1)
-    if (after !== undefined) await copy.rest(false)
+    if (after !== undefined) await copy.throttle(false)
   }
   return unexplained
 }
 
-function* log({ source }: Copy, keys: ReadonlyMap<string, number>): Steps<void> {
+function* log({ source }: CopyContext, keys: ReadonlyMap<string, number>): Steps<void> {
   yield noteKeys(source.shard, 'change', keys)
 }
 
 /** @param catchUp copies what the log names. @throws {CorruptDataError} differences keep appearing. */
-export async function verify(copy: Copy, catchUp: () => Promise<void>): Promise<void> {
+export async function verify(copy: CopyContext, catchUp: () => Promise<void>): Promise<void> {
   for (let round = 1; ; round++) {
     const unexplained = await compareAll(copy)
     if (unexplained === undefined) return

@@ -67,15 +67,15 @@ export interface Engine {
 }
 
 /** The text is sent as it is, so it may contain the user's values as literals. */
-export function* ask(text: string): Steps<readonly Row[]> {
+export function* query(text: string): Steps<readonly Row[]> {
   return (yield { text, values: [] }).rows
 }
 
 /** Names of sharded tables have only word characters. */
-export const namesOf = (tables: Iterable<string>): string =>
+export const quoteNames = (tables: Iterable<string>): string =>
   [...tables].map((name) => `'${name}'`).join()
 
-export function grouped<Item>(items: readonly Item[], keyOf: (item: Item) => string): Item[][] {
+export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): Item[][] {
   const groups = new Map<string, Item[]>()
   for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item])
   return [...groups.values()]
@@ -84,7 +84,7 @@ export function grouped<Item>(items: readonly Item[], keyOf: (item: Item) => str
 /** @param triggers each with a time such as `AFTER INSERT`. Those of one time are numbered, so a missing one shows. */
 export function triggerTraits(triggers: readonly Row[]): string[] {
   const traits = triggers.map(({ name, time }) => `${name} TRIGGER ${time}`)
-  return grouped(traits, (trait) => trait).flatMap((same) =>
+  return groupBy(traits, (trait) => trait).flatMap((same) =>
     same.map((trait, at) => (at === 0 ? trait : `${trait} number ${at + 1}`)),
   )
 }

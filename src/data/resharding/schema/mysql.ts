@@ -9,21 +9,21 @@ import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Row } from '../../sharding/dialects.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import {
-  ask,
   type Engine,
   type EngineSchema,
-  grouped,
+  groupBy,
   isAboutKeyOnly,
-  namesOf,
+  query,
+  quoteNames,
   triggerTraits,
 } from './contract.ts'
 
 type Texts = Readonly<Record<string, string>>
 
-function* texts(select: string): Steps<Texts[]> {
-  const ofRow = (row: Row) =>
+function* queryTexts(select: string): Steps<Texts[]> {
+  const toEntries = (row: Row) =>
     Object.entries(row).map(([name, value]) => [name, textOf(value ?? '')])
-  return (yield* ask(select)).map((row) => Object.fromEntries(ofRow(row)))
+  return (yield* query(select)).map((row) => Object.fromEntries(toEntries(row)))
 }
 
 const guard = 'put its body inside IF @holdfast_resharding IS NULL THEN … END IF'
@@ -31,7 +31,7 @@ const change =
   /(?<!\b(?:key|for)\s+)\b(?:update(?:\s+(?:low_priority|ignore))*|delete\b[^;]*?\bfrom|replace(?:\s+into)?|insert(?:\s+ignore)?(?:\s+into)?(?=[^;]*\bon\s+duplicate))\s+([\w`.]+)/gi
 
 /** What the trigger does that the mover cannot repair. An INSERT into another table, such as an audit log, is allowed. */
-function harmOf({ body = '', event }: Texts, tables: Tables): string | undefined {
+function findUnsafeEffect({ body = '', event }: Texts, tables: Tables): string | undefined {
   if (body === '') return 'cannot be read without the privilege TRIGGER'
   const code = sqlCode(body, 'mysql', 'name')
   if (event === 'DELETE' && /\bsignal\b/i.test(code))
@@ -45,7 +45,7 @@ function harmOf({ body = '', event }: Texts, tables: Tables): string | undefined
 function* readChecks(shard: Shard, tables: Tables, catalog: Catalog): Steps<string[]> {
   const checks: string[] = []
   for (const table of tables.keys()) {
-    const [shown = {}] = yield* texts(`SHOW CREATE TABLE ${shard.dialect.quoted(table)}`)
+    const [shown = {}] = yield* queryTexts(`SHOW CREATE TABLE ${shard.dialect.quoted(table)}`)
     for (const [, check = ''] of (shown['Create Table'] ?? '').matchAll(/ CHECK (\(.*\)),?$/gm)) {
       if (!isAboutKeyOnly(check, table, tables, catalog)) checks.push(`${table} CHECK ${check}`)
     }
@@ -55,46 +55,47 @@ function* readChecks(shard: Shard, tables: Tables, catalog: Catalog): Steps<stri
 
 function* readForeignKeys({ dialect }: Shard, names: string): Steps<EngineSchema['foreignKeys']> {
   const rows =
-    yield* texts(`SELECT constraint_name AS name, column_name AS own, referenced_column_name AS referred,
+    yield* queryTexts(`SELECT constraint_name AS name, column_name AS own, referenced_column_name AS referred,
       NULLIF(table_schema, DATABASE()) AS child_schema, table_name AS child,
       NULLIF(referenced_table_schema, DATABASE()) AS parent_schema, referenced_table_name AS parent
     FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL
       AND (table_schema = DATABASE() AND table_name IN (${names})
         OR referenced_table_schema = DATABASE() AND referenced_table_name IN (${names})) ORDER BY ordinal_position`)
-  const named = (...parts: (string | undefined)[]): string =>
+  const qualify = (...parts: (string | undefined)[]): string =>
     parts.flatMap((part) => (part ? [dialect.quoted(part)] : [])).join('.')
-  return grouped(rows, (row) => String([row.child_schema, row.child, row.name])).map((parts) => ({
-    child: named(parts[0]?.child_schema, parts[0]?.child),
-    parent: named(parts[0]?.parent_schema, parts[0]?.parent),
+  return groupBy(rows, (row) => String([row.child_schema, row.child, row.name])).map((parts) => ({
+    child: qualify(parts[0]?.child_schema, parts[0]?.child),
+    parent: qualify(parts[0]?.parent_schema, parts[0]?.parent),
     columns: parts.map(({ own = '' }) => own),
     parentColumns: parts.map(({ referred = '' }) => referred),
   }))
 }
 
 function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<EngineSchema> {
-  const names = namesOf(tables.keys())
-  const own = `table_schema = DATABASE() AND table_name IN (${names})`
-  const odd =
-    yield* texts(`SELECT table_name AS name, IF(table_type = 'BASE TABLE', engine, table_type) AS kind
-    FROM information_schema.tables WHERE ${own} AND (table_type <> 'BASE TABLE' OR engine NOT IN ('InnoDB', 'ROCKSDB'))`)
+  const names = quoteNames(tables.keys())
+  const isSharded = `table_schema = DATABASE() AND table_name IN (${names})`
+  const unsupported =
+    yield* queryTexts(`SELECT table_name AS name, IF(table_type = 'BASE TABLE', engine, table_type) AS kind
+    FROM information_schema.tables WHERE ${isSharded} AND (table_type <> 'BASE TABLE' OR engine NOT IN ('InnoDB', 'ROCKSDB'))`)
   const parts =
-    yield* texts(`SELECT table_name AS name, index_name AS id, column_name AS part, sub_part AS prefix
-    FROM information_schema.statistics WHERE ${own} AND non_unique = 0 ORDER BY seq_in_index`)
-  const indexes = grouped(parts, ({ name, id }) => `${name}.${id}`)
+    yield* queryTexts(`SELECT table_name AS name, index_name AS id, column_name AS part, sub_part AS prefix
+    FROM information_schema.statistics WHERE ${isSharded} AND non_unique = 0 ORDER BY seq_in_index`)
+  const indexes = groupBy(parts, ({ name, id }) => `${name}.${id}`)
   const columns =
-    yield* texts(`SELECT CONCAT(table_name, '.', column_name, IF(is_nullable = 'NO', ' NOT NULL', ' NULL'),
-    IFNULL(CONCAT(' COLLATE ', collation_name), '')) AS trait FROM information_schema.columns WHERE ${own}`)
+    yield* queryTexts(`SELECT CONCAT(table_name, '.', column_name, IF(is_nullable = 'NO', ' NOT NULL', ' NULL'),
+    IFNULL(CONCAT(' COLLATE ', collation_name), '')) AS trait FROM information_schema.columns WHERE ${isSharded}`)
   const triggers =
-    (yield* texts(`SELECT trigger_name AS name, event_manipulation AS event, action_statement AS body
+    (yield* queryTexts(`SELECT trigger_name AS name, event_manipulation AS event, action_statement AS body
     FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND event_object_table IN (${names})
       AND event_manipulation <> 'UPDATE'`)).filter(
       ({ body = '' }) => !/@holdfast_resharding\b/i.test(body),
     )
   // MariaDB shows a missing default as the text NULL.
-  const defaults = yield* texts(`SELECT CONCAT(table_name, '.', column_name, ' DEFAULT') AS trait
-    FROM information_schema.columns WHERE ${own} AND (column_default <> 'NULL' OR extra LIKE '%auto_increment%')`)
+  const defaults =
+    yield* queryTexts(`SELECT CONCAT(table_name, '.', column_name, ' DEFAULT') AS trait
+    FROM information_schema.columns WHERE ${isSharded} AND (column_default <> 'NULL' OR extra LIKE '%auto_increment%')`)
   const times =
-    yield* texts(`SELECT event_object_table AS name, CONCAT(action_timing, ' ', event_manipulation) AS time
+    yield* queryTexts(`SELECT event_object_table AS name, CONCAT(action_timing, ' ', event_manipulation) AS time
     FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND event_object_table IN (${names})`)
   const foreignKeys = yield* readForeignKeys(shard, names)
   return {
@@ -117,10 +118,10 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
       ...(yield* readChecks(shard, tables, catalog)),
     ],
     obstacles: [
-      ...odd.map(({ name, kind }) => `${name} is ${kind}; expected a plain InnoDB table`),
+      ...unsupported.map(({ name, kind }) => `${name} is ${kind}; expected a plain InnoDB table`),
       ...triggers.flatMap((trigger) => {
-        const harm = harmOf(trigger, tables)
-        return harm ? [`the trigger ${trigger.name} ${harm}`] : []
+        const effect = findUnsafeEffect(trigger, tables)
+        return effect ? [`the trigger ${trigger.name} ${effect}`] : []
       }),
     ],
     firesTriggers: triggers.length > 0,
@@ -133,10 +134,10 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
  * checksum. The transaction's envelope restores the time zone, and a failure closes the connection.
  */
 function* withSettings<Result>(steps: Steps<Result>): Steps<Result> {
-  yield* ask(`SET @holdfast_mode = @@sql_mode, @holdfast_checks = @@foreign_key_checks, @holdfast_resharding = 1,
+  yield* query(`SET @holdfast_mode = @@sql_mode, @holdfast_checks = @@foreign_key_checks, @holdfast_resharding = 1,
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', foreign_key_checks = 0, time_zone = '+00:00'`)
   const result = yield* steps
-  yield* ask(
+  yield* query(
     'SET sql_mode = @holdfast_mode, foreign_key_checks = @holdfast_checks, @holdfast_resharding = NULL',
   )
   return result

@@ -7,7 +7,7 @@ import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Row } from '../../sharding/dialects.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { ask, type Engine, type EngineSchema, isAboutKeyOnly, triggerTraits } from './contract.ts'
+import { type Engine, type EngineSchema, isAboutKeyOnly, query, triggerTraits } from './contract.ts'
 
 const settings = `SET LOCAL row_security = off; SET LOCAL timezone = 'UTC'; SET LOCAL extra_float_digits = 3;
   SET LOCAL datestyle = 'ISO, YMD'; SET LOCAL intervalstyle = postgres; SET LOCAL bytea_output = hex; SET LOCAL jit = off`
@@ -97,8 +97,8 @@ const hooks = (
     UNION ALL SELECT ev_class, 'RULE ' || quote_ident(rulename), ev_enabled FROM pg_rewrite WHERE ev_type IN ('3', '4')
   ) found (relation, hook, mode) ON relation = id WHERE mode IN ('A', '${isReplica ? 'R' : 'O'}') ORDER BY 1, 2`
 
-const unskippable = (found: readonly Row[]): string[] =>
-  found
+const describeUnskippable = (rows: readonly Row[]): string[] =>
+  rows
     .filter(({ owned }) => !Number(owned))
     .map(
       ({ hook, relation }) =>
@@ -107,22 +107,22 @@ const unskippable = (found: readonly Row[]): string[] =>
 
 /** Managed services grant this privilege in ways that the catalogue does not show, so try it. */
 const mayBeReplica = (shard: Shard): Promise<boolean> =>
-  shard.read(ask(asReplica)).then(
+  shard.read(query(asReplica)).then(
     () => true,
     (error: unknown) => (outcomeOf(error) === 'invalid' ? false : Promise.reject(error)),
   )
 
 function* largeObjects({ dialect }: Shard, catalog: Catalog): Steps<string[]> {
-  const found: string[] = []
+  const problems: string[] = []
   for (const [table, columns] of catalog) {
     for (const { name } of columns.filter(({ type }) => /^(oid|(.*\.)?lo)$/.test(type))) {
-      const rows = yield* ask(`SELECT 1 FROM pg_largeobject_metadata
+      const rows = yield* query(`SELECT 1 FROM pg_largeobject_metadata
         WHERE oid IN (SELECT ${dialect.quoted(name)} FROM "${table}") LIMIT 1`)
       if (rows.length > 0)
-        found.push(`${table}.${name} refers to large objects; store them as bytea`)
+        problems.push(`${table}.${name} refers to large objects; store them as bytea`)
     }
   }
-  return found
+  return problems
 }
 
 function* readSchema(
@@ -131,7 +131,7 @@ function* readSchema(
   catalog: Catalog,
   mayReplica: boolean,
 ): Steps<EngineSchema> {
-  const read = (select: string) => ask(`${relations(tables.keys())} ${select}`)
+  const read = (select: string) => query(`${relations(tables.keys())} ${select}`)
   const declared = yield* read(constraints)
   // The replica role would also skip the checks of deferrable unique constraints.
   const isReplica = mayReplica && !declared.some(({ kind, late }) => kind !== 'f' && Number(late))
@@ -141,7 +141,7 @@ function* readSchema(
       ? !isAboutKeyOnly(String(definition), String(name), tables, catalog)
       : kind === 'f' || kind === 'x',
   )
-  const found = (yield* read(obstacles)).map(({ obstacle }) => String(obstacle))
+  const problems = (yield* read(obstacles)).map(({ obstacle }) => String(obstacle))
   return {
     isReplica,
     firesTriggers: false,
@@ -162,9 +162,9 @@ function* readSchema(
       ...triggerTraits(yield* read(triggers)),
     ],
     obstacles: [
-      ...found,
-      ...unskippable(yield* read(hooks(isReplica))),
-      ...(found.length > 0 ? [] : yield* largeObjects(shard, catalog)),
+      ...problems,
+      ...describeUnskippable(yield* read(hooks(isReplica))),
+      ...(problems.length > 0 ? [] : yield* largeObjects(shard, catalog)),
       ...counters
         .filter(({ allowed }) => !Number(allowed))
         .map(
@@ -190,22 +190,24 @@ export const postgresEngine: Engine = {
   readSchema: async (shard, tables, catalog) =>
     shard.read(readSchema(shard, tables, catalog, await mayBeReplica(shard))),
   *reading(steps) {
-    yield* ask(settings)
+    yield* query(settings)
     return yield* steps
   },
   *writing(shard, { isReplica = false, order }, work) {
-    yield* ask(`${settings}; ${isReplica ? asReplica : 'SET CONSTRAINTS ALL DEFERRED'}`)
-    const found = yield* ask(`${relations(order)} ${hooks(isReplica)}`)
-    if (found.length === 0) return yield* work(!isReplica)
-    const [obstacle] = unskippable(found)
+    yield* query(`${settings}; ${isReplica ? asReplica : 'SET CONSTRAINTS ALL DEFERRED'}`)
+    const activeHooks = yield* query(`${relations(order)} ${hooks(isReplica)}`)
+    if (activeHooks.length === 0) return yield* work(!isReplica)
+    const [obstacle] = describeUnskippable(activeHooks)
     if (obstacle !== undefined) throw new ConfigurationError(`in "${shard.name}", ${obstacle}`)
-    const altered = (verb: (row: Row) => string): string =>
-      found.map((row) => `ALTER TABLE ONLY ${row.relation} ${verb(row)} ${row.hook}`).join('; ')
+    const alterSql = (verb: (row: Row) => string): string =>
+      activeHooks
+        .map((row) => `ALTER TABLE ONLY ${row.relation} ${verb(row)} ${row.hook}`)
+        .join('; ')
     // Far below deadlock_timeout, so that the mover gives way and not the user's transaction.
-    yield* ask(`SET LOCAL lock_timeout = '100ms'; ${altered(() => 'DISABLE')}`)
+    yield* query(`SET LOCAL lock_timeout = '100ms'; ${alterSql(() => 'DISABLE')}`)
     const result = yield* work(!isReplica)
-    yield* ask(
-      `SET CONSTRAINTS ALL IMMEDIATE; ${altered(({ mode }) => `ENABLE ${modes[String(mode)]}`)}`,
+    yield* query(
+      `SET CONSTRAINTS ALL IMMEDIATE; ${alterSql(({ mode }) => `ENABLE ${modes[String(mode)]}`)}`,
     )
     return result
   },

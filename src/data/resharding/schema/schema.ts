@@ -28,46 +28,49 @@ export function shardedName(tables: Tables, quoted: string): string | undefined 
   return /^["`]/.test(quoted) && tables.has(name) ? name : undefined
 }
 
-export const bare = (quoted: string): string => quoted.replace(/["`]/g, '')
+export const unquote = (quoted: string): string => quoted.replace(/["`]/g, '')
 
 export async function readSide(shard: Shard, tables: Tables): Promise<Side> {
   const catalog = await shard.read(readCatalog(shard, tables))
-  const found = await engines[shard.dialect.name].readSchema(shard, tables, catalog)
-  const outside = found.foreignKeys
+  const schema = await engines[shard.dialect.name].readSchema(shard, tables, catalog)
+  const outside = schema.foreignKeys
     .filter(({ child }) => shardedName(tables, child) === undefined)
     .map(
       ({ child, parent }) =>
-        `${bare(child)} has a foreign key to ${bare(parent)} and would stay behind; add it to tables, or drop the foreign key`,
+        `${unquote(child)} has a foreign key to ${unquote(parent)} and would stay behind; add it to tables, or drop the foreign key`,
     )
-  const obstacles = [...found.obstacles, ...outside]
-  return { shard, schema: { ...found, obstacles, catalog, ...ordered(tables, found.foreignKeys) } }
+  const obstacles = [...schema.obstacles, ...outside]
+  return {
+    shard,
+    schema: { ...schema, obstacles, catalog, ...sortByDependency(tables, schema.foreignKeys) },
+  }
 }
 
-function ordered(
+function sortByDependency(
   tables: Tables,
   foreignKeys: readonly ForeignKey[],
 ): Pick<Schema, 'order' | 'cyclic'> {
   const left = new Set(tables.keys())
-  const waitsFor = (table: string): string[] =>
+  const parentsOf = (table: string): string[] =>
     foreignKeys
       .filter(({ child }) => shardedName(tables, child) === table)
       .map(({ parent }) => shardedName(tables, parent) ?? '')
       .filter((parent) => left.has(parent))
-  function awaitedBy(table: string): Set<string> {
-    const found = new Set(waitsFor(table))
-    for (const parent of found) for (const next of waitsFor(parent)) found.add(next)
-    return found
+  function ancestorsOf(table: string): Set<string> {
+    const ancestors = new Set(parentsOf(table))
+    for (const parent of ancestors) for (const next of parentsOf(parent)) ancestors.add(next)
+    return ancestors
   }
   const order: string[] = []
   let cyclic = 0
   while (left.size > 0) {
     // A table is ready if it waits only for its own cycle.
     const isReady = (table: string) =>
-      [...awaitedBy(table)].every((one) => awaitedBy(one).has(table))
+      [...ancestorsOf(table)].every((one) => ancestorsOf(one).has(table))
     const next = [...left].find(isReady) ?? ''
     order.push(next)
-    if (waitsFor(next).length > 0)
-      cyclic = Math.max(cyclic, order.length + awaitedBy(next).size - 1)
+    if (parentsOf(next).length > 0)
+      cyclic = Math.max(cyclic, order.length + ancestorsOf(next).size - 1)
     left.delete(next)
   }
   return { order, cyclic }
@@ -84,7 +87,7 @@ export function requireMovable(sides: readonly Side[]): void {
   for (const side of sides) requireNoObstacle(side)
   for (const side of sides.slice(1))
     for (const what of ['columns', 'constraints'] as const)
-      requireAlike(sides[0] as Side, side, what)
+      requireSameSchema(sides[0] as Side, side, what)
 }
 
 function requireNoObstacle({ shard, schema }: Side): void {
@@ -95,18 +98,18 @@ function requireNoObstacle({ shard, schema }: Side): void {
 }
 
 /** @throws {ConfigurationError} */
-export function requireAlike(one: Side, other: Side, what: 'columns' | 'constraints'): void {
+export function requireSameSchema(one: Side, other: Side, what: 'columns' | 'constraints'): void {
   const listOf = ({ schema }: Side) =>
     what === 'columns' ? columnList(schema.catalog) : schema.traits
   for (const [has, lacks] of [
     [one, other],
     [other, one],
   ] as const) {
-    const known = new Set(listOf(lacks))
-    const odd = listOf(has).find((trait) => !known.has(trait))
-    if (odd === undefined) continue
+    const present = new Set(listOf(lacks))
+    const missing = listOf(has).find((trait) => !present.has(trait))
+    if (missing === undefined) continue
     throw new ConfigurationError(
-      `"${has.shard.name}" has ${odd}, and "${lacks.shard.name}" has not; expected the same ${what} in all shards`,
+      `"${has.shard.name}" has ${missing}, and "${lacks.shard.name}" has not; expected the same ${what} in all shards`,
     )
   }
 }

@@ -8,36 +8,36 @@ import { sqlCode } from '../../../runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import {
-  ask,
   type Engine,
   type EngineSchema,
   type ForeignKey,
-  grouped,
+  groupBy,
   isAboutKeyOnly,
-  namesOf,
+  query,
+  quoteNames,
   triggerTraits,
 } from './contract.ts'
 
 /** SQLite ignores the case of names, and keeps the text of a definition as it was written. */
-const plain = (text: unknown): string =>
+const normalizeSql = (text: unknown): string =>
   String(text)
     .toLowerCase()
     .replace(/["`[\]]/g, '')
     .replace(/\s+/g, ' ')
     .replace(/ ?([^\w ]) ?/g, '$1')
 
-function checksIn(definition: string): string[] {
+function extractChecks(definition: string): string[] {
   const text = sqlCode(definition, 'sqlite', 'string', 'name')
   const code = sqlCode(definition, 'sqlite')
   return [...code.matchAll(/\bcheck\s*\(/gi)].map(({ index, 0: opening }) => {
     let [end, depth] = [index + opening.length, 1]
     for (; depth > 0 && end < text.length; end++)
       depth += Number(code[end] === '(') - Number(code[end] === ')')
-    return plain(text.slice(index, end))
+    return normalizeSql(text.slice(index, end))
   })
 }
 
-function* primaryKeyOf(shard: Shard, table: string): Steps<string[]> {
+function* readPrimaryKey(shard: Shard, table: string): Steps<string[]> {
   const { rows } = yield shard.sql(
     'SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk',
     table,
@@ -46,66 +46,70 @@ function* primaryKeyOf(shard: Shard, table: string): Steps<string[]> {
 }
 
 function* readForeignKeys(shard: Shard, tables: Tables): Steps<ForeignKey[]> {
-  const names = namesOf(tables.keys())
+  const names = quoteNames(tables.keys())
   const rows =
-    yield* ask(`SELECT m.name AS child, f.id, f."table" AS parent, f."from" AS own, f."to" AS referred
+    yield* query(`SELECT m.name AS child, f.id, f."table" AS parent, f."from" AS own, f."to" AS referred
     FROM sqlite_master m, pragma_foreign_key_list(m.name) f WHERE m.type = 'table'
       AND (m.name COLLATE NOCASE IN (${names}) OR f."table" COLLATE NOCASE IN (${names})) ORDER BY f.seq`)
-  const named = (name: unknown): string =>
+  const quoteTable = (name: unknown): string =>
     shard.dialect.quoted(
-      [...tables.keys()].find((one) => plain(one) === plain(name)) ?? String(name),
+      [...tables.keys()].find((table) => normalizeSql(table) === normalizeSql(name)) ??
+        String(name),
     )
-  const found: ForeignKey[] = []
-  for (const parts of grouped(rows, ({ child, id }) => `${child}.${id}`)) {
+  const keys: ForeignKey[] = []
+  for (const parts of groupBy(rows, ({ child, id }) => `${child}.${id}`)) {
     const { child, parent, referred } = parts[0] ?? {}
     const parentColumns = referred
       ? parts.map((part) => String(part.referred))
-      : yield* primaryKeyOf(shard, String(parent))
+      : yield* readPrimaryKey(shard, String(parent))
     const columns = parts.map(({ own }) => String(own))
-    found.push({ child: named(child), parent: named(parent), columns, parentColumns })
+    keys.push({ child: quoteTable(child), parent: quoteTable(parent), columns, parentColumns })
   }
-  return found
+  return keys
 }
 
-function* traitsOf(shard: Shard, table: string, catalog: Catalog): Steps<string[]> {
-  const required = yield* ask(`SELECT name FROM pragma_table_xinfo('${table}') WHERE "notnull"`)
+function* readTraits(shard: Shard, table: string, catalog: Catalog): Steps<string[]> {
+  const required = yield* query(`SELECT name FROM pragma_table_xinfo('${table}') WHERE "notnull"`)
   const traits = required.map(({ name }) => `${table}.${name} NOT NULL`)
-  const filled = yield* ask(
+  const filled = yield* query(
     `SELECT name FROM pragma_table_xinfo('${table}') WHERE upper(dflt_value) <> 'NULL'`,
   )
   traits.push(...filled.map(({ name }) => `${table}.${name} DEFAULT`))
   const triggers = (yield* readTriggers([table])).map(({ sql }) => {
     const [, when = 'before', verb] =
-      /\b(?:(before|after) )?(insert|update|delete) o[nf]\b/.exec(plain(sql)) ?? []
+      /\b(?:(before|after) )?(insert|update|delete) o[nf]\b/.exec(normalizeSql(sql)) ?? []
     return { name: table, time: `${when} ${verb}`.toUpperCase() }
   })
   traits.push(...triggerTraits(triggers))
   const indexes =
-    yield* ask(`SELECT (SELECT sql FROM sqlite_master WHERE name = i.name) AS definition,
+    yield* query(`SELECT (SELECT sql FROM sqlite_master WHERE name = i.name) AS definition,
       (SELECT group_concat(name) FROM pragma_index_info(i.name)) AS columns FROM pragma_index_list('${table}') i WHERE "unique"`)
   for (const { definition, columns } of indexes)
-    traits.push(`${table} UNIQUE ${plain(definition ?? `(${columns})`).replace(/^[^(]*/, '')}`)
+    traits.push(
+      `${table} UNIQUE ${normalizeSql(definition ?? `(${columns})`).replace(/^[^(]*/, '')}`,
+    )
   // No pragma shows the collation of a column.
   for (const { name } of catalog.get(table) ?? []) {
-    const found = yield* ask(`SELECT ${shard.dialect.quoted(name)} AS value FROM "${table}" WHERE 0
+    const rows = yield* query(`SELECT ${shard.dialect.quoted(name)} AS value FROM "${table}" WHERE 0
       UNION VALUES ('a'), ('A'), ('b'), ('b '), ('b  ')`)
-    if (found.length < 5)
-      traits.push(`${table}.${name} COLLATE ${found.length === 4 ? 'NOCASE' : 'RTRIM'}`)
+    if (rows.length < 5)
+      traits.push(`${table}.${name} COLLATE ${rows.length === 4 ? 'NOCASE' : 'RTRIM'}`)
   }
   return traits
 }
 
 /** Those of the sharded tables, in the order of their creation, which decides the order in which they run. */
 function* readTriggers(tables: Iterable<string>) {
-  const all = yield* ask(`SELECT type, name, sql FROM sqlite_master WHERE sql LIKE 'CREATE VIRTUAL%'
-    OR type = 'trigger' AND tbl_name COLLATE NOCASE IN (${namesOf(tables)}) ORDER BY rowid`)
-  const virtual = all.filter(({ type }) => type === 'table').map(({ name }) => plain(name))
+  const all =
+    yield* query(`SELECT type, name, sql FROM sqlite_master WHERE sql LIKE 'CREATE VIRTUAL%'
+    OR type = 'trigger' AND tbl_name COLLATE NOCASE IN (${quoteNames(tables)}) ORDER BY rowid`)
+  const virtual = all.filter(({ type }) => type === 'table').map(({ name }) => normalizeSql(name))
   return all
     .filter(({ type }) => type === 'trigger')
     .map(({ name, sql }) => ({
       name: String(name),
       sql: String(sql),
-      stays: [...plain(sql).matchAll(/\b(?:into|update|delete from) (\w+)/g)].some(
+      stays: [...normalizeSql(sql).matchAll(/\b(?:into|update|delete from) (\w+)/g)].some(
         ([, table = '']) => virtual.includes(table),
       ),
     }))
@@ -119,18 +123,18 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
   const primaryKeys = new Map<string, string[]>()
   const obstacles: string[] = []
   for (const table of tables.keys()) {
-    const [found] = yield* ask(
+    const [row] = yield* query(
       `SELECT sql FROM sqlite_master WHERE name = '${table}' COLLATE NOCASE AND type = 'table'`,
     )
-    if (!/^create table/i.test(String(found?.sql)))
+    if (!/^create table/i.test(String(row?.sql)))
       obstacles.push(`${table} is a view or a virtual table; expected a table`)
-    const key = yield* primaryKeyOf(shard, table)
+    const key = yield* readPrimaryKey(shard, table)
     if (key.length > 0) primaryKeys.set(table, key)
-    const checks = checksIn(String(found?.sql)).filter(
+    const checks = extractChecks(String(row?.sql)).filter(
       (check) => !isAboutKeyOnly(check, table, tables, catalog),
     )
     traits.push(`${table} PRIMARY KEY (${key})`, ...checks.map((check) => `${table} ${check}`))
-    traits.push(...(yield* traitsOf(shard, table, catalog)))
+    traits.push(...(yield* readTraits(shard, table, catalog)))
   }
   const firesTriggers = (yield* readTriggers(tables.keys())).some(({ stays }) => stays)
   return { foreignKeys, primaryKeys, traits, obstacles, firesTriggers, sequences: [] }
@@ -141,12 +145,12 @@ export const sqliteEngine: Engine = {
   reading: (steps) => steps,
   *writing(shard, { order }, work) {
     const triggers = (yield* readTriggers(order)).filter(({ stays }) => !stays)
-    for (const { name } of triggers) yield* ask(`DROP TRIGGER ${shard.dialect.quoted(name)}`)
-    const [setting] = yield* ask('SELECT foreign_keys AS enforced FROM pragma_foreign_keys')
+    for (const { name } of triggers) yield* query(`DROP TRIGGER ${shard.dialect.quoted(name)}`)
+    const [setting] = yield* query('SELECT foreign_keys AS enforced FROM pragma_foreign_keys')
     const isEnforced = Number(setting?.enforced) === 1
-    if (isEnforced) yield* ask('PRAGMA defer_foreign_keys = ON')
+    if (isEnforced) yield* query('PRAGMA defer_foreign_keys = ON')
     const result = yield* work(isEnforced)
-    for (const { sql } of triggers) yield* ask(sql)
+    for (const { sql } of triggers) yield* query(sql)
     return result
   },
 }

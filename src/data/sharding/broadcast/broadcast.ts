@@ -8,7 +8,7 @@ import type { Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
-import { ask } from '../../resharding/schema/contract.ts'
+import { query } from '../../resharding/schema/contract.ts'
 import { notAShard } from '../ownership.ts'
 import { runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { type ShardSet, shardNamed } from '../shard-map.ts'
@@ -167,18 +167,18 @@ function atSource<Result>(
  */
 function* inWork<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
   if (source.dialect.name !== 'postgres') return yield* steps
-  yield* ask('SAVEPOINT broadcast_read')
+  yield* query('SAVEPOINT broadcast_read')
   const result = yield* withSettings(source, steps)
-  yield* ask('ROLLBACK TO SAVEPOINT broadcast_read')
+  yield* query('ROLLBACK TO SAVEPOINT broadcast_read')
   return result
 }
 
 function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
   function* steps(): Steps<void> {
-    yield* ask('SAVEPOINT broadcast_dry_run')
+    yield* query('SAVEPOINT broadcast_dry_run')
     yield* receive(target, snapshot)
-    if (target.dialect.name === 'postgres') yield* ask('SET CONSTRAINTS ALL IMMEDIATE')
-    yield* ask('ROLLBACK TO SAVEPOINT broadcast_dry_run')
+    if (target.dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
+    yield* query('ROLLBACK TO SAVEPOINT broadcast_dry_run')
   }
   return withSettings(target, steps())
 }

@@ -3,7 +3,7 @@
  */
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
 import { advanceSequences } from '../../resharding/beside/sequences.ts'
-import { moverShard } from '../../resharding/mover-shards.ts'
+import { openMoverShard } from '../../resharding/mover-shards.ts'
 import { readSide, type Side } from '../../resharding/schema/schema.ts'
 import type { Shard, Steps } from '../shard.ts'
 import {
@@ -53,7 +53,7 @@ async function prepareSource(side: Side | undefined): Promise<void> {
 
 /** @throws {ConfigurationError} the mover cannot advance a sequence in this database. */
 async function readSuccessor(set: ShardSet, name: string): Promise<Side | undefined> {
-  const side = await readSequences(set, await moverShard(set, name))
+  const side = await readSequences(set, await openMoverShard(set, name))
   const denied = side?.schema.sequences.find(({ mayDraw }) => !mayDraw)
   if (denied === undefined) return side
   throw new ConfigurationError(

@@ -9,8 +9,8 @@ import {
   outcomeOf,
 } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
-import { inCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
-import { ask } from '../../resharding/schema/contract.ts'
+import { escapeForCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
+import { query } from '../../resharding/schema/contract.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
 import { type Shard, type Steps, shardError } from '../shard.ts'
@@ -56,7 +56,7 @@ export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<
   const { fields, primaryKey } = shape
   const literals = fields.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)
   const limit = rowsMax === undefined ? '' : ` LIMIT ${rowsMax + 1}`
-  const found = yield* ask(`SELECT ${literals} FROM ${dialect.quoted(table)}${limit}`)
+  const found = yield* query(`SELECT ${literals} FROM ${dialect.quoted(table)}${limit}`)
   if (rowsMax !== undefined && found.length > rowsMax) {
     throw new LimitExceededError(
       `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
@@ -68,7 +68,7 @@ export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<
     const equal = fields.flatMap(({ name }, at) =>
       primaryKey.includes(name) ? [`${dialect.quoted(name)} = ${parts[at]}`] : [],
     )
-    rows.set(inCondition(dialect, equal.join(' AND ')), parts)
+    rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts)
   }
   return { ...shape, rows }
 }
@@ -80,7 +80,7 @@ export const hasSameRows = (one: TableCopy, other: TableCopy): boolean =>
 /** Runs the steps with one text form for each value, and with foreign keys enforced. */
 export function withSettings<Result>({ dialect }: Shard, steps: Steps<Result>): Steps<Result> {
   function* enforced(): Steps<Result> {
-    if (dialect.name === 'mysql') yield* ask('SET foreign_key_checks = @holdfast_checks')
+    if (dialect.name === 'mysql') yield* query('SET foreign_key_checks = @holdfast_checks')
     return yield* steps
   }
   return engines[dialect.name].reading(enforced())
@@ -107,7 +107,7 @@ function changesOf({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
     // MySQL fills a column with ON UPDATE that the statement does not set.
     const assigned = fields.flatMap(({ name }, at) =>
       after[at] !== before[at] || (dialect.name === 'mysql' && !primaryKey.includes(name))
-        ? [`${dialect.quoted(name)} = ${inCondition(dialect, after[at] ?? '')}`]
+        ? [`${dialect.quoted(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`]
         : [],
     )
     const verb = dialect.name === 'sqlite' ? 'UPDATE OR ABORT' : 'UPDATE'
@@ -123,18 +123,18 @@ function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<void>
     let failure: unknown
     let hasAdvanced = false
     for (const { text, parts } of pending) {
-      yield* ask('SAVEPOINT broadcast_change')
+      yield* query('SAVEPOINT broadcast_change')
       try {
-        yield* ask(text)
+        yield* query(text)
         hasAdvanced = true
       } catch (error) {
         if (outcomeOf(shardError(shard.name, error)) !== 'invalid') throw error
-        yield* ask('ROLLBACK TO SAVEPOINT broadcast_change')
+        yield* query('ROLLBACK TO SAVEPOINT broadcast_change')
         failure ??= error
         hasAdvanced ||= parts !== undefined
         rejected.push(...(parts ?? [text]).map((part) => ({ text: part })))
       }
-      yield* ask('RELEASE SAVEPOINT broadcast_change')
+      yield* query('RELEASE SAVEPOINT broadcast_change')
     }
     if (!hasAdvanced) throw failure
     // Rows that refer to each other in a chain then need two rounds, and not one for each.

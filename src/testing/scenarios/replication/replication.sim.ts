@@ -7,7 +7,7 @@
  *   phantom  It has no order of which every attempt was reported as not applied.
  */
 import { mostAdvanced, newestTerm } from '../../../data/replication/quorum.ts'
-import { replicatedDatabase } from '../../../data/replication/replicated-database.ts'
+import { createReplicatedDatabase } from '../../../data/replication/replicated-database.ts'
 import { outcomeOf } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
@@ -34,7 +34,7 @@ export function replicationScenario(world: World): void {
       )
     node.on('primaryChanged', () => world.reached('the primary moved'))
     node.on('serverDiverged', () => world.reached('a server diverged'))
-    return replicatedDatabase(node, { name, names, confirmedBy, ttlMs: 200, server })
+    return createReplicatedDatabase(node, { name, names, confirmedBy, ttlMs: 200, server })
   }
 
   async function store(

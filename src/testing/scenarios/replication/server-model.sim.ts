@@ -102,7 +102,7 @@ export function modelMember(
     hasTerm: (term) => call(() => server.log.some((entry) => entry.term === term)),
     isIdle: () => call(() => true),
     seal: (term) => command(term, term - 1, () => {}).then(() => server.status()),
-    lead: (term) =>
+    promote: (term) =>
       command(term, term, () => {
         server.role = 'primary'
         server.log.push({ term, primary: server.name })
@@ -115,7 +115,8 @@ export function modelMember(
       command(term, term, () => {
         if (server.role === 'primary') server.role = 'fenced'
       }),
-    admits: (_, term) => call(() => server.role === 'primary' && server.promisedTerm === term),
+    acceptsWrites: (_, term) =>
+      call(() => server.role === 'primary' && server.promisedTerm === term),
     progress: (term) =>
       call(() => {
         if (server.promisedTerm !== term) throw new LeaseLostError('the term is over')

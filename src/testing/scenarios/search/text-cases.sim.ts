@@ -2,7 +2,7 @@
  * What a search finds for the texts that people type. The answers are the same on every engine.
  */
 import { expect } from 'vitest'
-import { wordsOf } from '../../../data/search/analyzer.ts'
+import { tokenize } from '../../../data/search/analyzer.ts'
 import { type Found, searchIndex } from '../../../data/search/search-index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 
@@ -99,7 +99,7 @@ export async function expectDocumentsOfEarlierRelease(node: HoldfastNode): Promi
   const shard = await (await node.port('search')).open(definition)
   const name = 'Łódź Wasch\u00admaschine'
   const body = JSON.stringify({ version: 1, value: { name } })
-  await shard.apply({ id: 'old', version: 1, body, words: wordsOf(name), values: {} })
+  await shard.apply({ id: 'old', version: 1, body, words: tokenize(name), values: {} })
   const index = searchIndex(node, 'earlier', { fields: { name: 'text' } })
   await index.set('new', { name })
   for (const text of ['Łódź', name, `"${name}"`, 'maschine'])
@@ -107,5 +107,5 @@ export async function expectDocumentsOfEarlierRelease(node: HoldfastNode): Promi
   expect(idsOf(await index.find('lodz waschmaschine', slow))).toBe('new')
   const ranking = { weights: [1, 1, 1], base: 1, slope: 1 }
   const rest = { equal: [], ranges: [], facets: [], facetValuesMax: 1, limit: 9, ranking }
-  expect((await shard.query({ words: wordsOf(name), ...rest })).total).toBe(2)
+  expect((await shard.query({ words: tokenize(name), ...rest })).total).toBe(2)
 }
