@@ -26,8 +26,8 @@ import { requireVersioned, type VersionedOptions, versionedValues } from '../../
 import type { Answer, Consistency } from '../../protocols/keyspace/contract.ts'
 import { isVector, type Vector } from '../../protocols/keyspace/vector.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { createReplicatedStore, type ReplicatedStore } from './copies.ts'
 import { type ReplicaPlacement, validatePlacement } from './placement.ts'
+import { createReplicatedStore, type ReplicatedStore } from './replicated-store.ts'
 
 export type { Consistency }
 

@@ -8,8 +8,8 @@ import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Request } from '../../protocols/keyspace/contract.ts'
 import { join, type Vector } from '../../protocols/keyspace/vector.ts'
-import { getReplicatedStore } from './copies.ts'
 import type { ReplicaPlacement } from './placement.ts'
+import { getReplicatedStore } from './replicated-store.ts'
 
 /** The fill lease is the tag of the slot, so any other write revokes it. */
 interface Slot extends CacheAnswer {

@@ -10,7 +10,7 @@ import { type Coordinator, createCoordinator } from './coordinator.ts'
 import { findPrimary, newestTerm, type ServerStatuses } from './quorum.ts'
 import { createRoute, type Route } from './route.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
-import { createStatusPoller, type PollResult } from './survey.ts'
+import { createStatusPoller, type PollResult } from './status-poller.ts'
 
 export class PrimaryMonitor<Tx> {
   /** The route to the last known primary. */

@@ -10,7 +10,7 @@ import { addBuckets, completeMove, type Move, nextVersion, thaw } from '../shard
 import type { Shard, Steps } from '../sharding/shard.ts'
 import type { CanonicalKey } from '../sharding/shard-key.ts'
 import type { ShardSet } from '../sharding/shard-map.ts'
-import { type AuxiliarySync, createAuxiliarySync } from './beside/companions.ts'
+import { type AuxiliarySync, createAuxiliarySync } from './beside/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
 import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
 import { copyChanges } from './rows/row-copy.ts'

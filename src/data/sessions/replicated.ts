@@ -7,8 +7,8 @@ import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { getReplicatedStore } from '../keyspace/copies.ts'
 import { type ReplicaPlacement, validatePlacement } from '../keyspace/placement.ts'
+import { getReplicatedStore } from '../keyspace/replicated-store.ts'
 import { central, type SessionStorage, type SessionStore } from './session-store.ts'
 
 export interface ReplicatedOptions extends ReplicaPlacement {

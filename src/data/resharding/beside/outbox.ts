@@ -7,8 +7,8 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { escapeForCondition, type Selection, tupleSql } from '../rows/row-sql.ts'
 import { insertTuples, nextChunk, startWalk } from '../rows/row-steps.ts'
-import { query } from '../schema/contract.ts'
-import { bytes, integer, qualifyTable, text } from './own-tables.ts'
+import { query } from '../schema/engine.ts'
+import { bytes, integer, qualifyTable, text } from './feature-tables.ts'
 
 export interface OutboxCopy {
   readonly source: Shard

@@ -3,7 +3,7 @@
  * A sequence keeps its increment and offset. Ids beyond a large gap count as another shard's range, and are not passed.
  */
 import type { Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 
 const gapMin = 10_000_000n

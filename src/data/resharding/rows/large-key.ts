@@ -6,7 +6,7 @@
 import { CorruptDataError, outcomeOf } from '../../../errors.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { type CopyContext, changedByTargetError, read, selectKeys, write } from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'

@@ -3,7 +3,7 @@
  */
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { type ForeignKey, query } from '../schema/contract.ts'
+import { type ForeignKey, query } from '../schema/engine.ts'
 import { type Side, shardedName, unquote } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 

@@ -5,7 +5,7 @@
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { noteKeys } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 import {
   type CopyContext,
   changedByTargetError,

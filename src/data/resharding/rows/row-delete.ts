@@ -3,7 +3,7 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { pageKeysMax, selectKeys } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'

@@ -6,7 +6,7 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 import {
   boundCondition,
   escapeForCondition,

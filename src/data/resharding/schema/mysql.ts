@@ -16,7 +16,7 @@ import {
   query,
   quoteNames,
   triggerTraits,
-} from './contract.ts'
+} from './engine.ts'
 
 type Texts = Readonly<Record<string, string>>
 

@@ -7,7 +7,7 @@ import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Row } from '../../sharding/dialects.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
-import { type Engine, type EngineSchema, isAboutKeyOnly, query, triggerTraits } from './contract.ts'
+import { type Engine, type EngineSchema, isAboutKeyOnly, query, triggerTraits } from './engine.ts'
 
 const settings = `SET LOCAL row_security = off; SET LOCAL timezone = 'UTC'; SET LOCAL extra_float_digits = 3;
   SET LOCAL datestyle = 'ISO, YMD'; SET LOCAL intervalstyle = postgres; SET LOCAL bytea_output = hex; SET LOCAL jit = off`

@@ -16,7 +16,7 @@ import {
   query,
   quoteNames,
   triggerTraits,
-} from './contract.ts'
+} from './engine.ts'
 
 /** SQLite ignores the case of names, and keeps the text of a definition as it was written. */
 const normalizeSql = (text: unknown): string =>

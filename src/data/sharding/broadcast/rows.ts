@@ -10,7 +10,7 @@ import {
 } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { escapeForCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
-import { query } from '../../resharding/schema/contract.ts'
+import { query } from '../../resharding/schema/engine.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
 import { type Shard, type Steps, shardError } from '../shard.ts'

@@ -22,7 +22,7 @@ const raft = {
   until: 'every member has replaced its older log entries and snapshots',
 } as const
 const replicas = {
-  writers: ['data/keyspace/copy-file.ts'],
+  writers: ['data/keyspace/replica-file.ts'],
   rotation: 'local',
   until: 'every member has started with the new secret first',
 } as const

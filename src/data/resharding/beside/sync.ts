@@ -6,9 +6,9 @@ import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { type CopyContext, read } from '../rows/copy.ts'
-import { answerLeadMs, copyMarkers } from './notes.ts'
+import { createMissing, type FeatureTable, listPresentTables } from './feature-tables.ts'
+import { answerLeadMs, copyMarkers } from './markers.ts'
 import { handOverOutbox, type OutboxProgress } from './outbox.ts'
-import { createMissing, type FeatureTable, listPresentTables } from './own-tables.ts'
 import { advanceSequences } from './sequences.ts'
 
 /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */

@@ -9,8 +9,8 @@ import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
 import { escapeForCondition, tupleSql } from '../rows/row-sql.ts'
 import { insertTuples, nextChunk, readTuples, startWalk } from '../rows/row-steps.ts'
-import { query } from '../schema/contract.ts'
-import { bytes, type FeatureTable, integer, qualifyTable, text } from './own-tables.ts'
+import { query } from '../schema/engine.ts'
+import { bytes, type FeatureTable, integer, qualifyTable, text } from './feature-tables.ts'
 
 interface MarkerTable {
   readonly name: FeatureTable

@@ -6,7 +6,7 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import { allExistSql } from '../../../runtime/migrations/sql-schema.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
-import { query } from '../schema/contract.ts'
+import { query } from '../schema/engine.ts'
 
 export const featureTables = [
   'holdfast_effects',

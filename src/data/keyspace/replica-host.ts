@@ -11,8 +11,6 @@ import type { Vector } from '../../protocols/keyspace/vector.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
-import { openReplicaFile, type ReplicaFile } from './copy-file.ts'
-import { monitorReplicas, type ReplicaHealth } from './copy-health.ts'
 import {
   createMultiplexer,
   type Multiplexer,
@@ -20,6 +18,8 @@ import {
   type ShardMessage,
 } from './multiplexer.ts'
 import { assignShards, encodeLayout } from './placement.ts'
+import { openReplicaFile, type ReplicaFile } from './replica-file.ts'
+import { monitorReplicas, type ReplicaHealth } from './replica-health.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
 export interface ReplicaHost extends Pick<ReplicaHealth, 'filled'> {

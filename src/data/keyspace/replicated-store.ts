@@ -17,8 +17,8 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { ReplicaHost } from './copies-host.ts'
 import { assignShards } from './placement.ts'
+import type { ReplicaHost } from './replica-host.ts'
 import type { StoreDefinition } from './store-definition.ts'
 
 export interface CallOptions {
@@ -37,7 +37,7 @@ export interface ReplicatedStore extends Part {
   position(): readonly Vector[]
 }
 
-const loadHost = lazyModule(() => import('./copies-host.ts'))
+const loadHost = lazyModule(() => import('./replica-host.ts'))
 const callsMax = 10_000
 
 export function createReplicatedStore(
