@@ -74,7 +74,7 @@ export async function loadArrowReader(): Promise<
   (stream: Uint8Array, rowCount: number) => Generator<SqlRow[]>
 > {
   const { tableFromIPC } = await loadArrow()
-  return function* rowsOf(stream, rowCount) {
+  return function* readRows(stream, rowCount) {
     // The copy is aligned, as the typed arrays over it must be.
     const { batches } = tableFromIPC(new Uint8Array(stream))
     const actualCount = batches.reduce((sum, { data }) => sum + data.length, 0)

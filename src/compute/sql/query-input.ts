@@ -64,7 +64,7 @@ export function withQueryInput<
 >(
   definition: ComputationDefinition,
   { engine, shuffle }: QueryInputOptions,
-  program: Pick<ComputationProgram<Work, Stored, End>, 'coordinate' | 'perform' | 'endOf'>,
+  program: Pick<ComputationProgram<Work, Stored, End>, 'coordinate' | 'perform' | 'toResult'>,
 ): ComputationProgram<Work | QueryWork, Stored, End> {
   const { node, kind, name } = definition
   const subject = `the ${kind} "${name}"`
