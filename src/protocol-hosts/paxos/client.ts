@@ -1,8 +1,8 @@
 /**
- * Asks a group until it answers: one member after another, or the leader if one is named. What is repeated
- * carries the same number, so it is done once whatever was lost on the way.
+ * A client of a Paxos group. It tries the members in turn and follows redirects to the leader. A retried command keeps its
+ * sequence number, so it is applied once.
  *
- * One command at a time: calls wait for each other.
+ * Calls run one at a time.
  */
 import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import { requireInteger, requireNumber } from '../../ports/arguments.ts'
@@ -13,14 +13,15 @@ import { readAnswer } from './message-shape.ts'
 
 export interface PaxosClient extends AsyncDisposable {
   /**
-   * Has the command carried out, once. `command` has at most 16,384 bytes, so that it fits a datagram;
-   * `timeoutMs` is 1 to 600,000.
-   * @throws {UnavailableError} no session could be had: nothing happened.
-   * @throws {OutcomeUnknownError} no answer in time, or the session is forgotten: it may have happened, or
-   * may yet.
+   * Applies a command once. `command` has at most 16,384 bytes, so that it fits a datagram; `timeoutMs` is 1 to 600,000.
+   * @throws {UnavailableError} No session could be opened, so nothing happened.
+   * @throws {OutcomeUnknownError} The call timed out or the session expired. The command may be applied now or later.
    */
   command(command: Uint8Array, options: { readonly timeoutMs: number }): Promise<Uint8Array>
-  /** Sees every command that had ended before. @throws {UnavailableError} no answer in time. */
+  /**
+   * Runs a linearizable read.
+   * @throws {UnavailableError} The call timed out.
+   */
   question(question: Uint8Array, options: { readonly timeoutMs: number }): Promise<Uint8Array>
   close(): Promise<void>
 }
@@ -28,9 +29,12 @@ export interface PaxosClient extends AsyncDisposable {
 export interface PaxosClientOptions {
   /** This client's own `host:port`; port 0 for any. */
   readonly address: string
-  /** Where the members are. */
+  /** The addresses of the members. */
   readonly members: readonly string[]
-  /** Asks again, somewhere else, after this. Default 500. */
+  /**
+   * How long to wait for a response before trying another member.
+   * @defaultValue 500
+   */
   readonly retryMs?: number
 }
 
@@ -91,7 +95,7 @@ export async function paxosClient(
         leader = answer.address
         if (leader === undefined) target++
         timer.cancel()
-        // A little rest: whoever does not lead may know no better yet.
+        // Waits briefly, because the group may not have a leader yet.
         timer = timers.schedule(retryMs / 10, ask)
       }
       ask()

@@ -1,6 +1,6 @@
 /**
- * Paxos's words as bytes: a format number, then JSON, with byte strings in base64. Plain rather than
- * small, so that a log or a packet can be read by people.
+ * Encodes Paxos messages and records as a format number followed by JSON, with bytes in Base64. The format favors readability
+ * over size.
  */
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { DurableState } from '../../protocols/paxos/contract.ts'
@@ -18,8 +18,9 @@ export function encode(value: unknown): Uint8Array {
 }
 
 /**
- * What `encode` was given; who calls knows what that was.
- * @throws {FormatTooNewError} @throws {CorruptDataError} it is nothing that `encode` made.
+ * Decodes a value without validating its shape.
+ * @throws {FormatTooNewError}
+ * @throws {CorruptDataError}
  */
 export function decode<Value>(bytes: Uint8Array): Value {
   const [first = 0] = bytes
@@ -34,7 +35,7 @@ export function decode<Value>(bytes: Uint8Array): Value {
   }
 }
 
-// One property, of a name that nothing here has.
+// No message or record has a property with this name.
 const mark = '$bytes'
 const argumentsMax = 8_192
 
@@ -59,7 +60,6 @@ function unpacked(_: string, value: unknown): unknown {
   return bytes
 }
 
-/** All that a member must not forget, in one piece. */
 export function encodeState(state: DurableState): Uint8Array {
   return encode({ ...state, peers: [...state.peers], entries: [...state.entries] })
 }

@@ -1,9 +1,8 @@
 /**
- * A group of members that agree on one row of commands, and clients that ask any of them. Each member runs
- * the same machine on the same commands in the same order, so each holds the same state.
+ * The types of a Paxos host. Members agree on a log of commands and apply it to identical state machines.
  *
- * Datagrams, because Paxos needs nothing better; it is for a network that only members and clients can
- * reach: nothing is encrypted or signed.
+ * They communicate by datagrams that are neither encrypted nor signed, so only members and clients may have access to the
+ * network.
  */
 import type {
   ConfigurationChange,
@@ -17,12 +16,11 @@ import type { PaxosStorage } from './storage.ts'
 
 export interface PaxosMachine {
   /**
-   * Carries out a chosen command. Must not throw, look at clocks or chance. Never called twice for a command
-   * that a client repeats.
-   * @returns what the client gets, at most 16 KiB.
+   * Applies a chosen command. It must be deterministic and must not throw. A command that a client retries is applied once.
+   * @returns The result for the client, at most 16 KiB.
    */
   apply(slot: number, command: Uint8Array): Uint8Array
-  /** Answers a question without changing anything. */
+  /** Runs a read-only query. */
   query(question: Uint8Array): Uint8Array
   /** @throws {UnavailableError} no snapshot is possible now: the log is kept, and the machine is asked again later. */
   snapshot(): Uint8Array
@@ -45,9 +43,12 @@ export interface PaxosHostOptions {
   /** Entries kept behind a snapshot for members that are slow. Default twice the window. */
   readonly keep?: number
   readonly segmentBytes?: number
-  /** Clients that are remembered, so that what they repeat is done once. Default 10_000. */
+  /**
+   * The number of client sessions kept for deduplication.
+   * @defaultValue 10_000
+   */
   readonly sessionsMax?: number
-  /** For tests: what stands between the member and its disk. */
+  /** For tests: wraps the member's storage. */
   readonly storage?: (storage: PaxosStorage, id: string) => PaxosStorage
   /** For tests: the pure machine that is run, and access to its state. */
   readonly protocol?: PaxosProtocol
@@ -64,13 +65,13 @@ export interface PaxosHost extends AsyncDisposable {
   readonly id: string
   status(): PaxosStatus
   /**
-   * Has the members changed; resolves when the new ones decide.
-   * @throws {UnavailableError} this member does not lead, or another change is under way.
-   * @throws {ConfigurationError} quorums that could miss each other, a name that was used before.
-   * @throws {OutcomeUnknownError} it did not come into force within `timeoutMs`.
+   * Changes the membership, and resolves when the new configuration is in force.
+   * @throws {UnavailableError} This member is not the leader, or another change is in progress.
+   * @throws {ConfigurationError} The quorums might not intersect, or a name was used before.
+   * @throws {OutcomeUnknownError} The change did not take effect within `timeoutMs`.
    */
   change(change: ConfigurationChange, options: { readonly timeoutMs: number }): Promise<void>
-  /** Ends when this member can go on no more. */
+  /** Resolves when the member stops. */
   readonly stopped: Promise<StopReason>
   close(): Promise<void>
 }
@@ -85,7 +86,6 @@ export type StopReason =
   /** The machine threw. */
   | { readonly kind: 'fault'; readonly error: unknown }
 
-/** What clients and members say to each other. */
 export type ClientMessage = ClientRequest | ClientAnswer
 
 export type ClientRequest =
@@ -104,7 +104,7 @@ export type ClientRequest =
 export type ClientAnswer =
   | { readonly kind: 'done'; readonly id: string; readonly answer: Uint8Array }
   | { readonly kind: 'opened'; readonly id: string; readonly session: string }
-  /** Not here; there, if it is known. Nothing happened. */
+  /** A redirect, with the leader's address if it is known. The request had no effect. */
   | { readonly kind: 'elsewhere'; readonly id: string; readonly address: string | undefined }
-  /** The session is forgotten: whether the command was done before, nobody knows. It is not done now. */
+  /** The session has expired. This attempt was not applied, but an earlier one may have been. */
   | { readonly kind: 'session-over'; readonly id: string }

@@ -1,15 +1,13 @@
 /**
- * Deduplicates the commands that clients repeat. A client that hears nothing asks again, and its
- * command may be in the row twice; it is done once, and the first answer is given again. The memory
- * is part of the replicated state and of every snapshot. Its clock is the slot: the same on all
- * members.
+ * Deduplicates commands that clients retry. A command may be in the log twice, but it is applied once and its first result is
+ * returned again. The sessions are part of the replicated state and of every snapshot, and use the slot number as their clock.
  */
 import { clientSessions, type SessionPicture } from '../../protocols/sessions/sessions.ts'
 import { decode, encode } from './codec.ts'
 import type { ClientAnswer, ClientRequest, PaxosMachine } from './contract.ts'
 
 export interface OnceMachine {
-  /** @returns what the client is to hear. */
+  /** @returns The response for the client. */
   apply(slot: number, data: Uint8Array): ClientAnswer | undefined
   snapshot(): Uint8Array
   restore(state: Uint8Array): void
@@ -21,7 +19,7 @@ interface Picture {
 }
 
 export function onceMachine(machine: PaxosMachine, sessionsMax: number): OnceMachine {
-  // No session goes by age: only to make room, and then the one idle longest.
+  // Sessions never expire by age. The longest idle one is evicted when the table is full.
   const limits = { sessionsMax, ttlMs: Number.MAX_SAFE_INTEGER, idleMinMs: 0, openMax: 1 }
   const sessions = clientSessions<Uint8Array>(limits)
   return {

@@ -1,9 +1,9 @@
 /**
- * Runs a member on a Runtime: inputs from the socket, the timer and the disk go into the pure machine, and
- * what it answers is carried out in its order. Nothing is decided here.
+ * Runs a Paxos member on a `Runtime`. It passes socket, timer and disk events to the pure protocol, and executes the outputs
+ * in order.
  *
- * When a write fails, nobody knows what is on the disk, and a promise may be there or not. So the member
- * stops; its next start reads what is there.
+ * After a failed write, a promise may or may not be on disk. The member therefore stops, and recovers from the disk at its
+ * next start.
  */
 import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { PaxosInput, PaxosOutputs } from '../../protocols/paxos/contract.ts'
@@ -28,7 +28,6 @@ import { clientDesk } from './requests.ts'
 import { paxosStorage } from './storage.ts'
 import { writer } from './writer.ts'
 
-/** Bytes of a datagram, at most. */
 const datagramBytesMax = 65_507
 
 function unlessUnavailable(snapshot: () => Uint8Array): Uint8Array | undefined {
@@ -42,14 +41,14 @@ function unlessUnavailable(snapshot: () => Uint8Array): Uint8Array | undefined {
 
 /**
  * Starts a member on its folder.
- * @throws {CorruptDataError} its memory is damaged: replace the member, under a new name.
+ * @throws {CorruptDataError} Its stored state is damaged. Replace the member under a new name.
  */
 export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Promise<PaxosHost> {
   const { id, genesis, folder, machine, snapshotEvery = 1_000 } = options
   const { keep = 2 * genesis.alpha, sessionsMax = 10_000 } = options
   const { protocol = { step, take }, watch } = options
   const { clock, timers, tasks, random } = runtime
-  // The address comes first: a member that is started twice must not mend the log of the one that lives.
+  // Binding comes first, so that a duplicate process fails before it repairs the running member's log.
   let heard = (_bytes: Uint8Array, _source: string): void => {}
   const socket = await runtime.network.bind(options.address, ({ bytes, source }) => {
     heard(bytes, source)
@@ -146,7 +145,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     }
   }
 
-  /** A machine that throws has parted from the others, so the member stops. */
+  /** A state machine that throws may have diverged from the others, so the member stops. */
   function unlessFaulty<Result>(use: () => Result): Result | undefined {
     try {
       return use()
@@ -192,7 +191,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     id,
     status: () => status(state),
     async change(change, { timeoutMs }) {
-      // Says what is wrong with it; the member itself only refuses.
+      // Validates first for a detailed error, because the protocol only rejects the change.
       changed(status(state).configuration, change)
       const reason = desk.change(change)
       if (reason === 'invalid-change') throw new ConfigurationError('the change is not valid')

@@ -1,6 +1,5 @@
 /**
- * Where members are: as the configurations say, or, for one that is in none of them any more, where it was
- * last heard from.
+ * Looks up a member's address in the configurations, or else uses the source of its last message.
  */
 import type { NodeId } from '../../protocols/paxos/ballot.ts'
 import type { PaxosState } from '../../protocols/paxos/paxos.ts'
@@ -10,7 +9,7 @@ export interface AddressBook {
   heard(node: NodeId, source: string): void
 }
 
-/** Strangers remembered, at most: the first heard is forgotten first. */
+/** Beyond this limit, the least recently seen address is evicted. */
 const strangersMax = 100
 
 export function addressBook({ durable }: PaxosState): AddressBook {

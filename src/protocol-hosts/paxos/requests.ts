@@ -1,7 +1,6 @@
 /**
- * Where clients are answered. A command is proposed as often as it is asked for, by whoever leads; the
- * memory of what was done (`deduplication.ts`) makes that harmless. Questions wait until the member is sure to know
- * everything that was answered before.
+ * Handles client requests. The leader proposes a command each time it arrives, which `deduplication.ts` makes safe. A read
+ * waits until the member has applied every completed command.
  */
 import type {
   ConfigurationChange,
@@ -14,9 +13,8 @@ import type { ClientAnswer, ClientMessage, ClientRequest } from './contract.ts'
 
 export interface ClientDesk {
   asked(message: ClientMessage, source: string): void
-  /** A command was carried out here. */
   applied(answer: ClientAnswer | undefined): void
-  /** Everything chosen is applied. */
+  /** Called after all chosen commands have been applied. */
   settled(out: Pick<PaxosOutputs, 'reads' | 'refused'>): void
   change(change: ConfigurationChange): Refusal | undefined
 }
@@ -28,7 +26,7 @@ export interface Desk {
   input(input: PaxosInput): void
 }
 
-/** Clients that wait, at most; the one that waits longest is forgotten, and asks again. */
+/** Beyond this limit, the oldest request is dropped and its client retries. */
 const waitingMax = 10_000
 
 export function clientDesk({ post, leaderAddress, query, input }: Desk): ClientDesk {

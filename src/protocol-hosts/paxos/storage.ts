@@ -1,7 +1,6 @@
 /**
- * Where a member keeps what it must not forget: a write-ahead log of records, each segment opened by the
- * whole memory as of then. So the past is one segment long, and the records of a segment that is full need
- * no compaction of their own.
+ * Stores a member's durable state in a write-ahead log. Each segment starts with the full state, so older segments can simply
+ * be deleted.
  */
 import type { DurableState, Genesis, PaxosWrite } from '../../protocols/paxos/contract.ts'
 import { applyRecord, newMember } from '../../protocols/paxos/durable.ts'

@@ -1,5 +1,5 @@
 /**
- * Puts writes on disk in order, and as many at once as came while the disk was busy, with one sync.
+ * Group commit: writes that arrive while the disk is busy are stored together, in order, with one sync.
  */
 import type { PaxosWrite } from '../../protocols/paxos/contract.ts'
 import type { PaxosStorage } from './storage.ts'
@@ -8,7 +8,10 @@ export interface Writer {
   add(write: PaxosWrite): void
 }
 
-/** @param written is told the last ticket that is durable. @param failed is told once; then all ends. */
+/**
+ * @param onDurable Receives the last durable ticket.
+ * @param onError Called once, after which the writer stops.
+ */
 export function writer(
   storage: PaxosStorage,
   spawn: (work: () => Promise<void>) => void,

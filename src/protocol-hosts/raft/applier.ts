@@ -1,7 +1,6 @@
 /**
- * Feeds the machine with what is committed, once each, in order, and knows how far it is: the index, and
- * the bytes since the last snapshot. A long backlog is fed in slices, so that a member that catches up
- * still answers its leader.
+ * Applies committed entries to the state machine, once each and in order. It yields between batches, so that a member with a
+ * long backlog still responds to its leader.
  */
 import { asError } from '../../errors/describe-error.ts'
 import type { Configuration, Entry } from '../../protocols/raft/log/entry.ts'
@@ -10,12 +9,11 @@ import type { ReplicatedMachine } from './contract.ts'
 
 export interface Applier {
   readonly index: number
-  /** Of commands since the last snapshot. */
+  /** The size of the commands applied since the last snapshot. */
   readonly bytes: number
   push(entries: readonly Entry[]): void
-  /** The machine's state is that of this snapshot now. */
+  /** Skips to the index of an installed snapshot. */
   reset(index: number): void
-  /** A snapshot was taken: count anew. */
   counted(): void
   stop(): void
 }
@@ -25,9 +23,7 @@ export interface ApplierOptions {
   readonly machine: ReplicatedMachine
   readonly index: number
   applied(entry: Entry, answer: Uint8Array | undefined): void
-  /** A committed configuration was reached. */
   configured(configuration: Configuration): void
-  /** A slice is over. */
   paused(index: number): void
   /** The machine threw, against its contract. */
   failed(error: Error): void

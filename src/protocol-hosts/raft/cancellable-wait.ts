@@ -1,6 +1,6 @@
 /**
- * A wait for an answer that can time out or be cancelled. What giving up means differs, so the
- * owner says which error tells the truth at that moment.
+ * A wait that can time out or be cancelled. The caller supplies the error, because the outcome depends on how far the request
+ * got.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { WaitOptions } from './contract.ts'
@@ -12,7 +12,7 @@ export interface Waiting<Value> {
   reject(error: Error): void
 }
 
-/** `giveUp` is asked when the time is up or the signal aborts. `ended` is called once, whatever the end. */
+/** `createError` is called on a timeout or an abort. `onSettled` is always called once. */
 export function waiting<Value>(
   { timers }: Runtime,
   { timeoutMs, signal }: WaitOptions,

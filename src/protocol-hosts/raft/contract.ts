@@ -1,21 +1,20 @@
 /**
- * A replicated machine: the same program fed the same commands in the same order on every member, so that
- * each holds the same state. The host keeps the log, talks to the others and feeds the machine; the machine
- * must not look at clocks, chance, or the order of anything unordered.
+ * The types of a Raft host, which stores the log, communicates with peers and applies commands to a replicated state machine.
+ * That machine must be deterministic: it must not depend on clocks, randomness or unspecified ordering.
  */
 import type { ConfigurationChange, RaftStatus } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 
 export interface ReplicatedMachine {
   /**
-   * Carries out a committed command. Must not throw for any bytes: bad input is an answer, too, or the
-   * members would part ways. Called once per index, in order, and again after a restart from a snapshot.
-   * @returns what the proposer gets.
+   * Applies a committed command. It must return a result even for bad input, because throwing could make members diverge. It
+   * is called once per index, in order, and again after a restart from a snapshot.
+   * @returns The result for the proposer.
    */
   apply(index: number, command: Uint8Array): Uint8Array
   /**
-   * A picture of the state as of now, cut into pieces of at most 256 KiB. Later commands must not show in
-   * it although it is read while they are applied.
+   * Returns the current state in chunks of at most 256 KiB. The chunks are read while later commands are applied, and must not
+   * reflect them.
    */
   snapshot(): Iterable<Uint8Array>
   /** Replaces the state. */
@@ -28,10 +27,9 @@ export interface RaftHost extends AsyncDisposable {
   readonly address: string
   status(): RaftHostStatus
   /**
-   * Has the command agreed on and applied, through the leader wherever that is, and returns this member's
-   * machine's answer.
-   * @throws {UnavailableError} no leader, or the queue is full: nothing happened.
-   * @throws {OutcomeUnknownError} it may be applied, now or later: repeat it under the same session.
+   * Commits a command through the leader, and returns the result from this member's state machine.
+   * @throws {UnavailableError} There is no leader, or the queue is full. Nothing happened.
+   * @throws {OutcomeUnknownError} The command may be applied now or later. Retry it in the same session.
    */
   propose(command: Uint8Array, options: WaitOptions): Promise<Uint8Array>
   /**
@@ -47,11 +45,17 @@ export interface RaftHost extends AsyncDisposable {
   change(change: ConfigurationChange, options: WaitOptions & ChangeOptions): Promise<Configuration>
   /** Resolves when `target` leads. @throws {UnavailableError} it does not within an election timeout. */
   transfer(target: MemberId, options: WaitOptions): Promise<void>
-  /** Takes a snapshot now and lets the log go. @returns its index. */
+  /**
+   * Takes a snapshot and truncates the log.
+   * @returns The index of the snapshot.
+   */
   compact(): Promise<number>
-  /** Calls back after each change of role, term, leader or configuration. @returns stops. */
+  /**
+   * Calls back after each change of role, term, leader or configuration.
+   * @returns A function that unsubscribes.
+   */
   observe(changed: (status: RaftHostStatus) => void): () => void
-  /** Ends when this member can go on no more: its disk failed, it was removed, or it was closed. */
+  /** Resolves when the member stops because its disk failed, or it was removed or closed. */
   readonly stopped: Promise<StopReason>
   /** Hands leadership over if it has it, then stops. */
   close(): Promise<void>

@@ -1,8 +1,6 @@
 /**
- * The event loop of a member: what has come in since the last turn is told to the machine all at
- * once, and what follows from it is carried out all at once. So a burst of proposals becomes one
- * write and one message to each follower, and a member that has nothing to do sleeps until its
- * deadline.
+ * The event loop of a member. Each tick passes all queued inputs to the protocol and then executes the outputs, so a burst of
+ * proposals becomes one write and one message to each follower. An idle member sleeps until its next deadline.
  */
 import { asError } from '../../errors/describe-error.ts'
 import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
@@ -12,11 +10,11 @@ import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface Loop {
-  /** Before that, what comes in waits. */
+  /** Inputs are queued until this is called. */
   start(): void
-  /** Takes part in the next turn, in a moment. */
+  /** Queues an input and schedules a tick. */
   push(input: RaftInput): void
-  /** `gather` has something. */
+  /** Schedules a tick, because `gather` has new inputs. */
   wake(): void
   stop(): void
 }
@@ -24,10 +22,10 @@ export interface Loop {
 export interface LoopOptions {
   readonly runtime: Runtime
   readonly state: RaftState
-  /** What waits elsewhere for this turn. */
+  /** Returns inputs that are queued elsewhere. */
   gather(): readonly RaftInput[]
   carryOut(outputs: RaftOutputs): void
-  /** A rule was broken: the turn did not end. Called once. */
+  /** Called once if a tick throws. */
   failed(error: Error): void
 }
 
@@ -35,7 +33,7 @@ export function loop(options: LoopOptions): Loop {
   const { runtime, state } = options
   const { clock, timers } = runtime
   let inputs: RaftInput[] = []
-  // Until it is started there is always a turn to come.
+  // Starts as `true`, so that `wake` does nothing before `start`.
   let scheduled = true
   let stopped = false
   let timer: { readonly atMs: number; readonly timer: Timer } | undefined
@@ -64,7 +62,7 @@ export function loop(options: LoopOptions): Loop {
     }
   }
 
-  /** A timer that is too early only costs a turn, so one is moved only when it would be too late. */
+  /** An early timer only costs a tick, so the timer is reset only if it would be late. */
   function arm(nowMs: number): void {
     if (stopped) return
     const atMs = deadlineMs(state)

@@ -1,10 +1,10 @@
 /**
- * The first election of a group. A founder with an empty log cannot tell a first start from a lost disk, so it asks. It
- * takes no part in an election among empty logs until every other founder, and everybody who has called it, has accepted
- * its disk id. A member that knew this name with another disk refuses, and this member stops. If the group is known to be
- * new (`isGroupNew`), a minority of founders that do not run is not awaited.
+ * Guards the first election of a group. An initial member (a founder) with an empty log cannot tell a first start from a lost
+ * disk. It stays out of elections among empty logs until every other founder, and every peer that has connected to it, has
+ * accepted its disk id. If a peer knows it with another disk, it stops. A group that is known to be new (`isGroupNew`) does
+ * not wait for a minority of founders that are down.
  *
- * Not promised: that members which are no founders are noticed while they are all down. Only `never` covers that.
+ * Members that joined later go unnoticed while they are all down. Only the policy `never` covers that case.
  */
 import { UnavailableError } from '../../errors.ts'
 import type { MemberId } from '../../protocols/raft/log/entry.ts'
@@ -18,7 +18,7 @@ export interface Founding {
   called(peer: MemberId): void
   accepted(peer: MemberId): void
   start(): void
-  /** Resolves when this member may stand, or stops, or has waited for longer than an answer takes. */
+  /** Resolves when this member may campaign, has stopped, or has waited longer than a response takes. */
   readonly decided: Promise<void>
   stop(): void
 }
@@ -37,7 +37,7 @@ export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
   const { clock, timers } = runtime
   const { configuration } = ground.storage.restored.snapshot
   const { electionMs, heartbeatMs } = state.settings
-  // Without a directory, the members of a group that has grown can only be heard: they dial several times in this span.
+  // Without a directory, later members are discovered only when they connect, which they try several times in this period.
   const listenMs = directory ? 0 : Math.max(300, Math.min(2 * electionMs, 2_000))
   const [callers, accepted] = [new Set<MemberId>(), new Set<MemberId>()]
   const task = `the first election of Raft member "${self.id}"`
@@ -63,7 +63,7 @@ export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
     const silent = awaited()
     const runs = (peer: MemberId) => callers.has(peer) || directory?.()?.includes(peer)
     const isNew = ground.isGroupNew?.() === true && !silent.some(runs)
-    // One that runs gets the time to refuse.
+    // A running peer needs time to reject this member.
     const isEnough =
       (policy === 'majority' || isNew) &&
       waitedMs >= self.greetingMs &&

@@ -116,7 +116,7 @@ export function memberDoor(works: Works): RaftHost {
   }
 }
 
-/** What a member stands on when it begins to run. */
+/** The dependencies and the restored state of a member. */
 export interface MemberGround {
   readonly runtime: Runtime
   readonly observer: Observer
@@ -126,7 +126,7 @@ export interface MemberGround {
   readonly state: RaftState
   readonly self: Self
   readonly folder: string
-  /** `undefined`: nobody is asked before the first election. */
+  /** With `undefined`, the first election waits for no peer. */
   readonly policy: BootstrapPolicy | undefined
   readonly directory: (() => readonly MemberId[] | undefined) | undefined
   /** While it is true, the policy `all` does not wait for a minority of founders that do not run. */
@@ -141,7 +141,7 @@ export interface MemberGround {
   watch(state: RaftState): void
 }
 
-/** The working parts of a member, for those who call on it. */
+/** The components of a running member that its API uses. */
 export interface Works {
   readonly ground: MemberGround
   readonly loop: Loop
@@ -200,7 +200,7 @@ function votersAfter(
   return isValid && !isSame ? after : undefined
 }
 
-/** The voter that was heard from and has most of the leader's log, if this member leads. */
+/** On a leader, returns the active voter with the longest matching log. */
 export function successor(state: RaftState): MemberId | undefined {
   const voters = state.configurations.at(-1)?.configuration.voters ?? []
   const followers = [...(state.lead?.followers.values() ?? [])]

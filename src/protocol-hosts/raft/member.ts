@@ -1,7 +1,7 @@
 /**
- * A running member: the pure machine told what happens, and what it answers carried out. The order is the
- * contract of Raft with its host: entries go to the disk and, at the same time, to the others; what rests
- * on the disk leaves after it; what is committed is applied once, in order.
+ * Runs a Raft member: it passes events to the pure protocol and executes the outputs. Entries are written to disk and sent to
+ * followers in parallel. A message that depends on a write is sent after it is durable. Committed entries are applied once, in
+ * order.
  */
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -105,7 +105,7 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
     void stop({ kind: 'fault', error })
   }
 
-  /** A full disk wrote nothing, so leadership can still be given away in good order. */
+  /** A full disk wrote nothing, so the member can still transfer leadership safely. */
   function diskFailed(error: Error): void {
     observer.event('raftDiskFailed', {
       id: self.id,
@@ -120,7 +120,7 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
     void stop({ kind: 'disk', error })
   }
 
-  /** In a group that others share, a single refusal may be the other's mistake, and is only reported. */
+  /** In an established group, one peer's rejection may be that peer's mistake, so it is only reported. */
   const isOnItsOwn = (): boolean => lastIndexOf(state.log) === 0 || standsAlone(state)
 
   function unreachable(peer: MemberId, error: Error): void {
@@ -172,7 +172,7 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
       },
       called(peer) {
         first.called(peer)
-        // A caller hangs up on a disk that it does not know, and says why only when it is called.
+        // A dialing peer disconnects from an unknown disk without a reason. It gives the reason only when it is dialed.
         if (isOnItsOwn()) roads?.greet(peer)
       },
       snapshot: snapshots.receive,

@@ -38,25 +38,37 @@ export interface RaftHostOptions {
   /** Instead of `secrets`. The certificates of members, and no others, have the `clusterId` among their names. */
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
-  /** Of the protocol: timeouts, limits. */
+  /** The timeouts and limits of the protocol. */
   readonly raft?: Omit<RaftOptions, 'id' | 'seed'>
   /** A snapshot is taken after this many entries. 1 to 2^40, default 100_000. */
   readonly snapshotEveryEntries?: number
-  /** … or so many bytes of commands, whichever is first. Default 67_108_864. */
+  /**
+   * A snapshot is also taken after this many bytes of commands.
+   * @defaultValue 67_108_864
+   */
   readonly snapshotEveryBytes?: number
   /** Entries kept in memory behind a snapshot for followers that are a little late. Default 10_000. */
   readonly keepEntries?: number
-  /** One command. 1 to 16_777_216, default 1_048_576. */
+  /**
+   * The maximum size of a command, 1 to 16_777_216.
+   * @defaultValue 1_048_576
+   */
   readonly commandBytesMax?: number
   /** Proposals that wait on this member, at most; more are refused. Default 65_536. */
   readonly proposalsMax?: number
-  /** … and their bytes. Default 67_108_864. */
+  /**
+   * The maximum total size of the proposals that wait on this member.
+   * @defaultValue 67_108_864
+   */
   readonly proposalBytesMax?: number
   /** Reads that wait on this member. Default 65_536. */
   readonly readsMax?: number
   /** Bytes that wait to be sent to one member; beyond it they are dropped and sent again. Default 33_554_432. */
   readonly queueBytesMax?: number
-  /** Default 67_108_864. */
+  /**
+   * The size of a log segment.
+   * @defaultValue 67_108_864
+   */
   readonly segmentBytes?: number
 }
 

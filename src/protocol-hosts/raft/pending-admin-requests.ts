@@ -17,7 +17,7 @@ import type { WaitOptions } from './contract.ts'
 export type ErrandKind = 'change' | 'transfer'
 
 export interface Errands {
-  /** @returns the id under which the machine is asked, and what to wait for. */
+  /** @returns The id to pass to the protocol, and a promise of completion. */
   begin(
     kind: ErrandKind,
     options: WaitOptions,
@@ -31,7 +31,7 @@ export function errands(runtime: Runtime): Errands {
   const open = new Map<string, { readonly kind: ErrandKind; readonly wait: Waiting<void> }>()
   let count = 0
 
-  /** A change that was asked for may come about later; a handover that did not happen did not. */
+  /** An incomplete membership change may still take effect, so only its outcome is unknown. */
   function doubt(kind: ErrandKind, text: string): HoldfastError {
     return kind === 'change'
       ? new OutcomeUnknownError(`${text}; the change may be made, now or later`)
@@ -41,7 +41,7 @@ export function errands(runtime: Runtime): Errands {
   function refusal(kind: ErrandKind, reason: Refusal): HoldfastError {
     if (reason === 'lost') return doubt(kind, `the leader stepped down during the ${kind}`)
     const text = `the ${kind} was refused: ${reason}`
-    // Asking again would be in vain: it does not fit those who are members now.
+    // The change does not fit the current members, so a retry cannot help.
     if (reason === 'invalid-change') return new InvalidArgumentError(text, { details: { reason } })
     return new UnavailableError(text, { details: { reason } })
   }

@@ -1,8 +1,8 @@
 /**
- * Commands and the people who wait for them. Each is at one of three places: here in the queue, where
- * nothing has happened yet; with the machine, where anything may have; or at a known place in the log, where
- * it is applied if the entry that is committed there is of the term it was given, and never otherwise.
- * So the answer to "did it happen?" follows from the place, and is never guessed.
+ * Tracks proposals until they are applied. The stage of a proposal determines the outcome of a failure:
+ * - `queue`: it waits on this member, and has had no effect.
+ * - `machine`: the protocol has it, and its outcome is unknown.
+ * - `log`: it has an index, and is applied only if the entry committed there has its term.
  */
 import {
   CancelledError,
@@ -30,7 +30,7 @@ export interface ProposalBatch {
 export interface PendingOptions {
   readonly proposalsMax: number
   readonly proposalBytesMax: number
-  /** One batch becomes one message: commands and bytes in it, at most. One larger command goes alone. */
+  /** The limits of a batch, which becomes one message. A larger command is sent alone. */
   readonly batchMax: number
   readonly batchBytesMax: number
   /** Something waits in the queue. */
@@ -42,11 +42,14 @@ export interface PendingProposals {
   /** What may be handed to the machine now. */
   take(): readonly ProposalBatch[]
   accepted(accepted: Accepted): void
-  /** @returns `false` if the id is not of a batch; `true` and they wait for a leader, if that helps. */
+  /**
+   * Fails the batch, or parks it until there is a leader.
+   * @returns `false` if the id does not belong to a batch.
+   */
   refused(id: string, reason: Refusal): boolean
   /** The entry at `index` is applied. `answer` is absent for one that is no command. */
   applied(index: number, term: number, answer: Uint8Array | undefined): void
-  /** A snapshot took the place of all entries up to `index`: what became of them is not seen here. */
+  /** A snapshot has replaced the entries up to `index`, so their outcomes are unknown. */
   skipped(index: number): void
   /** There may be a leader now: refused proposals are tried again. */
   retry(): void
@@ -56,14 +59,14 @@ export interface PendingProposals {
   end(reason: string): void
 }
 
-/** Answers kept while a leader elsewhere has not said where a proposal stands. */
+/** The number of results kept while a remote leader has not yet reported a proposal's index. */
 const recentMax = 4_096
 
 export function pendingProposals(runtime: Runtime, options: PendingOptions): PendingProposals {
-  // Ids must be new after each start, even within one process: a leader knows those it has seen again.
+  // Ids must differ after each start, even within one process, because the leader deduplicates them.
   const life = runtime.random.id('raft-proposals').slice(0, 16)
   let queue: Proposal[] = []
-  /** Refused for want of a leader. */
+  /** Proposals that wait for a leader. */
   let parked: Proposal[] = []
   const handed = new Map<string, readonly Proposal[]>()
   const placed = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
@@ -148,7 +151,7 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
       placed.set(index, there)
       return
     }
-    // The leader's word came after its entries: the answer is still here, or nobody knows it any more.
+    // The entry was applied before the leader reported its index, so its result is in `recent` or lost.
     const known = recent.get(index)
     if (known === undefined) {
       proposal.wait.reject(new OutcomeUnknownError(`entry ${index} was applied long ago`))

@@ -1,7 +1,6 @@
 /**
- * Readers who wait until this member has seen enough. All that ask in one turn share one question to the
- * leader, for what ended before the question was put had ended before each of them could be answered. A
- * read changes nothing, so a question that went wrong is simply put again.
+ * Tracks read barriers. All readers of one tick share a read index request, which is safe because it is sent after they all
+ * began. Reads have no effect, so a failed request is retried.
  */
 import { CancelledError, LimitExceededError, UnavailableError } from '../../errors.ts'
 import type { Refusal } from '../../protocols/raft/contract.ts'
@@ -18,7 +17,7 @@ export interface ReadQuestion {
 
 export interface PendingReads {
   wait(by: By, options: WaitOptions): Promise<void>
-  /** The questions to put now. */
+  /** Returns the requests to send now. */
   take(): readonly ReadQuestion[]
   answered(id: string, index: number, applied: number): void
   /** @returns `false` if the id is not of a read. */
@@ -36,12 +35,12 @@ export interface PendingReadOptions {
 
 export function pendingReads(runtime: Runtime, options: PendingReadOptions): PendingReads {
   type Readers = Waiting<void>[]
-  // An answer to a question of an earlier start must not pass for one of this.
+  // The prefix keeps a response from before a restart from matching a new request.
   const life = runtime.random.id('raft-reads').slice(0, 16)
   const asking: Record<By, Readers> = { quorum: [], lease: [] }
   const asked = new Map<string, Readers>()
   let parked: Readers = []
-  /** Answered, and waiting for this member to catch up. */
+  /** Readers that have their read index, and wait until it is applied here. */
   let behind: { readonly index: number; readonly readers: Readers }[] = []
   let count = 0
   let questions = 0
@@ -96,7 +95,7 @@ export function pendingReads(runtime: Runtime, options: PendingReadOptions): Pen
         const error = new UnavailableError('the leader has too many reads waiting')
         for (const reader of readers) reader.reject(error)
       } else if (reason === 'lease-unsure') {
-        // Slower, and as true: a quorum is asked instead.
+        // Falls back to a quorum read, which is slower but equally safe.
         asking.quorum.push(...readers)
         options.wake()
       } else parked.push(...readers)

@@ -1,6 +1,6 @@
 /**
- * Pending requests of this member: proposals, reads and what operators ask. What they want goes to
- * the machine in the next turn; what the machine answers finds its way back to them here.
+ * The pending proposals, reads and admin requests of a member. They become inputs of the next tick, and the protocol's outputs
+ * settle them.
  */
 import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -14,11 +14,11 @@ export interface Desk {
   readonly reads: PendingReads
   readonly errands: Errands
   gather(): readonly RaftInput[]
-  /** Before what is committed is applied: where each proposal stands in the log. */
+  /** Records the log index of each proposal, before committed entries are applied. */
   placed(outputs: RaftOutputs): void
-  /** After it: reads may be served already, and errands be over. */
+  /** Completes reads and admin requests. */
   answered(outputs: RaftOutputs, applied: number): void
-  /** A snapshot took the place of what was before. */
+  /** Called when a snapshot has replaced the entries up to `index`. */
   skipped(index: number): void
   end(reason: string): void
 }

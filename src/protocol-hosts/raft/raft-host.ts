@@ -1,6 +1,5 @@
 /**
- * A member of a cluster, from its folder to its first turn: what the disk remembers is put into the state
- * and the machine, the door is opened, and only then does anything happen.
+ * Starts a Raft member. It restores the protocol and the state machine from disk before it accepts peers.
  */
 
 import { silentObserver } from '../../observability/observer.ts'
@@ -24,17 +23,17 @@ import { protocolVersions } from './transport/message-codec.ts'
 import type { Self } from './transport/peer-handshake.ts'
 import { heldPort } from './transport/port-reservation.ts'
 
-/** What trials put in place of the real thing. */
+/** The parts of a host that tests or an embedding host can replace. */
 export interface RaftHostParts {
   openStorage(runtime: Runtime, options: RaftStorageOptions): Promise<RaftStorage>
-  /** Any address is allowed without credentials: for worlds without strangers. */
+  /** Allows any address without credentials. */
   readonly trustsNetwork: boolean
   readonly versions: { readonly min: number; readonly max: number }
-  /** What the machine answers may be changed here before it is carried out: for planted bugs. */
+  /** Lets tests inject bugs by changing the protocol's outputs. */
   outputs(outputs: RaftOutputs): RaftOutputs
-  /** Takes any disk for the one a member always had, its own too: a planted bug. */
+  /** An injected bug for tests, which disables the checks of disk ids. */
   readonly forgetful: boolean
-  /** Told the state after each turn, for invariants. */
+  /** Receives the state after each tick, to check invariants. */
   watch(state: RaftState): void
   /** The running processes that may be members, for a host that has a registry; `undefined` while that is not known. */
   readonly directory?: MemberGround['directory']
@@ -89,7 +88,7 @@ export function raftHost(options: RaftHostOptions): Promise<RaftHost> {
   return raftHostOf(options, realParts)
 }
 
-/** For trials: the same host with some of its parts replaced. */
+/** Starts a host with some of its parts replaced. */
 export async function raftHostOf(
   options: RaftHostOptions,
   replaced: Partial<RaftHostParts>,

@@ -1,7 +1,6 @@
 /**
- * Pictures of the state: taken when the log has grown enough, sent to members whose entries are gone, and
- * put in place of the own state when one came from the leader. In each case the picture is durable before
- * anything is forgotten because of it.
+ * Takes snapshots when the log has grown, sends them to followers that need compacted entries, and installs those from the
+ * leader. A snapshot is always durable before anything is discarded because of it.
  */
 import { asError, errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
@@ -28,18 +27,17 @@ export interface SnapshottingOptions {
   readonly transport: () => Transport
   readonly limits: HostLimits
   readonly silentMs: number
-  /** Of what is applied: its term and the configuration in force. */
+  /** Returns the term and the configuration at an applied index. */
   markAt(index: number): SnapshotMark | undefined
   push(input: RaftInput): void
-  /** The state is that of a snapshot now, and the log begins behind it. */
+  /** Called after a snapshot has been installed. */
   replaced(mark: SnapshotMark): void
   failed(error: Error): void
 }
 
 export interface Snapshotting {
-  /** Of this member's newest snapshot. */
+  /** The index of this member's newest snapshot. */
   readonly index: number
-  /** Takes one if it is time. */
   consider(): void
   /** @returns its index. @throws {UnavailableError} the disk is full: nothing was lost. */
   save(): Promise<number>
@@ -76,7 +74,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
     return index
   }
 
-  /** The picture is of this very moment; only its way to the disk takes time. */
+  /** Captures the state synchronously, and then writes it. */
   function save(): Promise<number> {
     if (installing) return Promise.reject(new UnavailableError('a snapshot is being put in place'))
     saving ??= saveNow().finally(() => {
@@ -92,7 +90,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
       try {
         await save()
       } catch (error) {
-        // A full disk keeps the log it has; anything else leaves the disk unknown.
+        // After a full disk the log is intact. After any other error the state of the disk is unknown.
         if (!(error instanceof UnavailableError)) return options.failed(asError(error))
         retryAtIndex = applier.index + Math.max(1, Math.floor(snapshotEveryEntries / 4))
         observer.event('raftSnapshotNotSaved', {
@@ -130,7 +128,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
     })
   }
 
-  /** One at a time: the newest comes from whoever leads now. */
+  /** A new transfer cancels earlier ones, because it comes from the current leader. */
   function receive(from: MemberId, open: Channel): void {
     for (const other of talks) if (incoming.has(other)) other.close(superseded())
     talks.add(open)
@@ -165,7 +163,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
   async function putInPlace(mark: SnapshotMark): Promise<void> {
     const came = received
     received = undefined
-    // An older picture of the own state must not be renamed over the newer one.
+    // An older local snapshot must finish first, so that it cannot replace the newer one.
     await saving?.catch(() => {})
     if (came?.offer.mark.index !== mark.index) throw new Error(`no snapshot at ${mark.index} came`)
     await came.receiver.adopt()

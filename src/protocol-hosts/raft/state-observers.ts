@@ -15,7 +15,6 @@ import type { PendingProposals } from './pending-proposals.ts'
 import type { PendingReads } from './pending-reads.ts'
 
 export interface Notices {
-  /** After each turn. */
   look(): void
   add(changed: (status: RaftHostStatus) => void): () => void
   stop(): void

@@ -1,33 +1,28 @@
 /**
- * A write-ahead log: records that are either safely in a row on disk or not there at all. It is the ground
- * under everything that must not forget. Records go in at the end in groups, one sync a group; the past
- * goes away from the front, in whole segments.
+ * A write-ahead log. Records are appended in groups with one sync each, and deleted from the front in whole segments.
  *
- * Guaranteed, on a disk that tells the truth about `sync`: a record whose `append` returned is there after
- * any crash, with all before it and nothing between. A record that was never appended never is. What was
- * appended and not acknowledged may be there, but only as the end of the log without a gap.
- * Damage that a crash cannot explain is refused, never repaired: see `torn-tail.ts`.
+ * On a disk that honors `sync`, a synced record survives any crash together with all earlier ones, and no record appears that
+ * was not appended. Unacknowledged records may survive, but only at the end and without gaps. Damage that a crash cannot
+ * explain is an error and is never repaired; see `torn-tail.ts`.
  *
- * Not guaranteed: that rot of the very last group is told from a torn write, until something was written
- * after it or the log was closed. Nor a second process in the same folder: that must be kept out elsewhere.
+ * Corruption of the last group looks like a torn write until another record follows it or the log is closed. The caller must
+ * keep other processes out of the folder.
  */
 
 export interface WriteAheadLog {
   /**
-   * Adds records at the end, and with `sync` makes them, and all before them, durable by one sync. Without,
-   * they are there if the process dies and maybe not if the machine does.
-   * Calls are carried out one after the other.
-   * @throws {UnavailableError} no space: nothing was written, and the log may go on; or it has failed
-   * before, or is closed.
-   * @throws {OutcomeUnknownError} a write or sync failed. Only opening the log again can tell what is
-   * there; this one takes nothing more.
+   * Appends records. With `sync`, they and all earlier ones become durable. Without it, they survive a process crash but may
+   * not survive a power loss. Calls run in sequence.
+   * @throws {UnavailableError} Nothing was written: the disk is full (the log stays usable), or the log has failed or is
+   * closed.
+   * @throws {OutcomeUnknownError} A write or sync failed. The log must be reopened.
    */
   append(records: readonly Uint8Array[], options: { readonly sync: boolean }): Promise<void>
   /** The segment being written. */
   segment(): number
   /** Removes the segments below this number; never the one being written. */
   removeBefore(segment: number): Promise<void>
-  /** Of all segments, on disk. */
+  /** The size of all segments on disk. */
   sizeBytes(): number
   /** Puts a mark at the end that proves the last group durable. Safe to repeat. */
   close(): Promise<void>
@@ -40,14 +35,14 @@ export interface LogOptions {
   readonly logId: string
   /** A segment that would grow past this is followed by the next. 4_096 to 2^40; default 67_108_864. */
   readonly segmentBytes?: number
-  /** `true`: refuse to begin a new log, because there has been one. */
+  /** Whether a missing log is an error. */
   readonly mustExist: boolean
   /**
    * The first record of each new segment: whatever must be known when all segments before it are gone.
    * Called when all that was acknowledged, and nothing else, has been `replay`ed or appended.
    */
   opening(): Uint8Array
-  /** Is told every record, in order, before `openLog` returns. The payload may be kept. */
+  /** Receives every record in order, before `openLog` returns. It may keep the payload. */
   replay(record: ReplayedRecord): void
 }
 

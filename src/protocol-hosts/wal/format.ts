@@ -45,7 +45,7 @@ export interface RecordHeader {
   readonly payloadCrc: number
 }
 
-/** Where a record stands. Its checksum is of this, too. */
+/** The location of a record, which its checksum covers. */
 export interface Place {
   /** 16 bytes. */
   readonly logId: Uint8Array

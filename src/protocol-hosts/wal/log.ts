@@ -1,6 +1,6 @@
 /**
- * The end of the log that is being written: one group, one write, one sync. When a write is refused the tail
- * is made clean again; when a sync fails there is no telling what is on disk, and the log takes nothing more.
+ * Appends to the log, with one write and one sync for each group. A failed write is rolled back. After a failed sync the state
+ * of the disk is unknown, so the log rejects further calls.
  */
 import {
   InvalidArgumentError,
@@ -104,7 +104,7 @@ function writableLog(
     sizes.set(tail.segment, tail.position)
   }
 
-  /** Part of a group may have been written. It is taken back for certain, or the log has failed. */
+  /** Truncates a partly written group. If that fails, the log has failed. */
   async function takeBack(error: unknown): Promise<void> {
     try {
       await tail.file.truncate(tail.position)
@@ -153,7 +153,7 @@ function writableLog(
     }
   }
 
-  /** The mark only helps to find rot later: all that was promised is durable without it. */
+  /** The mark only helps to detect later corruption. Acknowledged records are durable without it. */
   async function writeMark(): Promise<void> {
     const mark = [new Uint8Array(0)]
     await syncTail()

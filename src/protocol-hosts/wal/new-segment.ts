@@ -1,6 +1,6 @@
 /**
- * A segment comes into being whole: its header and its opening in one write, synced, and its name too, before
- * the first record is appended. A crash in between leaves a file in which nothing was ever promised.
+ * Creates a segment. Its header, opening record and directory entry are synced before the first append, so a crash in between
+ * loses nothing that was acknowledged.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { Disk, DiskFile } from '../../runtime/disk.ts'
@@ -10,10 +10,10 @@ import { encodeRecord, encodeSegmentHeader, recordBytes, segmentHeaderBytes } fr
 export interface Tail {
   readonly segment: number
   readonly file: DiskFile
-  /** Behind the opening: a segment that ends here is empty. */
+  /** The offset after the opening record. A segment that ends here is empty. */
   readonly start: number
   readonly position: number
-  /** Of the next record. */
+  /** The sequence number of the next record. */
   readonly sequence: number
   /** The checksum of the last one. */
   readonly chain: number
@@ -23,7 +23,7 @@ export interface NewSegment {
   readonly folder: string
   readonly logId: Uint8Array
   readonly segment: number
-  /** Of the record after the last segment's. */
+  /** The sequence number of the opening record. */
   readonly sequence: number
   readonly chain: number
   readonly opening: Uint8Array

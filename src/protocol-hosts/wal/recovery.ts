@@ -1,10 +1,8 @@
 /**
- * Opens what is in the folder: reads all segments in order, decides where the log ends, and makes that end
- * true on disk before anybody builds on it.
+ * Recovers a log: it replays the segments in order, finds the end, and makes that end durable.
  *
- * The last step matters more than it seems. After a sync has failed, the page cache still shows the bytes,
- * and the kernel will never write them: a new process would read them, trust them, and lose them at the next
- * power cut. So whatever no later record proves durable is written once more and synced.
+ * After a failed sync, the page cache may still show bytes that the kernel will never write. A new process would trust them
+ * and lose them in the next power loss. Recovery therefore rewrites and syncs everything that no later record proves durable.
  */
 import { CorruptDataError } from '../../errors.ts'
 import type { Disk, DiskFile } from '../../runtime/disk.ts'
@@ -14,7 +12,7 @@ import { type Expected, type SegmentReader, segmentReader } from './segment-read
 import { proofBehind } from './torn-tail.ts'
 
 export interface RecoveredLog {
-  /** Of each segment, in order, what it takes on disk. */
+  /** The size of each segment, in order. */
   readonly sizes: Map<number, number>
   readonly tail: Tail
 }
@@ -54,7 +52,7 @@ export async function recoverLog(
   if (sizes.size === 0 && (mustExist || last !== 1)) {
     throw damaged(segmentPath(folder, last), 0, 'it is the first segment, and not whole')
   }
-  // The power went while this segment was being made, and nothing in it was ever promised.
+  // A crash interrupted the creation of this segment, so it holds no acknowledged record.
   await disk.remove(segmentPath(folder, last))
   await disk.syncDirectory(folder)
   return sizes.size === 0 ? undefined : { sizes, tail: await reopened(where, last - 1) }
@@ -119,7 +117,7 @@ async function reopened({ disk, options, logId }: Folder, segment: number): Prom
 }
 
 interface ReadRecords {
-  /** Behind the opening. */
+  /** The offset after the opening record. */
   readonly start: number
   /** Where the first record stands that nothing proves durable; 0 if it is the opening. */
   readonly unprovenFrom: number

@@ -1,6 +1,6 @@
 /**
- * Reads one segment from its beginning, a large piece at a time, and stops at the first thing that is not the
- * record expected there. What that means is judged elsewhere.
+ * Reads a segment in large chunks, and stops at the first invalid record. `recovery.ts` decides whether that is a torn write
+ * or corruption.
  */
 import type { DiskFile } from '../../runtime/disk.ts'
 import { crc32c } from './checksum.ts'
@@ -16,10 +16,10 @@ import {
 
 export interface SegmentReader {
   readonly segment: number
-  /** `undefined` if it is not whole, or another's. */
+  /** `undefined` if the header is damaged or belongs to another log or segment. */
   readonly header: SegmentHeader | undefined
   readonly sizeBytes: number
-  /** @returns `undefined` at the end of what can be believed. */
+  /** @returns `undefined` after the last valid record. */
   next(): Promise<ReadRecord | undefined>
   /** Where `next` will read: after the last record. */
   position(): number

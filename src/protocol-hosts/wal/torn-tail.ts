@@ -1,17 +1,13 @@
 /**
- * Tells a torn write at the log's end from damage. Where a log can no longer be read, one of two
- * things has happened. Either the power went while a group was being written: then nobody was
- * promised anything from there on, and the log ends there. Or something that was promised is
- * damaged: then going on would silently forget it, and the log must be refused.
+ * Distinguishes a torn write from corruption. A torn write was never acknowledged, so the log can end there. Corruption
+ * affects acknowledged records, so recovery must fail.
  *
- * What lies behind the damage decides. "Anything whole" would be too strict: the sectors of an unsynced
- * group reach the disk in any order, so its last record may be whole and its first one missing. But every
- * record says how far the log was durable when it was written. If one behind the damage says that
- * the damaged place was durable, it was; if none does, nothing acknowledged is lost by ending here (save for
- * rot in the very last group, which no byte contradicts; a log that was closed ends in a mark that does).
+ * A valid record after the damage proves nothing, because the sectors of an unsynced group reach the disk in any order.
+ * However, each record stores how far the log was durable when it was written. The damage is corruption if a later record
+ * shows that it was durable. Corruption of the very last group goes undetected, unless the log was closed and so ends with a
+ * mark.
  *
- * The idea of telling the two apart by what was written later is that of Alagappan et al., "Protocol-Aware
- * Recovery for Consensus-Based Storage" (2018), 3.3.3.
+ * The idea is from Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), 3.3.3.
  */
 import type { DiskFile } from '../../runtime/disk.ts'
 import { decodeRecordHeader, type Place, recordHeaderBytes } from './format.ts'
@@ -42,7 +38,7 @@ function proofIn(piece: Uint8Array, place: Place, sequence: number): number | un
   const number = (at: number): number =>
     view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32
   for (let at = 0; at + recordHeaderBytes <= piece.length; at += 8) {
-    // Cheap to ask and nearly always "no"; the checksum is asked last.
+    // This cheap test rejects almost every offset before the checksum is computed.
     if (number(at + 24) < sequence || number(at + 16) <= sequence) continue
     const offset = place.offset + at
     const header = decodeRecordHeader(piece.subarray(at, at + recordHeaderBytes), {

@@ -1,6 +1,6 @@
 /**
- * A reliable FIFO channel over a network that loses, doubles and reorders: sequence numbers, cumulative
- * acknowledgements and go-back-N. It joins two incarnations; one that restarts is a stranger to it.
+ * A reliable FIFO channel over a network that loses, duplicates and reorders messages. It uses sequence numbers, cumulative
+ * acknowledgements and go-back-N. It connects two incarnations, and does not survive a restart of either.
  */
 
 export interface Segment<Item> {
@@ -14,10 +14,10 @@ export interface Segment<Item> {
   readonly received: number
 }
 
-/** Of all that is not acknowledged. */
+/** The limits of unacknowledged data. */
 const itemsMax = 10_000
 const charactersMax = 16_000_000
-/** Of all that is under way at once; a single item may be larger. */
+/** The limit of data in flight. A single item may be larger. */
 const windowCharacters = 256_000
 const retryMsMin = 200
 const retryMsMax = 2_000
@@ -68,7 +68,7 @@ export class FifoChannel<Item> {
     this.#characters += characters
   }
 
-  /** Has one of the two ends restarted? */
+  /** Whether either end has restarted. */
   isStranger({ sender, receiver }: Segment<Item>): boolean {
     return (this.#other ?? sender) !== sender || (receiver ?? this.#own) !== this.#own
   }

@@ -21,7 +21,7 @@ export interface Report {
   readonly kind: 'report'
   readonly number: number
   readonly local: LocalSnapshot
-  /** Of all members, as the sender's channels know them. */
+  /** The incarnations of all members, as the sender's channels know them. */
   readonly incarnations: string
 }
 

@@ -171,7 +171,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     const channel = this.#channels.get(from)
     if (channel === undefined) return
     if (channel.isStranger(segment)) {
-      // It was meant for an earlier start, and a restore has mended that since.
+      // The segment was meant for an earlier incarnation, and a restore has since reset the channel.
       const isForOther =
         (segment.receiver ?? this.#options.incarnation) !== this.#options.incarnation
       if (isForOther && compareEpochs(epoch, this.#epoch) < 0) return

@@ -22,7 +22,7 @@ function wins(cell: Cell, other: Cell): boolean {
   return cell[2] > other[2]
 }
 
-/** Keeps the very cells of `own` that are not beaten. */
+/** Preserves the object identity of local cells that win. */
 export function join(own: readonly Cell[], others: readonly Cell[]): Cell[] {
   const joined: Cell[] = []
   let index = 0

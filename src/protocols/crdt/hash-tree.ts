@@ -17,7 +17,7 @@ export class HashTree {
   private children: (HashTree | undefined)[] | undefined
   private entries: Entry[] | undefined
 
-  /** @param before the very entry that the tree has for this key. */
+  /** @param before The same object that the tree holds for this key. */
   replace(key: string, before: Entry | undefined, after: Entry | undefined): void {
     const difference = entryHash(after) - entryHash(before)
     const added = Number(after !== undefined) - Number(before !== undefined)

@@ -40,7 +40,7 @@ export abstract class Replica {
     this.bytesMax = bytesMax
   }
 
-  /** Could a replica of this type have written the entry? */
+  /** Whether a replica of this type could have written the entry. */
   abstract accepts(entry: Entry): boolean
 
   cells(key: string): readonly Cell[] {
@@ -93,7 +93,7 @@ export abstract class Replica {
     }
     if (cells.length === own.length && cells.every((cell, index) => cell === own[index]))
       return true
-    // The copy has no spare room.
+    // `slice` drops the array's spare capacity.
     const entry: Entry = [key, cells.slice()]
     const after = cells.length > 0 ? entry : undefined
     const growth = (after ? entryBytes(after) : 0) - (before ? entryBytes(before) : 0)

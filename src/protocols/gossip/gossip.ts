@@ -60,7 +60,7 @@ const rumorBytesMax = datagramBytes - 130
 /** A repair ends with the entry that exceeds this. The rest waits for a later round. */
 const repairBytesMax = 2 ** 20
 const subtreesMax = 4_096
-/** So few entries cost less than the hashes of another level. */
+/** Sending a subtree this small is cheaper than comparing another level. */
 const smallSubtree = 4
 
 export class Gossip<State extends Replica = Replica>
@@ -169,7 +169,7 @@ export class Gossip<State extends Replica = Replica>
     const repair: Repair = { entries: [], compare: [], want: [], roomBytes }
     if (message.kind === 'digest') this.compare(repair, [], message.hash)
     for (const path of message.want) this.give(repair, path)
-    // A random start, so that a difference that stays cannot use up the room of every round.
+    // A random start keeps a persistent difference from using up the size limit in every round.
     const first = Math.floor(this.settings.random() * branches)
     for (const [path, hashes] of message.compare) {
       for (let index = 0; index < branches; index++) {

@@ -1,6 +1,6 @@
 /**
- * Requests to other members, and the upkeep of the routing table that follows from them. A member becomes a contact
- * only by a message of its own, never by hearsay. It stays one for as long as it answers.
+ * Sends requests and maintains the routing table. A member becomes a contact only through its own message, never through a
+ * referral, and remains one while it responds.
  */
 import type { KademliaMessage, Request } from './contract.ts'
 import type { Member } from './routing-table.ts'
@@ -98,7 +98,7 @@ function evict(state: State, address: string): void {
   repairNear(state, contact)
 }
 
-/** Notes the keys of which this member should have, or has had, a copy. */
+/** Schedules repairs for the keys of which this member is or was a replica. */
 export function repairNear(state: State, member: Member): void {
   const { values, table, settings, toRepair } = state
   // Each value is handed over once. From then on it is up to those that took it.

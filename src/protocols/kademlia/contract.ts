@@ -57,7 +57,7 @@ export type Version = readonly [stamp: number, tieBreak: number]
 export interface Copy {
   readonly value: string
   readonly version: Version
-  /** What is left of it, so that members need no common clock. */
+  /** The remaining lifetime, so that members need no common clock. */
   readonly retainMs: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * Kademlia as a pure state machine. This file takes the inputs; `contract.ts` has the promises.
+ * Kademlia as a pure state machine. This file handles the inputs, and `types.ts` states the guarantees.
  */
 import { hasLeft, heardFrom, ping, repairNear, retryRequests, send } from './contacts.ts'
 import type { Kademlia, KademliaMessage, KademliaOptions } from './contract.ts'
@@ -54,7 +54,7 @@ export function kademlia(options: KademliaOptions): Kademlia {
         replaceSeeds(state, seeds)
         if (state.phase !== 'new') return probeSeeds(state)
         state.phase = 'member'
-        // Members that start together do not work in step.
+        // Jitter keeps members that start together from running their tasks in lockstep.
         for (const task of periodic)
           task.dueAtMs = nowMs + Math.ceil(task.everyMs * (1 - settings.random() / 2))
         refresh(state, () => state.events.push({ type: 'joined' }))

@@ -23,7 +23,7 @@ export interface Found {
   readonly hasMetSilence: boolean
 }
 
-/** Ends a lookup that is led on with ever new addresses. */
+/** Bounds a lookup that keeps receiving new addresses. */
 const requestsMax = 256
 
 export function lookUp(

@@ -16,7 +16,7 @@ const repairsInFlightMax = 8
 /** So many seeds are asked in turn to take a value that all of the closest members have refused. */
 const fallbacksMax = 256
 
-/** Looks again if a member was silent. It may have left, and handed the value to one that had answered already. */
+/** Repeats the lookup if a member did not respond. It may have left and handed the value to one that had already replied. */
 function findNewest(
   state: State,
   request: Extract<Request, { key: string }>,
@@ -56,7 +56,7 @@ export function write(
       { value, version, retainMs },
       () => false,
       (holders, isInDoubt) => {
-        // Then this member has one of them. Another may have joined since the lookup.
+        // With too few holders, this member is one of them. Another member may have joined since the lookup.
         if (holders.length < state.settings.copies) state.toRepairLater.add(key)
         answer({ type: 'stored', id, holders, isInDoubt })
       },

@@ -65,7 +65,7 @@ export class RoutingTable {
     return this.bucketOf(id).length < this.bucketSize
   }
 
-  /** Of the bucket of this id, which must not be empty. */
+  /** Searches the bucket of this id, which must not be empty. */
   leastRecentlyHeard(id: number): Contact {
     return this.bucketOf(id).reduce((one, other) => (other.heardAtMs < one.heardAtMs ? other : one))
   }

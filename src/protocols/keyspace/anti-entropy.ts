@@ -11,11 +11,14 @@ import { exchangeWith, type Rounds } from './exchange.ts'
 import { covers, meet, type Vector } from './vector.ts'
 
 export interface AntiEntropy {
-  /** Asks for a round with everybody. @returns a mark that is before these rounds and after all earlier ones. */
+  /**
+   * Requests a round with every peer.
+   * @returns A mark that separates these rounds from earlier ones.
+   */
   begin(): number
-  /** How many ready copies, with this one, were merged here as they were after the mark. */
+  /** The number of ready replicas, including this one, whose state after the mark has been merged here. */
   mergedSince(mark: number): number
-  /** How many copies, with this one, have the position. */
+  /** The number of replicas, including this one, that have reached the position. */
   holders(position: Vector): number
   stable(): Vector
   awaited(): readonly string[]

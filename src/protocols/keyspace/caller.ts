@@ -31,7 +31,7 @@ interface Call {
 
 /** Beyond this, the positions of single keys are folded into one for all keys, which only asks for more. */
 const sessionKeysMax = 10_000
-/** Values are sent again at this rate at most, or a burst of large writes would drown in its own repetitions. */
+/** Limits the rate of retransmission, so that retries do not swamp a burst of large writes. */
 const repeatedPerMs = 4_000
 
 export function callerOf(context: Context, answered: (id: number, answer: Answer) => void): Caller {

@@ -1,13 +1,13 @@
 /**
- * Where a member keeps what it must not forget: vote and log in a write-ahead log, the state in snapshot
- * files. A write that returned is durable; one that failed leaves the disk unknown, and the member stops.
+ * The durable storage of a member: a write-ahead log for votes and entries, and snapshot files for the state. After a failed
+ * write the state of the disk is unknown, and the member stops.
  */
 import type { RaftWrite, RestoredState } from '../../../protocols/raft/contract.ts'
 import type { Configuration, MemberId, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 
 export interface RaftStorage {
   readonly restored: RestoredState
-  /** Made by chance when the folder was new: a wiped disk is another disk. 1 to 64 characters. */
+  /** A random id of 1 to 64 characters, chosen when the folder was new. A wiped disk gets another. */
   readonly diskId: string
   /** Pieces of the newest whole snapshot, to restore the machine from; `undefined` if there is none. */
   readSnapshot(): Promise<StoredSnapshot | undefined>
@@ -25,8 +25,8 @@ export interface RaftStorage {
    */
   saveSnapshot(mark: SnapshotMark, pieces: Iterable<Uint8Array>): Promise<void>
   /**
-   * Receives a snapshot piece by piece from another member. Asked again with the same mark, it goes on
-   * where the last one stopped, and that one is over; with another mark it begins anew.
+   * Receives a snapshot in chunks. A second call with the same mark resumes the transfer and invalidates the earlier receiver.
+   * Another mark starts over.
    */
   receiveSnapshot(mark: SnapshotMark): Promise<SnapshotReceiver>
   /**
@@ -36,7 +36,7 @@ export interface RaftStorage {
   compact(mark: SnapshotMark, keepFrom: number): Promise<void>
   /** After an installed snapshot: the log is what follows `mark` if it agrees there, else empty. */
   resetLog(mark: SnapshotMark): Promise<void>
-  /** Of the log, on disk. */
+  /** The size of the log on disk. */
   sizeBytes(): number
   close(): Promise<void>
 }
@@ -52,7 +52,7 @@ export interface StoredSnapshot {
 }
 
 export interface SnapshotReceiver {
-  /** Where to go on: what is already here and whole. */
+  /** The offset at which the transfer resumes. */
   readonly position: number
   /** @throws {CorruptDataError} it does not fit to what is here: all of it is dropped, begin anew. */
   accept(position: number, bytes: Uint8Array): Promise<void>
@@ -62,11 +62,11 @@ export interface SnapshotReceiver {
    */
   finish(sizeBytes: number): Promise<void>
   /**
-   * Puts it in place of the member's snapshot, and the log behind it as for `resetLog`: both or neither,
-   * whenever a crash comes. An older one than the member has is dropped.
+   * Installs the snapshot and resets the log as `resetLog` does, atomically across crashes. A snapshot older than the member's
+   * own is discarded.
    */
   adopt(): Promise<void>
-  /** Drops what is here. A broken link is no reason to: see `receiveSnapshot`. */
+  /** Discards the received data. Do not call it for a lost connection, after which the transfer can resume. */
   abandon(): Promise<void>
 }
 

@@ -1,6 +1,6 @@
 /**
- * Whose folder this is, for good: written once, when a member is new. `diskId` is drawn then, so a folder that
- * was emptied and filled again has another one, and peers can refuse a member that has forgotten its vote.
+ * The identity file of a member's folder. Its `diskId` is chosen when the folder is new, so peers can reject a member that has
+ * lost its disk and with it its vote.
  */
 import { ConfigurationError, CorruptDataError } from '../../../errors.ts'
 import { byteReader, byteWriter } from '../../../protocols/raft/log/bytes.ts'
@@ -55,7 +55,7 @@ export async function readIdentity(
 
 const temporary = `${fileName}.new`
 
-/** Beside the old one, then in its place. */
+/** Replaces the file atomically. */
 export async function writeIdentity(disk: Disk, folder: string, identity: Identity): Promise<void> {
   const file = await disk.open(`${folder}/${temporary}`, 'create')
   try {

@@ -1,7 +1,6 @@
 /**
- * A snapshot coming in from another member, in order, as the bytes of its file. Each block is checked as soon
- * as it is whole, so that damage, or a sender with another snapshot of the same state, shows at once; what
- * is here stays when the link breaks, and the next sender goes on from there.
+ * Receives the bytes of a snapshot file in order. Each complete block is verified, which reveals damage or a different
+ * snapshot of the same state early. Received data survives a lost connection, so the transfer can resume.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
@@ -12,16 +11,19 @@ import { checkOpenSnapshot, snapshotPath } from './storage-snapshots.ts'
 
 export interface IncomingFile {
   readonly mark: SnapshotMark
-  /** So many bytes are here, in whole blocks that were checked, and after them some that wait. */
+  /** The number of bytes received, including a partial block that is not yet verified. */
   position(): number
   isOpen(): boolean
-  /** A new sender's turn: the number to come with from now on. Earlier ones are refused. */
+  /** Starts an epoch for a new sender. Calls with an earlier epoch are rejected. */
   takeOver(): number
   /** @throws {CorruptDataError} it does not fit; the file is gone, and the next attempt begins anew. */
   accept(turn: number, position: number, bytes: Uint8Array): Promise<void>
   /** Checks all, syncs it, and names it `.received`. @throws {CorruptDataError} and the file is gone. */
   finish(turn: number, sizeBytes: number): Promise<void>
-  /** It is finished, and the caller's from now on. @returns its path. */
+  /**
+   * Hands the finished file to the caller.
+   * @returns Its path.
+   */
   release(turn: number): Promise<string>
   /** Removes it, unless it was released. */
   drop(): Promise<void>
@@ -29,7 +31,7 @@ export interface IncomingFile {
 
 const acceptBytesMax = 16_777_216
 
-/** Only for this process: what a crash leaves is begun anew, since nobody knows what of it is on disk. */
+/** A transfer cannot resume after a crash, because the file was not synced. */
 export async function incomingFile(
   disk: Disk,
   folder: string,
@@ -60,7 +62,6 @@ export async function incomingFile(
     throw new InvalidArgumentError(`${path} takes no more: ${why}`)
   }
 
-  /** Runs work after whose failure what is here is worth nothing. */
   async function orDrop(work: () => Promise<void>): Promise<void> {
     try {
       await work()

@@ -1,7 +1,6 @@
 /**
- * What stands in the log's records, version 1: a write as the protocol decided it; a reset, when another
- * member's snapshot took the place of all before; and the opening of a segment, which says again what
- * would be forgotten with the segments before it, the vote above all.
+ * The format of log records, version 1. A `write` comes from the protocol. A `reset` marks that a received snapshot replaced
+ * the log. An `opening` starts a segment, and repeats the vote and other state so that earlier segments can be deleted.
  */
 
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
@@ -43,10 +42,10 @@ export interface ResetRecord {
 
 const version = 1
 const kinds = ['opening', 'write', 'reset'] as const
-/** A record ends once it has so many bytes of commands: what is read at a start comes in bites. */
+/** Bounds a record, so that recovery reads in small steps. */
 const recordBytesMax = 4_194_304
 
-/** As several records if it is long. Any number of the first ones is a write that was meant. */
+/** Splits a large write into several records. Any prefix of them is a valid write. */
 export function encodeWrite(write: RaftWrite): Uint8Array[] {
   const records: Uint8Array[] = []
   let { keepUntil } = write

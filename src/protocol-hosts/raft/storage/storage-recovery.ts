@@ -1,7 +1,6 @@
 /**
- * What a member knows when it starts: the newest whole snapshot and the log behind it. Anything that does not
- * add up is refused, because a member that forgot a vote or an acknowledged entry breaks the promises of
- * the others, too; one that does not start breaks none.
+ * Recovers the newest intact snapshot and the log after it. Any inconsistency is an error, because a member that has lost a
+ * vote or an acknowledged entry endangers the whole group, while one that stays down does not.
  */
 import { CorruptDataError } from '../../../errors.ts'
 import type { RestoredState } from '../../../protocols/raft/contract.ts'
@@ -107,7 +106,7 @@ async function newestSnapshot(
   throw damage
 }
 
-/** The log may say that a received snapshot was adopted, and a crash came before it had its name. */
+/** Completes an adoption that was logged, but crashed before the file was renamed. */
 async function adoptSaid(
   disk: Disk,
   folder: string,
@@ -150,7 +149,6 @@ function restoredState(
   return { term: image.term(), vote: image.vote(), snapshot, entries, commit }
 }
 
-/** From the snapshot to the end, each one. */
 function requireRun(
   entries: readonly Entry[],
   snapshot: SnapshotMark,

@@ -181,7 +181,7 @@ function streamReader(
 ): StreamReader {
   let run: Uint8Array = new Uint8Array(0)
   let runStart = 0
-  /** In the file. */
+  /** An offset in the file, including checksums. */
   let position = crcBytes
 
   async function load(): Promise<void> {

@@ -1,7 +1,6 @@
 /**
- * The folder of snapshots. A file gets its final name only when it is whole, checked and durable, so what bears
- * one is a snapshot; `.new` is one being written, `.incoming` one being received, `.received` one that came
- * whole and waits to be adopted.
+ * The snapshot folder. A file gets its final name only when it is complete, verified and durable. Before that it ends in
+ * `.new` while it is written, `.incoming` while it is received, and `.received` until it is adopted.
  */
 import { CorruptDataError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
@@ -35,7 +34,7 @@ export async function snapshotsIn(disk: Disk, folder: string): Promise<readonly 
     .sort((a, b) => b.index - a.index)
 }
 
-/** Removes what a crash left half done, but what `keeps`. */
+/** Removes temporary files that a crash left behind. */
 export async function removeLeftovers(
   disk: Disk,
   folder: string,

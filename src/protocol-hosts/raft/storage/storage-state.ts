@@ -1,7 +1,6 @@
 /**
- * The state that the records of the log add up to: term, vote, commit, and where each term begins.
- * Fed the same records it is the same at a start as it was before the crash. The entries themselves
- * are kept only at a start, and only those behind the snapshot.
+ * The state that results from the log's records: term, vote, commit index and the start of each term. Replaying the records
+ * restores it. Entries are kept only during recovery, and only those after the snapshot.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
@@ -63,7 +62,7 @@ export function logImage(keepAfter: number): LogImage {
       throw new CorruptDataError(`a segment begins at ${record.lastIndex}, not at ${lastIndex}`)
     }
     ;({ term, vote, commit, lastIndex } = record)
-    // Term 0 has no entries: the last one's term was not known then either.
+    // Term 0 has no entries, so here it means that the last term was unknown.
     const known = record.lastTerm > 0 || lastIndex === 0
     begins = known ? [{ index: lastIndex, term: record.lastTerm }] : []
   }

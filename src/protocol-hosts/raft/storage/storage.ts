@@ -1,7 +1,6 @@
 /**
- * A member's memory in one folder: `identity`, whose it is; `log/`, what was decided; `snapshots/`, what it
- * came to. Each of the three rests on the one before: nothing is promised before the log is begun,
- * and the log lets go only of what a durable snapshot holds.
+ * A member's folder holds `identity`, `log/` and `snapshots/`. The member acknowledges nothing before the log exists, and the
+ * log discards only entries that a durable snapshot covers.
  */
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
@@ -69,7 +68,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
     await append(records, batch.flatMap(encodeWrite), sync)
   }
 
-  /** What another member's snapshot does to the log. Nothing, if that is what the log says already. */
+  /** Logs that a received snapshot replaces the log, unless that is already recorded. */
   async function reset({ index, term }: SnapshotMark): Promise<void> {
     const last = image.reset()
     if (last?.index === index && last.term === term) return
@@ -77,7 +76,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
     await append([record], [encodeRecord(record)], true)
   }
 
-  /** From here on it is the member's own. A failure leaves it open which of the two is. */
+  /** Makes the file the current snapshot. After a failure, either snapshot may be current. */
   async function putInPlace(source: string, mark: SnapshotMark): Promise<void> {
     try {
       await disk.rename(source, snapshotPath(folders.snapshots, mark))
@@ -87,7 +86,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
       throw failure
     }
     snapshot = mark
-    // One that stays behind costs space and nothing else.
+    // A leftover snapshot only wastes space.
     await removeOlder(disk, folders.snapshots, mark.index).catch(() => undefined)
   }
 
@@ -115,7 +114,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
   async function receiveSnapshot(mark: SnapshotMark): Promise<SnapshotReceiver> {
     requireUsable()
     if (incoming === undefined || !incoming.isOpen() || !sameMark(incoming.mark, mark)) {
-      // One that has come whole is its receiver's, to adopt or to abandon.
+      // A finished file belongs to its receiver, which adopts or abandons it.
       if (incoming?.isOpen()) await incoming.drop()
       incoming = undefined
       incoming = await incomingFile(disk, folders.snapshots, mark)
@@ -137,7 +136,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
           await disk.remove(source)
           return
         }
-        // Said in the log first: a start that finds this record puts the file in place itself.
+        // The reset is logged first, so that recovery can finish the rename after a crash.
         await reset(file.mark)
         await putInPlace(source, file.mark)
       },

@@ -1,6 +1,6 @@
 /**
- * The member's way to its disk: one thing after the other, in the order decided. While one sync runs the
- * next writes gather, and go together under the next sync. Messages that rest on a write wait here for it.
+ * Serializes a member's disk operations with group commit: writes that arrive during a sync share the next one. It holds back
+ * messages until the writes that they depend on are durable.
  */
 import { asError } from '../../../errors/describe-error.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
@@ -14,7 +14,7 @@ export interface Writer {
   after(ticket: number, message: Message): void
   /** Does this between the writes before it and those after it. */
   job(work: () => Promise<void>): void
-  /** Nothing more is begun. Resolves when what was begun is over. */
+  /** Drops queued work, and waits for the running operation. */
   stop(): Promise<void>
 }
 
@@ -29,7 +29,7 @@ export interface WriterOptions {
 
 type Work = RaftWrite | (() => Promise<void>)
 
-/** Writes in one group: enough for any disk, and few enough to keep what waits bounded in time. */
+/** Bounds the time that one group commit takes. */
 const groupMax = 1_024
 
 export function writer(options: WriterOptions): Writer {

@@ -1,6 +1,5 @@
 /**
- * Frames over a stream that may be a stranger's: each has a kind and a body of bounded size, and whatever
- * does not parse ends the channel with a reason.
+ * Frames on an untrusted stream. Each has a kind and a body of bounded size. Malformed input closes the channel.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError } from '../../../errors.ts'
@@ -11,22 +10,22 @@ import { PeerError } from './peer-error.ts'
 export interface ChannelEvents {
   /** `body` is the receiver's to keep. May throw: that ends the channel. */
   frame(kind: number, body: Uint8Array): void
-  /** Over, once, whoever ended it; `undefined` if the other side did so in good order. */
+  /** Called once. The error is `undefined` if the peer closed the channel cleanly. */
   closed(error: Error | undefined): void
 }
 
 export interface Channel {
   readonly remote: string
   readonly over: boolean
-  /** @returns `false` when enough waits to leave: go on after `drained`. */
+  /** @returns `false` if the buffer is full. Wait for `drained` before sending more. */
   send(kind: number, body: Uint8Array): boolean
   drained(): Promise<void>
   pause(paused: boolean): void
-  /** Whoever talks next; frames and the end go to them. */
+  /** Replaces the listener. */
   listen(events: ChannelEvents): void
-  /** More may be said once the other side is known. */
+  /** Sets the limit of a frame's body, which is raised after the handshake. */
   allow(bodyBytesMax: number): void
-  /** Sends the rest, then ends in good order. */
+  /** Flushes and closes cleanly. */
   end(): void
   close(error: Error): void
 }

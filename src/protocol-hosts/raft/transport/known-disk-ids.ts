@@ -1,8 +1,6 @@
 /**
- * Remembers the disk id that each member had when it was first met (trust on first use). A member
- * whose disk was wiped has forgotten its vote and what it acknowledged; under its old name it could
- * help to undo what was agreed. So a name stays with its first disk for good, and who comes with
- * another is refused: it must join as a new member.
+ * Pins each peer's disk id on first contact. A member whose disk was wiped has lost its vote and its acknowledged entries, and
+ * could help to undo a commit. It is therefore rejected under its old name, and must join as a new member.
  */
 import { CorruptDataError } from '../../../errors.ts'
 import { byteReader, byteWriter } from '../../../protocols/raft/log/bytes.ts'
@@ -13,9 +11,9 @@ import { crc32c } from '../../wal/checksum.ts'
 
 export interface Pins {
   /**
-   * Pins at first contact, durably.
-   * @returns is it the disk that is pinned?
-   * @throws {UnavailableError} or {OutcomeUnknownError}: it could not be pinned now.
+   * Pins the id durably on first contact.
+   * @returns Whether it matches the pinned id.
+   * @throws {UnavailableError | OutcomeUnknownError} It could not be stored.
    */
   approve(peer: MemberId, diskId: string): Promise<boolean>
   close(): Promise<void>

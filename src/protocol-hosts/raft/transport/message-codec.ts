@@ -1,9 +1,9 @@
 /**
- * What members say to each other, as bytes. Sender and receiver are not in them: a link belongs to two
- * members who said at its beginning who they are, so nobody can speak for a third.
+ * The binary encoding of Raft messages. It omits sender and receiver, which the handshake establishes, so a peer cannot send
+ * on behalf of another.
  *
- * The protocol's version is agreed on per link; a change of these bytes is a new version, and the writer
- * keeps the last one until no member needs it.
+ * Each connection negotiates a protocol version. Any change to the encoding needs a new version, and the old one must stay
+ * until no member needs it.
  */
 import {
   type ByteReader,
@@ -113,7 +113,7 @@ function writeMessage(writer: ByteWriter, message: Message): void {
   }
 }
 
-/** What a follower asks of its leader, and is told. */
+/** Writes the requests that a follower forwards to its leader, and their responses. */
 function writeErrand(writer: ByteWriter, message: Extract<Message, { readonly id: string }>): void {
   writer.text(message.id)
   switch (message.kind) {

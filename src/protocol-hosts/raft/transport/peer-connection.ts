@@ -1,8 +1,6 @@
 /**
- * The connection to one peer: messages leave over one stream, which is dialled when there is
- * something to say and again, with growing pauses, when it broke. Raft repeats what is lost, so
- * nothing is kept for better times: while there is no stream, or more waits than the limit,
- * messages are dropped and Raft is told.
+ * The outgoing connection to one peer. It dials on demand and redials with backoff. Raft retransmits lost messages, so the
+ * link drops them while it is disconnected or its queue is full, and reports the peer as unreachable.
  */
 import { asError } from '../../../errors/describe-error.ts'
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
@@ -21,29 +19,26 @@ export interface PeerLinkOptions {
   readonly self: Self
   /** Where the peer may be, the likeliest first. */
   addresses(): readonly string[]
-  /** Where we are reached. */
+  /** This member's advertised address. */
   address(): string
   /** Bytes that may wait, at most. */
   readonly queueBytesMax: number
   /** The longest pause between two attempts. */
   readonly restMsMax: number
-  /** What was on its way may be lost. */
+  /** Messages in flight may have been lost. */
   unreachable(error: Error): void
   connected(address: string): void
-  /** Is the link kept up although there is nothing to say? */
+  /** Whether to reconnect even when there is nothing to send. */
   isWanted(): boolean
 }
 
 export interface PeerLink {
   send(message: Message): void
-  /**
-   * Dials, though there is nothing to say: members who have met know each other's disks before one of them
-   * can lose his.
-   */
+  /** Dials without a message, so that members pin each other's disk ids early. */
   greet(): void
-  /** The peer was just here, so it can be reached again: no long rest any more. */
+  /** Shortens the backoff, because the peer has just connected to this member. */
   found(): void
-  /** To be called now and then: finds a stream over which nothing comes back. */
+  /** Call this periodically. It sends a ping, or closes the connection if the last one got no pong. */
   pulse(): void
   readonly up: boolean
   close(): void
@@ -64,7 +59,6 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
   let blocked = false
   let attempts = 0
   let pinged = false
-  /** Which of the addresses is tried next. */
   let turn = 0
   let rest: Timer | undefined
 
@@ -100,7 +94,7 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
       frame(kind) {
         if (kind !== frameKinds.pong) throw new PeerError('malformed', `frame of kind ${kind}`)
         pinged = false
-        // Only an answer shows that the road is good; a stream that opens and dies is no success.
+        // Only a pong resets the backoff, because a connection may open and fail immediately.
         attempts = 0
       },
       closed: (error) => lost(error ?? new PeerError('silent', `"${peer}" hung up`)),
@@ -124,7 +118,7 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
     drop(error)
   }
 
-  /** A moment's rest stays: two members whose streams die at once must not call each other for ever. */
+  /** A minimum delay keeps two members with failing connections from redialing in a tight loop. */
   function found(): void {
     if (state !== 'up') turn = 0
     if (state !== 'resting') return
@@ -187,7 +181,7 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
     },
     close() {
       if (state === 'closed') return
-      // The last words may hand leadership over: they still leave.
+      // The last messages may transfer leadership, so they are still sent.
       flush()
       state = 'closed'
       rest?.cancel()

@@ -1,6 +1,5 @@
 /**
- * Why members refuse to talk, or stop. The reason goes over the wire as a number, so the order of the list
- * is a format: append only.
+ * The reasons for rejecting or closing a peer connection. A reason is transmitted as its index, so only append to the list.
  */
 import { HoldfastError } from '../../../errors.ts'
 

@@ -1,6 +1,5 @@
 /**
- * The handshake with a peer, from the dialling side: connect, say who we are, and hear that
- * it is the one we meant, with the disk it always had.
+ * The dialing side of the handshake. It identifies this member, and verifies the peer's name and disk id.
  */
 
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
@@ -17,14 +16,14 @@ import {
   type Purpose,
 } from './wire-format.ts'
 
-/** Who this member is, towards others. */
+/** The identity that this member presents to peers. */
 export interface Self {
   readonly id: MemberId
   readonly clusterId: string
   readonly diskId: string
   /** Protocol versions it speaks. */
   readonly versions: { readonly min: number; readonly max: number }
-  /** How long a connection and its greeting may take. */
+  /** The timeout for connecting, and for the handshake. */
   readonly greetingMs: number
   /** Pins the disk of a member at first contact. @returns `false` if another one is pinned. */
   approve(peer: MemberId, diskId: string): Promise<boolean>
@@ -33,7 +32,7 @@ export interface Self {
 export interface Call {
   readonly peer: MemberId
   readonly target: string
-  /** Where we are reached ourselves. */
+  /** This member's advertised address. */
   readonly address: string
   readonly purpose: Purpose
   readonly signal: AbortSignal
@@ -100,7 +99,7 @@ function greet(
   })
 }
 
-/** Between the welcome and the first listener a listener says nothing. */
+/** The peer must send nothing between its welcome and the first request. */
 const silence: Parameters<typeof channel>[2] = {
   frame() {
     throw new PeerError('malformed', 'words between the greeting and the talk')

@@ -1,6 +1,6 @@
 /**
- * Accepts connections from peers. A stranger is refused with a reason before it costs anything; a
- * member is heard: its messages go to the host, its snapshots to whoever receives them.
+ * Accepts connections from peers. It rejects invalid peers during the handshake, and passes messages and snapshots from the
+ * others to the host.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
@@ -25,10 +25,10 @@ import {
 export interface DoorOptions {
   readonly self: Self
   readonly listen: string
-  /** A member that says nothing for so long is gone; members ping each other more often. */
+  /** The idle timeout of a connection. Members ping more often than this. */
   readonly silenceMs: number
   isRetired(peer: MemberId): boolean
-  /** A member was here, and this is where it is reached. */
+  /** Called after a handshake, with the address that the peer advertises. */
   met(peer: MemberId, address: string): void
   receive(messages: readonly Message[]): void
   /** Takes over a channel on which a snapshot will come. */
@@ -41,7 +41,7 @@ export interface Door {
   close(): Promise<void>
 }
 
-/** Streams at a time, of members and strangers; of each member one for its messages counts. */
+/** The limit of concurrent streams, including those that have not finished the handshake. */
 const streamsMax = 1_024
 
 export async function door(runtime: Runtime, options: DoorOptions): Promise<Door> {
@@ -73,7 +73,7 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
     const { open, hello } = await greeting(runtime, stream, self.greetingMs)
     all.add(open)
     const over = new Promise<void>((resolve) => {
-      // Until it is decided, nothing may be said.
+      // The peer must send nothing before the welcome.
       open.listen({
         frame: () => open.close(new PeerError('malformed', 'words before the welcome')),
         closed: () => resolve(),
@@ -101,7 +101,7 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
     try {
       if (!(await self.approve(hello.from, hello.diskId))) return 'disk'
     } catch {
-      // The disk cannot keep its name just now: nobody new comes in until it can.
+      // The disk id could not be pinned, so new peers must retry later.
       return 'busy'
     }
     return closed ? 'closed' : undefined
@@ -120,7 +120,7 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
   }
 
   function hear(open: Channel, peer: MemberId, over: () => void): void {
-    // The newest stream counts: an older one is a leftover that this side has not seen break.
+    // The newest stream replaces an older one, which must be half-open.
     logs.get(peer)?.close(new PeerError('closed', `"${peer}" dialled again`))
     logs.set(peer, open)
     let heardMs = runtime.clock.monotonicMs()

@@ -1,7 +1,6 @@
 /**
- * Reserves the member's port before its folder is touched. Whoever starts a member a second time by
- * mistake finds the address in use and stops there, instead of mending the log of a member that is
- * alive. Who knocks before the member is ready is shown out, and knocks again.
+ * Reserves the member's port before its folder is opened. A duplicate process then fails on the address, instead of repairing
+ * the running member's log. Connections that arrive early are closed, and the peers redial.
  */
 import type { ByteStream, Network } from '../../../runtime/network.ts'
 

@@ -1,8 +1,6 @@
 /**
- * Transfers a snapshot between two members, on a stream of its own so that the log flows on beside
- * it. The receiver says how far it has come, at the beginning and after each piece: that resumes
- * what a broken stream cut off, keeps the sender from running ahead, and shows that somebody is
- * there.
+ * Transfers a snapshot on its own stream, so that log replication continues. The receiver acknowledges its position at the
+ * start and after each chunk, which provides resumption, flow control and liveness.
  */
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Timers } from '../../../runtime/clock.ts'
@@ -24,7 +22,10 @@ import {
 /** Pieces that may be on their way unacknowledged. */
 const windowPieces = 8
 
-/** @returns `true` when the receiver has it, checked and durable. @throws if the link broke or fell silent. */
+/**
+ * Resolves when the receiver has stored the snapshot or does not need it.
+ * @throws If the connection fails or times out.
+ */
 export async function sendSnapshot(
   timers: Timers,
   open: Channel,
@@ -113,7 +114,7 @@ interface Conversation {
   end(): void
 }
 
-/** Frames as answers to wait for. Few come unasked, and a flood ends it. */
+/** Lets callers await frames. Too many unread frames close the channel. */
 function conversation(timers: Timers, open: Channel, silentMs: number): Conversation {
   const inbox: Frame[] = []
   let asking: { resolve(frame: Frame): void; reject(error: Error): void } | undefined

@@ -1,7 +1,6 @@
 /**
- * All the roads of one member: a door for those who come in, a link to each that is spoken to, and where
- * each is to be found. A member may have moved, so these are tried in turn: where it said it is, where it
- * was last reached, what the options of this start say, and what the configuration says.
+ * The connections of a member: a listener, and an outgoing link to each peer. Peers may move, so it tries these addresses in
+ * order: the one that the peer advertised, the last one that worked, the one in the options, and the one in the configuration.
  */
 
 import { errorFields } from '../../../errors/describe-error.ts'
@@ -27,7 +26,7 @@ export interface TransportOptions {
   readonly givenAddresses: Configuration['addresses']
   readonly knownAddresses: KnownAddresses
   readonly queueBytesMax: number
-  /** How often a link is asked whether it lives; a silent one is given up after the second time. */
+  /** The ping interval. A link closes if a ping has no pong when the next one is due. */
   readonly pulseMs: number
   receive(messages: readonly Message[]): void
   unreachable(peer: MemberId, error: Error): void
@@ -47,9 +46,8 @@ export interface Transport {
   moved(): { readonly moved?: Readonly<Record<MemberId, string>> }
   /** Who is a member, and where. */
   configure(configuration: Configuration): void
-  /** A road of its own for a snapshot. Errors as for `dial`. */
+  /** Opens a dedicated connection for a snapshot. It throws the errors of `dial`. */
   openSnapshot(peer: MemberId, signal: AbortSignal): Promise<Channel>
-  /** Members that can be spoken to now. */
   connected(): readonly MemberId[]
   close(): Promise<void>
 }
@@ -58,7 +56,7 @@ export interface Transport {
 const strangersMax = 1_024
 /** Members do not start at the same moment, and a restart is no outage. */
 const graceMs = 3_000
-/** A founder that has lost its folder must be called while it listens: see `founding.ts`. */
+/** A founder that has lost its folder must be dialed while it waits. See `../bootstrap.ts`. */
 const redialMsMax = 500
 
 export async function transport(runtime: Runtime, options: TransportOptions): Promise<Transport> {
@@ -69,7 +67,7 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
   let configured: Readonly<Record<MemberId, string>> = {}
   let members: readonly MemberId[] = []
   let retired: ReadonlySet<MemberId> = new Set()
-  /** Removed members keep their road for a pulse or two, for the word that they are. */
+  /** Removed members keep their link for one or two ping intervals, so that they learn of their removal. */
   const leaving = new Set<MemberId>()
   let closed = false
 

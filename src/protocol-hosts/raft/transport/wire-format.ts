@@ -1,8 +1,7 @@
 /**
- * The wire format between members: the handshake and the transfer of snapshots. Every frame is a
- * length of four bytes, a kind and a body. Who dials sends a hello; who listens answers with a
- * welcome or a refusal, and only then is anything else said. Messages flow from the dialler to the
- * listener alone: each member dials each other.
+ * The wire format of handshakes and snapshot transfers. A frame has a four-byte length, a kind and a body. The dialer sends a
+ * hello, and the listener replies with a welcome or a refusal. Raft messages flow only from the dialer to the listener, so
+ * each pair of members has two connections.
  */
 import { byteReader, byteWriter } from '../../../protocols/raft/log/bytes.ts'
 import type { MemberId, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
@@ -20,7 +19,7 @@ export const frameKinds = {
   welcome: 2,
   refusal: 3,
   messages: 4,
-  /** Asks for a pong, to find out that nobody is there any more. */
+  /** Detects a dead connection. */
   ping: 5,
   pong: 6,
   snapshotOffer: 7,
@@ -30,7 +29,7 @@ export const frameKinds = {
   snapshotDone: 11,
 } as const
 
-/** Before the welcome nobody is trusted with more. */
+/** The frame limit until the handshake completes. */
 export const greetingBytesMax: number = 8_192
 export const frameBytesMax: number = 33_554_432
 /** A piece of a snapshot on the wire. */
