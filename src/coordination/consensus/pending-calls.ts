@@ -10,7 +10,10 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { type Waiting, waiting } from '../../protocol-hosts/raft/cancellable-wait.ts'
+import {
+  type CancellableWait,
+  cancellableWait,
+} from '../../protocol-hosts/raft/cancellable-wait.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
@@ -37,7 +40,7 @@ export interface PendingCallsOptions<Item, Result> {
 
 interface PendingCall<Item, Answer> {
   readonly call: Call<Item>
-  readonly wait: Waiting<Answer>
+  readonly wait: CancellableWait<Answer>
   /** The attempts that may have taken effect. */
   unknownAttempts: number
 }
@@ -63,7 +66,7 @@ export class PendingCalls<Item, Answer> {
     if (signal?.aborted) throw this.waitError('aborted', signal)
     if (this.pending.size >= callsMax)
       throw new LimitExceededError(`${callsMax} calls wait for ${subject} already`)
-    const wait = waiting<Answer>(
+    const wait = cancellableWait<Answer>(
       this.runtime,
       signal ? { timeoutMs, signal } : { timeoutMs },
       (kind) => withOutcome(entry, this.waitError(kind, signal)),

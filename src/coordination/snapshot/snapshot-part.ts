@@ -28,7 +28,7 @@ import type {
 } from '../../protocols/chandy-lamport/messages.ts'
 import {
   SnapshotMachine,
-  type Unconfirmed,
+  type UnconfirmedMember,
 } from '../../protocols/chandy-lamport/snapshot-machine.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -203,7 +203,7 @@ async function drain(node: HoldfastNode, host: Host, drainMs: number): Promise<v
   const { machine, peers } = host
   const beganMs = clock.monotonicMs()
   const waitedMs = (): number => clock.monotonicMs() - beganMs
-  const isAwaited = ({ member, hasAnswered }: Unconfirmed): boolean =>
+  const isAwaited = ({ member, hasAnswered }: UnconfirmedMember): boolean =>
     peers.current().some(({ process }) => process === member) ||
     (!hasAnswered && waitedMs() < registryLagMs)
   host.run((_, nowMs) => machine.tick(nowMs))

@@ -13,7 +13,7 @@ import type {
   StopReason,
 } from '../../protocol-hosts/raft/contract.ts'
 import { type RaftHostOptions, requireBootstrapPolicy } from '../../protocol-hosts/raft/options.ts'
-import { type RaftHostParts, raftHostOf } from '../../protocol-hosts/raft/raft-host.ts'
+import { type RaftHostParts, startRaftHost } from '../../protocol-hosts/raft/raft-host.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'
@@ -159,7 +159,7 @@ export async function startMember(
   const machine = overrides.machine ?? clusterMachine()
   let acceptClient = (stream: ByteStream): void => stream.destroy()
   const network = sharedPort(runtime, (stream) => acceptClient(stream))
-  const host = await raftHostOf(
+  const host = await startRaftHost(
     {
       ...raftOptions(options),
       folder,

@@ -9,7 +9,7 @@ import { requireInteger, requireNumber } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encode } from './codec.ts'
 import type { ClientAnswer, ClientRequest } from './contract.ts'
-import { readAnswer } from './message-shape.ts'
+import { parseResponse } from './message-shape.ts'
 
 export interface PaxosClient extends AsyncDisposable {
   /**
@@ -42,7 +42,7 @@ export interface PaxosClientOptions {
 const commandBytesMax = 16_384
 const timeoutMsMax = 600_000
 
-function requireFitting(bytes: Uint8Array, timeoutMs: number): void {
+function requireValidCall(bytes: Uint8Array, timeoutMs: number): void {
   requireInteger('the size of a command', bytes.length, 0, commandBytesMax)
   requireNumber('timeoutMs', timeoutMs, 1, timeoutMsMax)
 }
@@ -53,28 +53,28 @@ export async function paxosClient(
   { address, members, retryMs = 500 }: PaxosClientOptions,
 ): Promise<PaxosClient> {
   const { timers, clock, random } = runtime
-  let heard: (answer: ClientAnswer) => void = () => {}
+  let onResponse: (response: ClientAnswer) => void = () => {}
   const socket = await runtime.network.bind(address, ({ bytes }) => {
-    const answer = readAnswer(bytes)
-    if (answer !== undefined) heard(answer)
+    const response = parseResponse(bytes)
+    if (response !== undefined) onResponse(response)
   })
   let target = Math.floor(random.fraction('paxos client') * members.length)
   let leader: string | undefined
   let session: string | undefined
   let sequence = 0
-  let turn: Promise<unknown> = Promise.resolve()
+  let lastCall: Promise<unknown> = Promise.resolve()
   let isClosed = false
 
   /** The answer, or `undefined` if none came in time. */
   function exchange(request: ClientRequest, untilMs: number): Promise<ClientAnswer | undefined> {
     return new Promise((resolve) => {
       let timer = timers.schedule(0, () => {})
-      const finish = (answer: ClientAnswer | undefined): void => {
+      const finish = (response: ClientAnswer | undefined): void => {
         timer.cancel()
-        heard = () => {}
-        resolve(answer)
+        onResponse = () => {}
+        resolve(response)
       }
-      const ask = (): void => {
+      const send = (): void => {
         timer.cancel()
         const leftMs = untilMs - clock.monotonicMs()
         if (leftMs <= 0 || isClosed) {
@@ -82,57 +82,57 @@ export async function paxosClient(
           return
         }
         socket.send(leader ?? members[target % members.length] ?? '', encode(request))
-        timer = timers.schedule(Math.min(retryMs, leftMs), askElsewhere)
+        timer = timers.schedule(Math.min(retryMs, leftMs), tryNextMember)
       }
-      const askElsewhere = (): void => {
+      const tryNextMember = (): void => {
         leader = undefined
         target++
-        ask()
+        send()
       }
-      heard = (answer) => {
-        if (answer.id !== request.id) return
-        if (answer.kind !== 'elsewhere') return finish(answer)
-        leader = answer.address
+      onResponse = (response) => {
+        if (response.id !== request.id) return
+        if (response.kind !== 'elsewhere') return finish(response)
+        leader = response.address
         if (leader === undefined) target++
         timer.cancel()
         // Waits briefly, because the group may not have a leader yet.
-        timer = timers.schedule(retryMs / 10, ask)
+        timer = timers.schedule(retryMs / 10, send)
       }
-      ask()
+      send()
     })
   }
 
   const newId = (): string => random.id('paxos request')
 
   async function openSession(untilMs: number): Promise<string> {
-    const answer = await exchange({ kind: 'open', id: newId() }, untilMs)
-    if (answer?.kind !== 'opened') throw new UnavailableError('the group did not answer in time')
+    const response = await exchange({ kind: 'open', id: newId() }, untilMs)
+    if (response?.kind !== 'opened') throw new UnavailableError('the group did not answer in time')
     sequence = 0
-    return answer.session
+    return response.session
   }
 
   async function command(bytes: Uint8Array, untilMs: number): Promise<Uint8Array> {
     session ??= await openSession(untilMs)
     sequence++
     const id = newId()
-    const answer = await exchange({ kind: 'do', id, session, sequence, command: bytes }, untilMs)
-    if (answer?.kind === 'done') return answer.answer
+    const response = await exchange({ kind: 'do', id, session, sequence, command: bytes }, untilMs)
+    if (response?.kind === 'done') return response.answer
     session = undefined
     throw new OutcomeUnknownError('no answer in time: the command may be carried out, or not')
   }
 
   async function question(bytes: Uint8Array, untilMs: number): Promise<Uint8Array> {
-    const answer = await exchange({ kind: 'ask', id: newId(), question: bytes }, untilMs)
-    if (answer?.kind === 'done') return answer.answer
+    const response = await exchange({ kind: 'ask', id: newId(), question: bytes }, untilMs)
+    if (response?.kind === 'done') return response.answer
     throw new UnavailableError('the group did not answer in time')
   }
 
-  function inTurn(work: (untilMs: number) => Promise<Uint8Array>, timeoutMs: number) {
-    const done = turn.then(() => {
+  function serialize(work: (untilMs: number) => Promise<Uint8Array>, timeoutMs: number) {
+    const done = lastCall.then(() => {
       if (isClosed) throw new ClosedError('the client is closed')
       return work(clock.monotonicMs() + timeoutMs)
     })
-    turn = done.catch(() => undefined)
+    lastCall = done.catch(() => undefined)
     return done
   }
 
@@ -143,12 +143,12 @@ export async function paxosClient(
 
   return {
     async command(bytes, { timeoutMs }) {
-      requireFitting(bytes, timeoutMs)
-      return inTurn((untilMs) => command(bytes, untilMs), timeoutMs)
+      requireValidCall(bytes, timeoutMs)
+      return serialize((untilMs) => command(bytes, untilMs), timeoutMs)
     },
     async question(bytes, { timeoutMs }) {
-      requireFitting(bytes, timeoutMs)
-      return inTurn((untilMs) => question(bytes, untilMs), timeoutMs)
+      requireValidCall(bytes, timeoutMs)
+      return serialize((untilMs) => question(bytes, untilMs), timeoutMs)
     },
     close,
     [Symbol.asyncDispose]: close,

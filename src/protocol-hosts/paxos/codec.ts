@@ -10,7 +10,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 export function encode(value: unknown): Uint8Array {
-  const text = encoder.encode(JSON.stringify(value, packed))
+  const text = encoder.encode(JSON.stringify(value, packBytes))
   const bytes = new Uint8Array(text.length + 1)
   bytes[0] = format
   bytes.set(text, 1)
@@ -29,17 +29,17 @@ export function decode<Value>(bytes: Uint8Array): Value {
   }
   try {
     if (first !== format) throw new Error(`format ${first}`)
-    return JSON.parse(decoder.decode(bytes.subarray(1)), unpacked)
+    return JSON.parse(decoder.decode(bytes.subarray(1)), unpackBytes)
   } catch (cause) {
     throw new CorruptDataError('the bytes are no message and no record', { cause })
   }
 }
 
 // No message or record has a property with this name.
-const mark = '$bytes'
+const bytesKey = '$bytes'
 const argumentsMax = 8_192
 
-function packed(_: string, value: unknown): unknown {
+function packBytes(_: string, value: unknown): unknown {
   if (!(value instanceof Uint8Array)) return value
   let text = ''
   for (let start = 0; start < value.length; start += argumentsMax) {
@@ -49,12 +49,12 @@ function packed(_: string, value: unknown): unknown {
       value.subarray(start, start + argumentsMax),
     )
   }
-  return { [mark]: btoa(text) }
+  return { [bytesKey]: btoa(text) }
 }
 
-function unpacked(_: string, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || !(mark in value)) return value
-  const text = atob(String(value[mark]))
+function unpackBytes(_: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !(bytesKey in value)) return value
+  const text = atob(String(value[bytesKey]))
   const bytes = new Uint8Array(text.length)
   for (let index = 0; index < text.length; index++) bytes[index] = text.charCodeAt(index)
   return bytes

@@ -6,19 +6,22 @@ import { clientSessions, type SessionPicture } from '../../protocols/sessions/se
 import { decode, encode } from './codec.ts'
 import type { ClientAnswer, ClientRequest, PaxosMachine } from './contract.ts'
 
-export interface OnceMachine {
+export interface DeduplicatingMachine {
   /** @returns The response for the client. */
   apply(slot: number, data: Uint8Array): ClientAnswer | undefined
   snapshot(): Uint8Array
   restore(state: Uint8Array): void
 }
 
-interface Picture {
+interface MachineSnapshot {
   readonly sessions: readonly SessionPicture<Uint8Array>[]
   readonly state: Uint8Array
 }
 
-export function onceMachine(machine: PaxosMachine, sessionsMax: number): OnceMachine {
+export function withDeduplication(
+  machine: PaxosMachine,
+  sessionsMax: number,
+): DeduplicatingMachine {
   // Sessions never expire by age. The longest idle one is evicted when the table is full.
   const limits = { sessionsMax, ttlMs: Number.MAX_SAFE_INTEGER, idleMinMs: 0, openMax: 1 }
   const sessions = clientSessions<Uint8Array>(limits)
@@ -42,13 +45,13 @@ export function onceMachine(machine: PaxosMachine, sessionsMax: number): OnceMac
       return { kind: 'done', id, answer }
     },
     snapshot() {
-      const picture: Picture = { sessions: sessions.picture(), state: machine.snapshot() }
-      return encode(picture)
+      const snapshot: MachineSnapshot = { sessions: sessions.picture(), state: machine.snapshot() }
+      return encode(snapshot)
     },
     restore(bytes) {
-      const picture = decode<Picture>(bytes)
-      sessions.restore(picture.sessions)
-      machine.restore(picture.state)
+      const snapshot = decode<MachineSnapshot>(bytes)
+      sessions.restore(snapshot.sessions)
+      machine.restore(snapshot.state)
     },
   }
 }

@@ -21,10 +21,10 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { encode } from './codec.ts'
 import type { ClientMessage, PaxosHost, PaxosHostOptions, StopReason } from './contract.ts'
-import { onceMachine } from './deduplication.ts'
-import { readForMember } from './message-shape.ts'
+import { withDeduplication } from './deduplication.ts'
+import { parseMemberInput } from './message-shape.ts'
 import { addressBook } from './peers.ts'
-import { clientDesk } from './requests.ts'
+import { clientRequests } from './requests.ts'
 import { paxosStorage } from './storage.ts'
 import { writer } from './writer.ts'
 
@@ -49,9 +49,9 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
   const { protocol = { step, take }, watch } = options
   const { clock, timers, tasks, random } = runtime
   // Binding comes first, so that a duplicate process fails before it repairs the running member's log.
-  let heard = (_bytes: Uint8Array, _source: string): void => {}
+  let onDatagram = (_bytes: Uint8Array, _source: string): void => {}
   const socket = await runtime.network.bind(options.address, ({ bytes, source }) => {
-    heard(bytes, source)
+    onDatagram(bytes, source)
   })
   const opened = await paxosStorage(runtime, {
     ...{ folder, id, genesis },
@@ -61,7 +61,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     throw error
   })
   const storage = options.storage?.(opened, id) ?? opened
-  const once = onceMachine(machine, sessionsMax)
+  const deduplicated = withDeduplication(machine, sessionsMax)
   const state: PaxosState = paxos(
     {
       ...{ id, seed: Math.floor(random.fraction('paxos') * 4_294_967_296) },
@@ -72,26 +72,26 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     storage.restored,
     clock.monotonicMs(),
   )
-  const book = addressBook(state)
+  const addresses = addressBook(state)
   let stop: (reason: StopReason) => void = () => {}
   const stopped = new Promise<StopReason>((resolve) => {
     stop = resolve
   })
-  let isOver = false
+  let isStopped = false
   let applied = 0
   let snapshotAt = 0
   let ticketDurable = 0
   let held: PaxosOutputs['sendAfter'][number][] = []
   let timer = timers.schedule(0, () => {}, { background: true })
 
-  function post(address: string | undefined, message: Message | ClientMessage): void {
+  function send(address: string | undefined, message: Message | ClientMessage): void {
     const bytes = encode(message)
     if (address !== undefined && bytes.length <= datagramBytesMax) socket.send(address, bytes)
   }
 
-  const desk = clientDesk({
-    post,
-    leaderAddress: () => book.addressOf(status(state).leader),
+  const clients = clientRequests({
+    send,
+    leaderAddress: () => addresses.addressOf(status(state).leader),
     query: machine.query,
     input,
   })
@@ -105,48 +105,48 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     (error) => end({ kind: 'disk', error }),
   )
 
-  function input(given: PaxosInput): void {
-    if (isOver) return
-    protocol.step(state, given, clock.monotonicMs())
-    carryOut(protocol.take(state))
-    if (isOver || applied - snapshotAt < snapshotEvery) return
+  function input(event: PaxosInput): void {
+    if (isStopped) return
+    protocol.step(state, event, clock.monotonicMs())
+    handleOutputs(protocol.take(state))
+    if (isStopped || applied - snapshotAt < snapshotEvery) return
     snapshotAt = applied
-    const picture = unlessFaulty(() => unlessUnavailable(once.snapshot))
-    if (picture === undefined) return
-    protocol.step(state, { kind: 'snapshot', state: picture, keep }, clock.monotonicMs())
-    carryOut(protocol.take(state))
+    const snapshot = stopOnError(() => unlessUnavailable(deduplicated.snapshot))
+    if (snapshot === undefined) return
+    protocol.step(state, { kind: 'snapshot', state: snapshot, keep }, clock.monotonicMs())
+    handleOutputs(protocol.take(state))
   }
 
-  function carryOut(out: PaxosOutputs): void {
+  function handleOutputs(out: PaxosOutputs): void {
     watch?.(state, out)
-    for (const message of out.send) post(book.addressOf(message.to), message)
+    for (const message of out.send) send(addresses.addressOf(message.to), message)
     if (out.write !== undefined) disk.add(out.write)
     held.push(...out.sendAfter)
     held = held.filter(({ ticket, message }) => {
       if (ticket > ticketDurable) return true
-      post(book.addressOf(message.to), message)
+      send(addresses.addressOf(message.to), message)
       return false
     })
-    unlessFaulty(() => feed(out))
-    if (isOver) return
-    desk.settled(out)
+    stopOnError(() => applyChosen(out))
+    if (isStopped) return
+    clients.onOutputs(out)
     if (out.ended !== undefined) end({ kind: out.ended })
     else rearm()
   }
 
-  function feed({ install, chosen }: PaxosOutputs): void {
+  function applyChosen({ install, chosen }: PaxosOutputs): void {
     if (install !== undefined) {
-      once.restore(install.state)
+      deduplicated.restore(install.state)
       applied = snapshotAt = install.slot
     }
     for (const { slot, value } of chosen) {
       applied = slot
-      if (value.kind === 'command') desk.applied(once.apply(slot, value.data))
+      if (value.kind === 'command') clients.onApplied(deduplicated.apply(slot, value.data))
     }
   }
 
   /** A state machine that throws may have diverged from the others, so the member stops. */
-  function unlessFaulty<Result>(use: () => Result): Result | undefined {
+  function stopOnError<Result>(use: () => Result): Result | undefined {
     try {
       return use()
     } catch (error) {
@@ -162,8 +162,8 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
   }
 
   function end(reason: StopReason): void {
-    if (isOver) return
-    isOver = true
+    if (isStopped) return
+    isStopped = true
     timer.cancel()
     tasks.spawn(`paxos ${id} ends`, async () => {
       await socket.close()
@@ -172,13 +172,13 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     })
   }
 
-  heard = (bytes, source) => {
-    const message = readForMember(bytes)
+  onDatagram = (bytes, source) => {
+    const message = parseMemberInput(bytes)
     if (message === undefined) return
     if ('from' in message) {
-      book.heard(message.from, source)
+      addresses.recordSource(message.from, source)
       input({ kind: 'message', message })
-    } else desk.asked(message, source)
+    } else clients.onRequest(message, source)
   }
   input({ kind: 'time' })
 
@@ -193,13 +193,13 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     async change(change, { timeoutMs }) {
       // Validates first for a detailed error, because the protocol only rejects the change.
       changed(status(state).configuration, change)
-      const reason = desk.change(change)
+      const reason = clients.change(change)
       if (reason === 'invalid-change') throw new ConfigurationError('the change is not valid')
       if (reason !== undefined) throw new UnavailableError(`the change was refused: ${reason}`)
       const wanted = [...change.members].sort().join()
       const endMs = clock.monotonicMs() + timeoutMs
       while ([...status(state).configuration.members].sort().join() !== wanted) {
-        if (isOver || clock.monotonicMs() >= endMs) {
+        if (isStopped || clock.monotonicMs() >= endMs) {
           throw new OutcomeUnknownError('the new members do not decide yet')
         }
         await sleep(timers, 20)

@@ -53,7 +53,7 @@ const isAnswer = oneOf({
 const value = oneOf({
   nothing: () => true,
   // A command that cannot be read would stop every member that applies it.
-  command: shape({ data: (data) => bytes(data) && isRequest(decoded(data as Uint8Array)) }),
+  command: shape({ data: (data) => bytes(data) && isRequest(tryDecode(data as Uint8Array)) }),
   configuration: shape({ configuration }),
 })
 const entries = list(shape({ slot: count, ballot, value }))
@@ -80,7 +80,7 @@ const isBody = oneOf({
   'admit-reply': shape({ disk: text, known: text }),
 } satisfies Kinds<Message>)
 
-function decoded(datagram: Uint8Array): unknown {
+function tryDecode(datagram: Uint8Array): unknown {
   try {
     return decode(datagram)
   } catch {
@@ -89,15 +89,16 @@ function decoded(datagram: Uint8Array): unknown {
 }
 
 /** @returns `undefined` if it is neither a member's message nor a client's request. */
-export function readForMember(datagram: Uint8Array): Message | ClientRequest | undefined {
-  const found = decoded(datagram)
+export function parseMemberInput(datagram: Uint8Array): Message | ClientRequest | undefined {
+  const message = tryDecode(datagram)
   const isValid =
-    isObject(found) && ('from' in found ? isEnvelope(found) && isBody(found) : isRequest(found))
-  return isValid ? (found as unknown as Message | ClientRequest) : undefined
+    isObject(message) &&
+    ('from' in message ? isEnvelope(message) && isBody(message) : isRequest(message))
+  return isValid ? (message as unknown as Message | ClientRequest) : undefined
 }
 
 /** @returns `undefined` if it is no answer. */
-export function readAnswer(datagram: Uint8Array): ClientAnswer | undefined {
-  const found = decoded(datagram)
-  return isAnswer(found) ? (found as ClientAnswer) : undefined
+export function parseResponse(datagram: Uint8Array): ClientAnswer | undefined {
+  const message = tryDecode(datagram)
+  return isAnswer(message) ? (message as ClientAnswer) : undefined
 }

@@ -6,16 +6,16 @@ import type { PaxosState } from '../../protocols/paxos/paxos.ts'
 
 export interface AddressBook {
   addressOf(node: NodeId | undefined): string | undefined
-  heard(node: NodeId, source: string): void
+  recordSource(node: NodeId, source: string): void
 }
 
 /** Beyond this limit, the least recently seen address is evicted. */
-const strangersMax = 100
+const unconfiguredMax = 100
 
 export function addressBook({ durable }: PaxosState): AddressBook {
-  const strangers = new Map<NodeId, string>()
+  const unconfigured = new Map<NodeId, string>()
 
-  function known(node: NodeId): string | undefined {
+  function configuredAddress(node: NodeId): string | undefined {
     for (const { configuration } of durable.configurations.toReversed()) {
       const address = configuration.addresses[node]
       if (address !== undefined) return address
@@ -25,14 +25,14 @@ export function addressBook({ durable }: PaxosState): AddressBook {
 
   return {
     addressOf(node) {
-      return node === undefined ? undefined : (known(node) ?? strangers.get(node))
+      return node === undefined ? undefined : (configuredAddress(node) ?? unconfigured.get(node))
     },
-    heard(node, source) {
-      if (known(node) !== undefined) return
-      strangers.delete(node)
-      strangers.set(node, source)
-      const [first] = strangers.keys()
-      if (strangers.size > strangersMax && first !== undefined) strangers.delete(first)
+    recordSource(node, source) {
+      if (configuredAddress(node) !== undefined) return
+      unconfigured.delete(node)
+      unconfigured.set(node, source)
+      const [first] = unconfigured.keys()
+      if (unconfigured.size > unconfiguredMax && first !== undefined) unconfigured.delete(first)
     },
   }
 }

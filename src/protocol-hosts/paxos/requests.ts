@@ -11,16 +11,16 @@ import type {
 import { encode } from './codec.ts'
 import type { ClientAnswer, ClientMessage, ClientRequest } from './contract.ts'
 
-export interface ClientDesk {
-  asked(message: ClientMessage, source: string): void
-  applied(answer: ClientAnswer | undefined): void
+export interface ClientRequests {
+  onRequest(message: ClientMessage, source: string): void
+  onApplied(respond: ClientAnswer | undefined): void
   /** Called after all chosen commands have been applied. */
-  settled(out: Pick<PaxosOutputs, 'reads' | 'refused'>): void
+  onOutputs(out: Pick<PaxosOutputs, 'reads' | 'refused'>): void
   change(change: ConfigurationChange): Refusal | undefined
 }
 
-export interface Desk {
-  post(address: string | undefined, message: ClientAnswer): void
+export interface ClientRequestOptions {
+  send(address: string | undefined, message: ClientAnswer): void
   leaderAddress(): string | undefined
   query(question: Uint8Array): Uint8Array
   input(input: PaxosInput): void
@@ -29,19 +29,24 @@ export interface Desk {
 /** Beyond this limit, the oldest request is dropped and its client retries. */
 const waitingMax = 10_000
 
-export function clientDesk({ post, leaderAddress, query, input }: Desk): ClientDesk {
+export function clientRequests({
+  send,
+  leaderAddress,
+  query,
+  input,
+}: ClientRequestOptions): ClientRequests {
   const waiting = new Map<string, { readonly address: string; readonly request: ClientRequest }>()
   let changeRefused: Refusal | undefined
   const changeId = 'a change of members'
 
-  function answer(message: ClientAnswer): void {
-    const asked = waiting.get(message.id)
+  function respond(message: ClientAnswer): void {
+    const pending = waiting.get(message.id)
     waiting.delete(message.id)
-    if (asked !== undefined) post(asked.address, message)
+    if (pending !== undefined) send(pending.address, message)
   }
 
   return {
-    asked(request, address) {
+    onRequest(request, address) {
       const { id, kind } = request
       if (kind !== 'open' && kind !== 'do' && kind !== 'ask') return
       waiting.delete(id)
@@ -51,18 +56,18 @@ export function clientDesk({ post, leaderAddress, query, input }: Desk): ClientD
       if (kind === 'ask') input({ kind: 'read', id })
       else input({ kind: 'propose', id, data: encode(request) })
     },
-    applied(message) {
-      if (message !== undefined) answer(message)
+    onApplied(message) {
+      if (message !== undefined) respond(message)
     },
-    settled({ reads, refused }) {
+    onOutputs({ reads, refused }) {
       for (const { id } of reads) {
         const request = waiting.get(id)?.request
         if (request?.kind !== 'ask') continue
-        answer({ kind: 'done', id, answer: query(request.question) })
+        respond({ kind: 'done', id, answer: query(request.question) })
       }
       for (const { id, reason } of refused) {
         if (id === changeId) changeRefused = reason
-        else answer({ kind: 'elsewhere', id, address: leaderAddress() })
+        else respond({ kind: 'elsewhere', id, address: leaderAddress() })
       }
     },
     change(change) {

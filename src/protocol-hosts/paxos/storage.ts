@@ -43,7 +43,7 @@ export async function paxosStorage(
   let segment = 0
   const log = await openLog(runtime.disk, {
     ...{ folder, segmentBytes, mustExist: false },
-    logId: nameId(id),
+    logId: logIdFor(id),
     opening: () => encodeState(mirror),
     replay({ kind, payload }) {
       if (kind === 'opening') mirror = decodeState(payload)
@@ -54,7 +54,7 @@ export async function paxosStorage(
   return {
     restored: decodeState(encodeState(mirror)),
     async write(batch) {
-      const records = batch.flatMap((one) => one.records)
+      const records = batch.flatMap((write) => write.records)
       await log.append(records.map(encode), { sync: batch.some(({ sync }) => sync) })
       for (const record of records) applyRecord(mirror, record)
       if (log.segment() === segment) return
@@ -66,7 +66,7 @@ export async function paxosStorage(
 }
 
 /** 32 hex digits that differ between members, so that one does not start on another's folder. */
-function nameId(name: string): string {
+function logIdFor(name: string): string {
   let digits = ''
   for (let part = 0; part < 4; part++) {
     let hash = 0x811c9dc5 + part * 0x9e3779b9

@@ -15,8 +15,8 @@ export interface Writer {
 export function writer(
   storage: PaxosStorage,
   spawn: (work: () => Promise<void>) => void,
-  written: (ticket: number) => void,
-  failed: (error: unknown) => void,
+  onDurable: (ticket: number) => void,
+  onError: (error: unknown) => void,
 ): Writer {
   let waiting: PaxosWrite[] = []
   let isBusy = false
@@ -28,10 +28,10 @@ export function writer(
       try {
         await storage.write(batch)
       } catch (error) {
-        failed(error)
+        onError(error)
         return
       }
-      written(batch.at(-1)?.ticket ?? 0)
+      onDurable(batch.at(-1)?.ticket ?? 0)
     }
     isBusy = false
   }

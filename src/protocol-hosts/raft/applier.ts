@@ -14,7 +14,7 @@ export interface Applier {
   push(entries: readonly Entry[]): void
   /** Skips to the index of an installed snapshot. */
   reset(index: number): void
-  counted(): void
+  resetBytes(): void
   stop(): void
 }
 
@@ -22,48 +22,48 @@ export interface ApplierOptions {
   readonly timers: Timers
   readonly machine: ReplicatedMachine
   readonly index: number
-  applied(entry: Entry, answer: Uint8Array | undefined): void
-  configured(configuration: Configuration): void
-  paused(index: number): void
+  onApplied(entry: Entry, result: Uint8Array | undefined): void
+  onConfiguration(configuration: Configuration): void
+  onBatchApplied(index: number): void
   /** The machine threw, against its contract. */
   failed(error: Error): void
 }
 
-const sliceMax = 1_024
+const batchMax = 1_024
 
-export function applier(options: ApplierOptions): Applier {
+export function createApplier(options: ApplierOptions): Applier {
   const { machine, timers } = options
   let index = options.index
   let bytes = 0
   let queue: Entry[] = []
-  let resting = false
+  let isScheduled = false
   let stopped = false
 
   function run(): void {
-    resting = false
+    isScheduled = false
     if (stopped) return
-    const slice = queue.splice(0, sliceMax)
+    const batch = queue.splice(0, batchMax)
     try {
-      for (const entry of slice) apply(entry)
+      for (const entry of batch) apply(entry)
     } catch (error) {
       stopped = true
       options.failed(asError(error))
       return
     }
-    if (slice.length > 0) options.paused(index)
-    if (queue.length === 0 || resting || stopped) return
-    resting = true
+    if (batch.length > 0) options.onBatchApplied(index)
+    if (queue.length === 0 || isScheduled || stopped) return
+    isScheduled = true
     timers.schedule(0, run)
   }
 
   function apply(entry: Entry): void {
     index = entry.index
-    let answer: Uint8Array | undefined
+    let result: Uint8Array | undefined
     if (entry.kind === 'command') {
       bytes += entry.data.length
-      answer = machine.apply(entry.index, entry.data)
-    } else if (entry.kind === 'configuration') options.configured(entry.configuration)
-    options.applied(entry, answer)
+      result = machine.apply(entry.index, entry.data)
+    } else if (entry.kind === 'configuration') options.onConfiguration(entry.configuration)
+    options.onApplied(entry, result)
   }
 
   return {
@@ -76,14 +76,14 @@ export function applier(options: ApplierOptions): Applier {
     push(entries) {
       if (entries.length === 0) return
       queue = queue.length === 0 ? [...entries] : [...queue, ...entries]
-      if (!resting) run()
+      if (!isScheduled) run()
     },
     reset(to) {
       index = to
       bytes = 0
       queue = queue.filter((entry) => entry.index > to)
     },
-    counted() {
+    resetBytes() {
       bytes = 0
     },
     stop() {

@@ -5,7 +5,7 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { WaitOptions } from './contract.ts'
 
-export interface Waiting<Value> {
+export interface CancellableWait<Value> {
   readonly promise: Promise<Value>
   readonly over: boolean
   resolve(value: Value): void
@@ -13,12 +13,12 @@ export interface Waiting<Value> {
 }
 
 /** `createError` is called on a timeout or an abort. `onSettled` is always called once. */
-export function waiting<Value>(
+export function cancellableWait<Value>(
   { timers }: Runtime,
   { timeoutMs, signal }: WaitOptions,
-  giveUp: (why: 'timeout' | 'aborted') => Error,
-  ended: () => void,
-): Waiting<Value> {
+  createError: (why: 'timeout' | 'aborted') => Error,
+  onSettled: () => void,
+): CancellableWait<Value> {
   let over = false
   let settle: { resolve(value: Value): void; reject(error: Error): void } | undefined
   const promise = new Promise<Value>((resolve, reject) => {
@@ -28,14 +28,14 @@ export function waiting<Value>(
     if (over) return
     over = true
     timer.cancel()
-    signal?.removeEventListener('abort', aborted)
-    ended()
+    signal?.removeEventListener('abort', onAbort)
+    onSettled()
     act()
   }
   const reject = (error: Error): void => finish(() => settle?.reject(error))
-  const timer = timers.schedule(timeoutMs, () => reject(giveUp('timeout')))
-  const aborted = (): void => reject(giveUp('aborted'))
-  signal?.addEventListener('abort', aborted, { once: true })
+  const timer = timers.schedule(timeoutMs, () => reject(createError('timeout')))
+  const onAbort = (): void => reject(createError('aborted'))
+  signal?.addEventListener('abort', onAbort, { once: true })
   return {
     promise,
     get over() {

@@ -9,7 +9,7 @@ import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-export interface Loop {
+export interface EventLoop {
   /** Inputs are queued until this is called. */
   start(): void
   /** Queues an input and schedules a tick. */
@@ -19,17 +19,17 @@ export interface Loop {
   stop(): void
 }
 
-export interface LoopOptions {
+export interface EventLoopOptions {
   readonly runtime: Runtime
   readonly state: RaftState
   /** Returns inputs that are queued elsewhere. */
   gather(): readonly RaftInput[]
-  carryOut(outputs: RaftOutputs): void
+  handleOutputs(outputs: RaftOutputs): void
   /** Called once if a tick throws. */
   failed(error: Error): void
 }
 
-export function loop(options: LoopOptions): Loop {
+export function createEventLoop(options: EventLoopOptions): EventLoop {
   const { runtime, state } = options
   const { clock, timers } = runtime
   let inputs: RaftInput[] = []
@@ -41,10 +41,10 @@ export function loop(options: LoopOptions): Loop {
   function wake(): void {
     if (scheduled || stopped) return
     scheduled = true
-    queueMicrotask(turn)
+    queueMicrotask(tick)
   }
 
-  function turn(): void {
+  function tick(): void {
     scheduled = false
     if (stopped) return
     try {
@@ -54,7 +54,7 @@ export function loop(options: LoopOptions): Loop {
       for (const input of due) step(state, input, nowMs)
       for (const input of options.gather()) step(state, input, nowMs)
       if (nowMs >= deadlineMs(state)) step(state, { kind: 'time' }, nowMs)
-      options.carryOut(take(state))
+      options.handleOutputs(take(state))
       arm(nowMs)
     } catch (error) {
       stop()

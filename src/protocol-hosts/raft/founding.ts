@@ -12,18 +12,18 @@ import { lastIndexOf } from '../../protocols/raft/log/log.ts'
 import { quorumOf } from '../../protocols/raft/quorum.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import type { MemberGround } from './member-api.ts'
+import type { MemberContext } from './member-api.ts'
 
-export interface Founding {
-  called(peer: MemberId): void
-  accepted(peer: MemberId): void
+export interface Bootstrap {
+  onIncoming(peer: MemberId): void
+  onAccepted(peer: MemberId): void
   start(): void
   /** Resolves when this member may campaign, has stopped, or has waited longer than a response takes. */
   readonly decided: Promise<void>
   stop(): void
 }
 
-interface FoundingSteps {
+interface BootstrapHooks {
   greet(peer: MemberId): void
   allowed(): void
 }
@@ -32,16 +32,16 @@ interface FoundingSteps {
 const graceMs = 5_000
 const callersMax = 64
 
-export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
-  const { runtime, state, self, policy, directory } = ground
+export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): Bootstrap {
+  const { runtime, state, self, policy, directory } = context
   const { clock, timers } = runtime
-  const { configuration } = ground.storage.restored.snapshot
+  const { configuration } = context.storage.restored.snapshot
   const { electionMs, heartbeatMs } = state.settings
   // Without a directory, later members are discovered only when they connect, which they try several times in this period.
   const listenMs = directory ? 0 : Math.max(300, Math.min(2 * electionMs, 2_000))
   const [callers, accepted] = [new Set<MemberId>(), new Set<MemberId>()]
   const task = `the first election of Raft member "${self.id}"`
-  const report = trackOutage(ground, { task, fields: { id: self.id } })
+  const outage = trackOutage(context, { task, fields: { id: self.id } })
   const beganMs = clock.monotonicMs()
   let timer: Timer | undefined
   let decide = (): void => {}
@@ -51,18 +51,18 @@ export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
   state.awaitsFounders =
     policy !== undefined && lastIndexOf(state.log) === 0 && configuration.voters.includes(self.id)
 
-  function awaited(): readonly MemberId[] {
+  function pendingPeers(): readonly MemberId[] {
     if (!state.awaitsFounders) return []
     const all = new Set([...configuration.voters, ...callers, ...(directory?.() ?? [])])
     return [...all].filter((peer) => peer !== self.id && !accepted.has(peer))
   }
 
-  function obstacle(waitedMs: number): string | undefined {
+  function reasonToWait(waitedMs: number): string | undefined {
     if (policy === 'never') return 'bootstrap is "never", and no leader has called'
     if (directory && directory() === undefined) return 'the registry has not answered'
-    const silent = awaited()
-    const runs = (peer: MemberId) => callers.has(peer) || directory?.()?.includes(peer)
-    const isNew = ground.isGroupNew?.() === true && !silent.some(runs)
+    const silent = pendingPeers()
+    const isRunning = (peer: MemberId) => callers.has(peer) || directory?.()?.includes(peer)
+    const isNew = context.isGroupNew?.() === true && !silent.some(isRunning)
     // A running peer needs time to reject this member.
     const isEnough =
       (policy === 'majority' || isNew) &&
@@ -74,31 +74,31 @@ export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
 
   function check(): void {
     const waitedMs = clock.monotonicMs() - beganMs
-    const reason = obstacle(waitedMs)
+    const reason = reasonToWait(waitedMs)
     if (lastIndexOf(state.log) > 0 || (reason === undefined && waitedMs >= listenMs)) {
       state.awaitsFounders = false
-      report.recovered()
-      steps.allowed()
+      outage.recovered()
+      hooks.allowed()
       decide()
       return
     }
-    for (const peer of awaited()) steps.greet(peer)
+    for (const peer of pendingPeers()) hooks.greet(peer)
     if (policy === 'never' || waitedMs >= listenMs + 2 * self.greetingMs) decide()
-    if (waitedMs >= graceMs) report.failed(new UnavailableError(`its log is empty: ${reason}`))
+    if (waitedMs >= graceMs) outage.failed(new UnavailableError(`its log is empty: ${reason}`))
     timer = timers.schedule(Math.min(heartbeatMs, 100), check)
   }
 
   return {
     decided,
-    called(peer) {
+    onIncoming(peer) {
       if (state.awaitsFounders && callers.size < callersMax) callers.add(peer)
     },
-    accepted(peer) {
+    onAccepted(peer) {
       if (state.awaitsFounders) accepted.add(peer)
     },
     start() {
       if (state.awaitsFounders) return check()
-      steps.allowed()
+      hooks.allowed()
       decide()
     },
     stop() {

@@ -18,19 +18,19 @@ import type {
   StopReason,
   WaitOptions,
 } from './contract.ts'
-import type { Loop } from './event-loop.ts'
+import type { EventLoop } from './event-loop.ts'
 import type { HostLimits } from './options.ts'
 import { requireWait } from './options.ts'
-import type { Desk } from './pending-requests.ts'
-import type { Snapshotting } from './snapshotting.ts'
-import type { Notices } from './state-observers.ts'
+import type { PendingRequests } from './pending-requests.ts'
+import type { SnapshotManager } from './snapshotting.ts'
+import type { StateObservers } from './state-observers.ts'
 import type { RaftStorage } from './storage/storage-contract.ts'
 import type { KnownAddresses } from './transport/known-addresses.ts'
-import type { Self } from './transport/peer-handshake.ts'
+import type { LocalPeer } from './transport/peer-handshake.ts'
 
-export function memberDoor(works: Works): RaftHost {
-  const { ground, loop, snapshots, notices } = works
-  const { proposals, reads, errands } = works.desk
+export function createMemberApi(internals: MemberInternals): RaftHost {
+  const { ground, loop, snapshots, notices } = internals
+  const { proposals, reads, errands } = internals.desk
   const { state, limits, self } = ground
   let closing: Promise<void> | undefined
 
@@ -49,17 +49,17 @@ export function memberDoor(works: Works): RaftHost {
   }
 
   async function change(
-    wanted: ConfigurationChange,
+    request: ConfigurationChange,
     options: WaitOptions & ChangeOptions,
   ): Promise<Configuration> {
     requireWait(options.timeoutMs)
     requireRunning()
-    if (options.force !== true) await requireLiveMajority(ground, wanted, options)
+    if (options.force !== true) await requireLiveMajority(ground, request, options)
     requireRunning()
     const { id, end } = errands.begin('change', options)
-    loop.push({ kind: 'change', id, change: wanted })
+    loop.push({ kind: 'change', id, change: request })
     await end
-    return works.status().configuration
+    return internals.status().configuration
   }
 
   async function transfer(target: MemberId, options: WaitOptions): Promise<void> {
@@ -72,35 +72,35 @@ export function memberDoor(works: Works): RaftHost {
 
   function requireRunning(): void {
     if (closing !== undefined) throw new UnavailableError(`member "${self.id}" is closing`)
-    if (over) throw new UnavailableError(`member "${self.id}" has stopped`)
+    if (isStopped) throw new UnavailableError(`member "${self.id}" has stopped`)
   }
-  let over = false
-  void works.stopped.then(() => {
-    over = true
+  let isStopped = false
+  void internals.stopped.then(() => {
+    isStopped = true
   })
 
-  async function shut(): Promise<void> {
-    const heir = successor(state)
-    if (heir !== undefined && !over) {
+  async function shutDown(): Promise<void> {
+    const target = chooseSuccessor(state)
+    if (target !== undefined && !isStopped) {
       const { id, end } = errands.begin('transfer', { timeoutMs: 2 * state.settings.electionMs })
-      loop.push({ kind: 'transfer', id, target: heir })
+      loop.push({ kind: 'transfer', id, target })
       // If nobody takes over, the others elect a leader by themselves.
       await end.catch(() => {})
     }
-    await works.stop({ kind: 'closed' })
+    await internals.stop({ kind: 'closed' })
   }
 
   function close(): Promise<void> {
-    closing ??= shut()
+    closing ??= shutDown()
     return closing
   }
 
   return {
     id: self.id,
     get address() {
-      return works.address()
+      return internals.address()
     },
-    status: works.status,
+    status: internals.status,
     propose,
     readBarrier,
     change,
@@ -110,21 +110,21 @@ export function memberDoor(works: Works): RaftHost {
       return snapshots.save()
     },
     observe: notices.add,
-    stopped: works.stopped,
+    stopped: internals.stopped,
     close,
     [Symbol.asyncDispose]: close,
   }
 }
 
 /** The dependencies and the restored state of a member. */
-export interface MemberGround {
+export interface MemberContext {
   readonly runtime: Runtime
   readonly observer: Observer
   readonly machine: ReplicatedMachine
   readonly limits: HostLimits
   readonly storage: RaftStorage
   readonly state: RaftState
-  readonly self: Self
+  readonly self: LocalPeer
   readonly folder: string
   /** With `undefined`, the first election waits for no peer. */
   readonly policy: BootstrapPolicy | undefined
@@ -142,12 +142,12 @@ export interface MemberGround {
 }
 
 /** The components of a running member that its API uses. */
-export interface Works {
-  readonly ground: MemberGround
-  readonly loop: Loop
-  readonly desk: Desk
-  readonly snapshots: Snapshotting
-  readonly notices: Notices
+export interface MemberInternals {
+  readonly ground: MemberContext
+  readonly loop: EventLoop
+  readonly desk: PendingRequests
+  readonly snapshots: SnapshotManager
+  readonly notices: StateObservers
   address(): string
   status(): RaftHostStatus
   stop(reason: StopReason): Promise<void>
@@ -159,24 +159,24 @@ export interface Works {
  * heartbeats sent after the request count: a member that has just died still looks active.
  */
 async function requireLiveMajority(
-  { state, self, runtime: { clock, timers } }: MemberGround,
-  wanted: ConfigurationChange,
+  { state, self, runtime: { clock, timers } }: MemberContext,
+  request: ConfigurationChange,
   { timeoutMs, signal }: WaitOptions,
 ): Promise<void> {
   const { lead, settings } = state
-  const now = state.configurations.at(-1)?.configuration
-  const voters = now && votersAfter(now, wanted)
+  const current = state.configurations.at(-1)?.configuration
+  const voters = current && votersAfter(current, request)
   // Everything else the protocol refuses by itself.
-  if (lead === undefined || now === undefined || voters === undefined) return
+  if (lead === undefined || current === undefined || voters === undefined) return
   const { round } = lead
-  const answers = (id: MemberId): boolean =>
+  const hasResponded = (id: MemberId): boolean =>
     id === self.id || (lead.followers.get(id)?.round ?? 0) > round
   const untilMs = clock.monotonicMs() + Math.min(timeoutMs, 2 * settings.electionMs)
-  while (!quorumOf({ ...now, voters, outgoing: now.voters }, answers)) {
+  while (!quorumOf({ ...current, voters, outgoing: current.voters }, hasResponded)) {
     if (signal?.aborted) throw new CancelledError('the wait was aborted before the change began')
     if (state.lead !== lead) throw new UnavailableError('the leader has changed')
     if (clock.monotonicMs() >= untilMs) {
-      const silent = [...new Set([...voters, ...now.voters])].filter((id) => !answers(id))
+      const silent = [...new Set([...voters, ...current.voters])].filter((id) => !hasResponded(id))
       throw new UnavailableError(
         `the change was refused: it would leave no live majority, because there is no answer from ${silent.join(', ')}. Remove members that are down first, or force the change`,
         { details: { reason: 'no-majority' } },
@@ -189,19 +189,19 @@ async function requireLiveMajority(
 /** @returns `undefined` if the change leaves the voters alone, or is invalid. */
 function votersAfter(
   { voters, learners }: Configuration,
-  wanted: ConfigurationChange,
+  request: ConfigurationChange,
 ): readonly MemberId[] | undefined {
   let after = voters
-  if (wanted.kind === 'replace') after = wanted.voters
-  if (wanted.kind === 'remove') after = voters.filter((id) => id !== wanted.member)
-  if (wanted.kind === 'promote') after = [...new Set([...voters, wanted.member])]
+  if (request.kind === 'replace') after = request.voters
+  if (request.kind === 'remove') after = voters.filter((id) => id !== request.member)
+  if (request.kind === 'promote') after = [...new Set([...voters, request.member])]
   const isValid = after.length > 0 && after.every((id) => [...voters, ...learners].includes(id))
   const isSame = after.length === voters.length && after.every((id) => voters.includes(id))
   return isValid && !isSame ? after : undefined
 }
 
 /** On a leader, returns the active voter with the longest matching log. */
-export function successor(state: RaftState): MemberId | undefined {
+export function chooseSuccessor(state: RaftState): MemberId | undefined {
   const voters = state.configurations.at(-1)?.configuration.voters ?? []
   const followers = [...(state.lead?.followers.values() ?? [])]
     .filter(({ id }) => voters.includes(id))

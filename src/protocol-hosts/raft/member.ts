@@ -12,124 +12,141 @@ import { lastIndexOf } from '../../protocols/raft/log/log.ts'
 import { snapshotMark } from '../../protocols/raft/log/snapshots.ts'
 import { status, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
-import { type Applier, applier } from './applier.ts'
+import { type Applier, createApplier } from './applier.ts'
 import type { RaftHost, RaftHostStatus, StopReason } from './contract.ts'
-import { loop } from './event-loop.ts'
-import { founding } from './founding.ts'
-import { type MemberGround, memberDoor, successor, type Works } from './member-api.ts'
-import { desk } from './pending-requests.ts'
-import { snapshotting } from './snapshotting.ts'
-import { notices } from './state-observers.ts'
+import { createEventLoop } from './event-loop.ts'
+import { createBootstrap } from './founding.ts'
+import {
+  chooseSuccessor,
+  createMemberApi,
+  type MemberContext,
+  type MemberInternals,
+} from './member-api.ts'
+import { pendingRequests } from './pending-requests.ts'
+import { createSnapshotManager } from './snapshotting.ts'
+import { stateObservers } from './state-observers.ts'
 import { lostFolderError, markSuperseded } from './storage/superseded.ts'
-import { type Writer, writer } from './storage/writer.ts'
+import { createWriter, type Writer } from './storage/writer.ts'
 import { PeerError, RefusedByPeer } from './transport/peer-error.ts'
-import { type Transport, transport } from './transport/transport.ts'
+import { createTransport, type Transport } from './transport/transport.ts'
 
-export async function member(ground: MemberGround): Promise<RaftHost> {
-  const { runtime, observer, limits, storage, state, self } = ground
-  let roads: Transport | undefined
+export async function runMember(context: MemberContext): Promise<RaftHost> {
+  const { runtime, observer, limits, storage, state, self } = context
+  let peers: Transport | undefined
   let stopping: Promise<void> | undefined
   let removed = false
-  let lost: Error | undefined
+  let lostError: Error | undefined
 
-  const front = desk(runtime, limits, () => turns.wake())
-  const turns = loop({ runtime, state, gather: front.gather, carryOut, failed: fault })
-  const disk: Writer = writer({
+  const requests = pendingRequests(runtime, limits, () => eventLoop.wake())
+  const eventLoop = createEventLoop({
+    runtime,
+    state,
+    gather: requests.gather,
+    handleOutputs,
+    failed: onFault,
+  })
+  const disk: Writer = createWriter({
     tasks: runtime.tasks,
     storage,
-    send: (message) => roads?.send(message),
-    written: (ticket) => turns.push({ kind: 'written', ticket }),
-    failed: diskFailed,
+    send: (message) => peers?.send(message),
+    written: (ticket) => eventLoop.push({ kind: 'written', ticket }),
+    failed: onDiskError,
   })
-  const states: Applier = applier({
+  const commitApplier: Applier = createApplier({
     timers: runtime.timers,
-    machine: ground.machine,
+    machine: context.machine,
     index: state.emitted,
-    applied: ({ index, term }, answer) => front.proposals.applied(index, term, answer),
-    configured,
-    paused(index) {
-      front.reads.applied(index)
-      snapshots.consider()
+    onApplied: ({ index, term }, answer) => requests.proposals.applied(index, term, answer),
+    onConfiguration,
+    onBatchApplied(index) {
+      requests.reads.applied(index)
+      snapshots.saveIfDue()
     },
-    failed: fault,
+    failed: onFault,
   })
-  const snapshots = snapshotting({
-    ...{ ...ground, writer: disk, applier: states, transport: opened, push: turns.push },
+  const snapshots = createSnapshotManager({
+    ...{
+      ...context,
+      writer: disk,
+      applier: commitApplier,
+      transport: getTransport,
+      push: eventLoop.push,
+    },
     silentMs: Math.max(1_000, 4 * state.settings.electionMs),
     markAt: (index) => snapshotMark(state, index),
     replaced({ index, configuration }) {
-      front.skipped(index)
-      configured(configuration)
+      requests.skipped(index)
+      onConfiguration(configuration)
     },
-    failed: diskFailed,
+    failed: onDiskError,
   })
-  const told = notices({ ...front, state, observer, runtime, status: currentStatus })
-  const first = founding(ground, {
-    greet: (peer) => roads?.greet(peer),
-    allowed: () => void (standsAlone(state) && turns.push({ kind: 'campaign' })),
+  const observers = stateObservers({ ...requests, state, observer, runtime, status: currentStatus })
+  const bootstrap = createBootstrap(context, {
+    greet: (peer) => peers?.connect(peer),
+    allowed: () => void (isSoleVoter(state) && eventLoop.push({ kind: 'campaign' })),
   })
 
-  function opened(): Transport {
-    if (roads === undefined) throw new UnavailableError('the member is not up yet')
-    return roads
+  function getTransport(): Transport {
+    if (peers === undefined) throw new UnavailableError('the member is not up yet')
+    return peers
   }
 
-  function carryOut(taken: RaftOutputs): void {
-    const outputs = ground.outputs(taken)
-    for (const message of outputs.send) roads?.send(message)
+  function handleOutputs(raw: RaftOutputs): void {
+    const outputs = context.outputs(raw)
+    for (const message of outputs.send) peers?.send(message)
     if (outputs.write !== undefined) disk.write(outputs.write)
-    for (const { ticket, message } of outputs.sendAfter) disk.after(ticket, message)
-    front.placed(outputs)
-    states.push(outputs.committed)
-    front.answered(outputs, states.index)
+    for (const { ticket, message } of outputs.sendAfter) disk.sendAfter(ticket, message)
+    requests.beforeApply(outputs)
+    commitApplier.push(outputs.committed)
+    requests.afterApply(outputs, commitApplier.index)
     for (const { to, term } of outputs.sendSnapshot) snapshots.send(to, term)
     if (outputs.install !== undefined) snapshots.install(outputs.install)
-    told.look()
-    ground.watch(state)
+    observers.afterTick()
+    context.watch(state)
     if (removed) void stop({ kind: 'removed' })
   }
 
   /** A committed configuration, or the first one. */
-  function configured(configuration: Configuration): void {
-    roads?.configure(configuration)
+  function onConfiguration(configuration: Configuration): void {
+    peers?.configure(configuration)
     if (configuration.retired.includes(self.id)) removed = true
   }
 
   function currentStatus(): RaftHostStatus {
-    const here = { applied: states.index, snapshotIndex: snapshots.index }
-    return { ...status(state), ...here, ...roads?.moved(), logBytes: storage.sizeBytes() }
+    const local = { applied: commitApplier.index, snapshotIndex: snapshots.index }
+    return { ...status(state), ...local, ...peers?.moved(), logBytes: storage.sizeBytes() }
   }
 
-  function fault(error: Error): void {
+  function onFault(error: Error): void {
     observer.event('raftFault', { id: self.id, reason: errorMessage(error), ...errorFields(error) })
     void stop({ kind: 'fault', error })
   }
 
   /** A full disk wrote nothing, so the member can still transfer leadership safely. */
-  function diskFailed(error: Error): void {
+  function onDiskError(error: Error): void {
     observer.event('raftDiskFailed', {
       id: self.id,
       reason: errorMessage(error),
       ...errorFields(error),
     })
-    const target = error instanceof UnavailableError ? successor(state) : undefined
+    const target = error instanceof UnavailableError ? chooseSuccessor(state) : undefined
     if (target !== undefined && stopping === undefined) {
       step(state, { kind: 'transfer', id: 'disk', target }, runtime.clock.monotonicMs())
-      for (const message of take(state).send) roads?.send(message)
+      for (const message of take(state).send) peers?.send(message)
     }
     void stop({ kind: 'disk', error })
   }
 
   /** In an established group, one peer's rejection may be that peer's mistake, so it is only reported. */
-  const isOnItsOwn = (): boolean => lastIndexOf(state.log) === 0 || standsAlone(state)
+  const isNewOrSoleVoter = (): boolean => lastIndexOf(state.log) === 0 || isSoleVoter(state)
 
   function unreachable(peer: MemberId, error: Error): void {
     observer.count('raftLinksLost', { peer })
     if (error instanceof PeerError && error.reason === 'retired') void stop({ kind: 'removed' })
-    else if (error instanceof RefusedByPeer && error.reason === 'disk' && isOnItsOwn()) {
-      lost ??= lostFolderError(self.id, ground.folder)
-      void stop({ kind: 'disk', error: lost })
-    } else turns.push({ kind: 'unreachable', member: peer })
+    else if (error instanceof RefusedByPeer && error.reason === 'disk' && isNewOrSoleVoter()) {
+      lostError ??= lostFolderError(self.id, context.folder)
+      void stop({ kind: 'disk', error: lostError })
+    } else eventLoop.push({ kind: 'unreachable', member: peer })
   }
 
   let settle: (reason: StopReason) => void = () => {}
@@ -144,36 +161,36 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
 
   async function shutDown(reason: StopReason): Promise<void> {
     const text = `member "${self.id}" has stopped: ${reason.kind}`
-    turns.stop()
-    first.stop()
-    states.stop()
-    told.stop()
+    eventLoop.stop()
+    bootstrap.stop()
+    commitApplier.stop()
+    observers.stop()
     snapshots.stop()
-    front.end(text)
-    withdraw()
-    await roads?.close()
+    requests.end(text)
+    unregister()
+    await peers?.close()
     await disk.stop()
-    if (lost !== undefined) await recordLoss(ground, lost)
+    if (lostError !== undefined) await recordLoss(context, lostError)
     await storage.close().catch(() => {})
     observer.event('raftStopped', { id: self.id, reason: reason.kind })
     settle(reason)
   }
 
   function openTransport(): Promise<Transport> {
-    return transport(runtime, {
-      ...roadOptions(ground),
+    return createTransport(runtime, {
+      ...transportOptions(context),
       receive(messages) {
-        for (const message of messages) turns.push({ kind: 'message', message })
+        for (const message of messages) eventLoop.push({ kind: 'message', message })
       },
       unreachable,
       connected(peer) {
         observer.count('raftLinksOpened', { peer })
-        first.accepted(peer)
+        bootstrap.onAccepted(peer)
       },
       called(peer) {
-        first.called(peer)
+        bootstrap.onIncoming(peer)
         // A dialing peer disconnects from an unknown disk without a reason. It gives the reason only when it is dialed.
-        if (isOnItsOwn()) roads?.greet(peer)
+        if (isNewOrSoleVoter()) peers?.connect(peer)
       },
       snapshot: snapshots.receive,
     })
@@ -181,44 +198,44 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
 
   async function begin(): Promise<void> {
     try {
-      roads = await openTransport()
+      peers = await openTransport()
     } catch (error) {
-      withdraw()
+      unregister()
       throw error
     }
-    configured(storage.restored.snapshot.configuration)
-    turns.start()
-    first.start()
-    if (standsAlone(state)) await first.decided
-    if (lost === undefined) return
+    onConfiguration(storage.restored.snapshot.configuration)
+    eventLoop.start()
+    bootstrap.start()
+    if (isSoleVoter(state)) await bootstrap.decided
+    if (lostError === undefined) return
     await stopped
-    throw lost
+    throw lostError
   }
 
-  const withdraw = observer.snapshot(`raft/${self.id}`, currentStatus)
+  const unregister = observer.snapshot(`raft/${self.id}`, currentStatus)
   await begin()
-  const works: Works = {
-    ground,
-    loop: turns,
-    desk: front,
+  const internals: MemberInternals = {
+    ground: context,
+    loop: eventLoop,
+    desk: requests,
     snapshots,
-    notices: told,
-    address: () => opened().address,
+    notices: observers,
+    address: () => getTransport().address,
     status: currentStatus,
     stop,
     stopped,
   }
-  return memberDoor(works)
+  return createMemberApi(internals)
 }
 
-async function recordLoss({ runtime, observer, folder, self }: MemberGround, lost: Error) {
-  observer.event('raftFolderLost', { id: self.id, ...errorFields(lost) })
+async function recordLoss({ runtime, observer, folder, self }: MemberContext, lostError: Error) {
+  observer.event('raftFolderLost', { id: self.id, ...errorFields(lostError) })
   await markSuperseded(runtime.disk, folder).catch((error: unknown) =>
     observer.event('taskFailed', { task: `marking the folder ${folder}`, ...errorFields(error) }),
   )
 }
 
-function roadOptions({
+function transportOptions({
   self,
   listen,
   advertise,
@@ -229,7 +246,7 @@ function roadOptions({
   givenAddresses,
   knownAddresses,
   directory,
-}: MemberGround) {
+}: MemberContext) {
   return {
     ...{ self, listen, advertise, requireAddress, observer, givenAddresses, knownAddresses },
     isByName: directory !== undefined,
@@ -242,7 +259,7 @@ function roadOptions({
   }
 }
 
-function standsAlone({ configurations, settings }: RaftState): boolean {
+function isSoleVoter({ configurations, settings }: RaftState): boolean {
   const voters = configurations.at(-1)?.configuration.voters ?? []
   return voters.length === 1 && voters[0] === settings.id
 }

@@ -94,7 +94,7 @@ const defaults: HostLimits = {
   queueBytesMax: 33_554_432,
 }
 
-const most: HostLimits = {
+const maximums: HostLimits = {
   snapshotEveryEntries: 2 ** 40,
   snapshotEveryBytes: 2 ** 40,
   keepEntries: 2 ** 40,
@@ -106,7 +106,7 @@ const most: HostLimits = {
 }
 
 /** @throws {InvalidArgumentError} @throws {ConfigurationError} */
-export function limitsOf(options: RaftHostOptions): HostLimits {
+export function resolveLimits(options: RaftHostOptions): HostLimits {
   requireText('clusterId', options.clusterId, 128)
   requireText('id', options.id, 64)
   requireBootstrapPolicy('bootstrapPolicy', options.bootstrapPolicy)
@@ -115,7 +115,7 @@ export function limitsOf(options: RaftHostOptions): HostLimits {
   for (const name of Object.keys(defaults) as (keyof HostLimits)[]) {
     const value = options[name] ?? defaults[name]
     const min = name === 'keepEntries' ? 0 : 1
-    requireInteger(name, value, min, most[name])
+    requireInteger(name, value, min, maximums[name])
     limits[name] = value
   }
   return limits

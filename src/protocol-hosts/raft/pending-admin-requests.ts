@@ -11,15 +11,15 @@ import {
 } from '../../errors.ts'
 import type { Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Waiting, waiting } from './cancellable-wait.ts'
+import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
 import type { WaitOptions } from './contract.ts'
 
-export type ErrandKind = 'change' | 'transfer'
+export type AdminRequestKind = 'change' | 'transfer'
 
-export interface Errands {
+export interface AdminRequests {
   /** @returns The id to pass to the protocol, and a promise of completion. */
   begin(
-    kind: ErrandKind,
+    kind: AdminRequestKind,
     options: WaitOptions,
   ): { readonly id: string; readonly end: Promise<void> }
   refused(id: string, reason: Refusal): void
@@ -27,19 +27,23 @@ export interface Errands {
   end(reason: string): void
 }
 
-export function errands(runtime: Runtime): Errands {
-  const open = new Map<string, { readonly kind: ErrandKind; readonly wait: Waiting<void> }>()
+export function pendingAdminRequests(runtime: Runtime): AdminRequests {
+  const pending = new Map<
+    string,
+    { readonly kind: AdminRequestKind; readonly wait: CancellableWait<void> }
+  >()
   let count = 0
 
   /** An incomplete membership change may still take effect, so only its outcome is unknown. */
-  function doubt(kind: ErrandKind, text: string): HoldfastError {
+  function incompleteError(kind: AdminRequestKind, text: string): HoldfastError {
     return kind === 'change'
       ? new OutcomeUnknownError(`${text}; the change may be made, now or later`)
       : new UnavailableError(text)
   }
 
-  function refusal(kind: ErrandKind, reason: Refusal): HoldfastError {
-    if (reason === 'lost') return doubt(kind, `the leader stepped down during the ${kind}`)
+  function refusalError(kind: AdminRequestKind, reason: Refusal): HoldfastError {
+    if (reason === 'lost')
+      return incompleteError(kind, `the leader stepped down during the ${kind}`)
     const text = `the ${kind} was refused: ${reason}`
     // The change does not fit the current members, so a retry cannot help.
     if (reason === 'invalid-change') return new InvalidArgumentError(text, { details: { reason } })
@@ -51,28 +55,30 @@ export function errands(runtime: Runtime): Errands {
       if (options.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
       count += 1
       const id = `errand-${count}`
-      const wait = waiting<void>(
+      const wait = cancellableWait<void>(
         runtime,
         options,
-        (why) => doubt(kind, why === 'timeout' ? 'the time is up' : 'the wait was aborted'),
-        () => open.delete(id),
+        (why) =>
+          incompleteError(kind, why === 'timeout' ? 'the time is up' : 'the wait was aborted'),
+        () => pending.delete(id),
       )
-      open.set(id, { kind, wait })
+      pending.set(id, { kind, wait })
       return { id, end: wait.promise }
     },
     refused(id, reason) {
-      const errand = open.get(id)
-      if (errand === undefined) return
-      errand.wait.reject(refusal(errand.kind, reason))
+      const request = pending.get(id)
+      if (request === undefined) return
+      request.wait.reject(refusalError(request.kind, reason))
     },
     ended(id, ok) {
-      const errand = open.get(id)
-      if (errand === undefined) return
-      if (ok) errand.wait.resolve()
-      else errand.wait.reject(doubt(errand.kind, `the ${errand.kind} did not come about`))
+      const request = pending.get(id)
+      if (request === undefined) return
+      if (ok) request.wait.resolve()
+      else
+        request.wait.reject(incompleteError(request.kind, `the ${request.kind} did not come about`))
     },
     end(reason) {
-      for (const { kind, wait } of [...open.values()]) wait.reject(doubt(kind, reason))
+      for (const { kind, wait } of [...pending.values()]) wait.reject(incompleteError(kind, reason))
     },
   }
 }

@@ -13,13 +13,13 @@ import {
 } from '../../errors.ts'
 import type { Accepted, Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Waiting, waiting } from './cancellable-wait.ts'
+import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
 import type { WaitOptions } from './contract.ts'
 
 interface Proposal {
   readonly command: Uint8Array
   place: 'queue' | 'machine' | 'log'
-  readonly wait: Waiting<Uint8Array>
+  readonly wait: CancellableWait<Uint8Array>
 }
 
 export interface ProposalBatch {
@@ -64,20 +64,20 @@ const recentMax = 4_096
 
 export function pendingProposals(runtime: Runtime, options: PendingOptions): PendingProposals {
   // Ids must differ after each start, even within one process, because the leader deduplicates them.
-  const life = runtime.random.id('raft-proposals').slice(0, 16)
+  const idPrefix = runtime.random.id('raft-proposals').slice(0, 16)
   let queue: Proposal[] = []
   /** Proposals that wait for a leader. */
   let parked: Proposal[] = []
-  const handed = new Map<string, readonly Proposal[]>()
-  const placed = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
+  const submitted = new Map<string, readonly Proposal[]>()
+  const byIndex = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
   const recent = new Map<number, { readonly term: number; readonly answer?: Uint8Array }>()
   let appliedIndex = 0
   let count = 0
   let bytes = 0
   let batches = 0
-  let ended: string | undefined
+  let endReason: string | undefined
 
-  function giveUp(proposal: Proposal, why: 'timeout' | 'aborted'): HoldfastError {
+  function abortError(proposal: Proposal, why: 'timeout' | 'aborted'): HoldfastError {
     const text = why === 'timeout' ? 'the time is up' : 'the wait was aborted'
     if (proposal.place !== 'queue') {
       return new OutcomeUnknownError(`${text}; the command may be applied, now or later`)
@@ -87,7 +87,7 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
   }
 
   function propose(command: Uint8Array, wait: WaitOptions): Promise<Uint8Array> {
-    if (ended !== undefined) throw new UnavailableError(ended)
+    if (endReason !== undefined) throw new UnavailableError(endReason)
     if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
     const { proposalsMax, proposalBytesMax } = options
     if (count >= proposalsMax || (count > 0 && bytes + command.length > proposalBytesMax)) {
@@ -98,10 +98,10 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     const proposal: Proposal = {
       command,
       place: 'queue',
-      wait: waiting(
+      wait: cancellableWait(
         runtime,
         wait,
-        (why) => giveUp(proposal, why),
+        (why) => abortError(proposal, why),
         () => {
           count -= 1
           bytes -= command.length
@@ -128,15 +128,15 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
   function settle(
     { place, wait }: Proposal,
     index: number,
-    fits: boolean,
+    termMatches: boolean,
     answer: Uint8Array | undefined,
   ): void {
-    if (fits && answer !== undefined) {
+    if (termMatches && answer !== undefined) {
       wait.resolve(answer)
       return
     }
     wait.reject(
-      fits || place !== 'log'
+      termMatches || place !== 'log'
         ? new OutcomeUnknownError(`what became of entry ${index} is not known here`)
         : new UnavailableError(`another leader's entry took the place of the command at ${index}`),
     )
@@ -146,16 +146,16 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     proposal.place = 'log'
     if (proposal.wait.over) return
     if (index > appliedIndex) {
-      const there = placed.get(index) ?? []
-      there.push({ term, proposal })
-      placed.set(index, there)
+      const waiters = byIndex.get(index) ?? []
+      waiters.push({ term, proposal })
+      byIndex.set(index, waiters)
       return
     }
     // The entry was applied before the leader reported its index, so its result is in `recent` or lost.
-    const known = recent.get(index)
-    if (known === undefined) {
+    const applied = recent.get(index)
+    if (applied === undefined) {
       proposal.wait.reject(new OutcomeUnknownError(`entry ${index} was applied long ago`))
-    } else settle(proposal, index, known.term === term, known.answer)
+    } else settle(proposal, index, applied.term === term, applied.answer)
   }
 
   return {
@@ -166,23 +166,23 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
       while (queue.length > 0) {
         const batch = nextBatch()
         batches += 1
-        const id = `${life}-${batches}`
+        const id = `${idPrefix}-${batches}`
         for (const proposal of batch) proposal.place = 'machine'
-        handed.set(id, batch)
+        submitted.set(id, batch)
         taken.push({ id, commands: batch.map(({ command }) => command) })
       }
       return taken
     },
     accepted({ id, index, term }) {
-      const batch = handed.get(id) ?? []
-      handed.delete(id)
+      const batch = submitted.get(id) ?? []
+      submitted.delete(id)
       for (const [offset, proposal] of batch.entries()) place(proposal, index + offset, term)
-      if (handed.size === 0) recent.clear()
+      if (submitted.size === 0) recent.clear()
     },
     refused(id, reason) {
-      const batch = handed.get(id)
+      const batch = submitted.get(id)
       if (batch === undefined) return false
-      handed.delete(id)
+      submitted.delete(id)
       for (const proposal of batch) {
         if (reason === 'lost') {
           proposal.wait.reject(
@@ -199,7 +199,7 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     },
     applied(index, term, answer) {
       appliedIndex = index
-      if (handed.size > 0) {
+      if (submitted.size > 0) {
         recent.set(index, answer === undefined ? { term } : { term, answer })
         if (recent.size > recentMax)
           for (const oldest of recent.keys()) {
@@ -207,18 +207,18 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
             break
           }
       }
-      const there = placed.get(index)
-      if (there === undefined) return
-      placed.delete(index)
-      for (const one of there) settle(one.proposal, index, one.term === term, answer)
+      const waiters = byIndex.get(index)
+      if (waiters === undefined) return
+      byIndex.delete(index)
+      for (const waiter of waiters) settle(waiter.proposal, index, waiter.term === term, answer)
     },
     skipped(index) {
       appliedIndex = Math.max(appliedIndex, index)
       recent.clear()
-      for (const [at, there] of placed) {
+      for (const [at, waiters] of byIndex) {
         if (at > index) continue
-        placed.delete(at)
-        for (const { proposal } of there) {
+        byIndex.delete(at)
+        for (const { proposal } of waiters) {
           proposal.wait.reject(new OutcomeUnknownError(`entry ${at} came as part of a snapshot`))
         }
       }
@@ -236,19 +236,19 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
       return count
     },
     end(reason) {
-      ended = reason
+      endReason = reason
       for (const { wait } of [...queue, ...parked]) wait.reject(new UnavailableError(reason))
-      const unknown = [...handed.values(), ...[...placed.values()].map(proposalsOf)].flat()
+      const unknown = [...submitted.values(), ...[...byIndex.values()].map(proposalsOf)].flat()
       for (const { wait } of unknown) wait.reject(new OutcomeUnknownError(reason))
       queue = []
       parked = []
-      handed.clear()
-      placed.clear()
+      submitted.clear()
+      byIndex.clear()
       recent.clear()
     },
   }
 }
 
-function proposalsOf(there: readonly { readonly proposal: Proposal }[]): readonly Proposal[] {
-  return there.map(({ proposal }) => proposal)
+function proposalsOf(waiters: readonly { readonly proposal: Proposal }[]): readonly Proposal[] {
+  return waiters.map(({ proposal }) => proposal)
 }

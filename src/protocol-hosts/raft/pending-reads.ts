@@ -5,21 +5,21 @@
 import { CancelledError, LimitExceededError, UnavailableError } from '../../errors.ts'
 import type { Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Waiting, waiting } from './cancellable-wait.ts'
+import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
 import type { WaitOptions } from './contract.ts'
 
-type By = 'quorum' | 'lease'
+type ReadMode = 'quorum' | 'lease'
 
-export interface ReadQuestion {
+export interface ReadIndexRequest {
   readonly id: string
-  readonly by: By
+  readonly by: ReadMode
 }
 
 export interface PendingReads {
-  wait(by: By, options: WaitOptions): Promise<void>
+  wait(by: ReadMode, options: WaitOptions): Promise<void>
   /** Returns the requests to send now. */
-  take(): readonly ReadQuestion[]
-  answered(id: string, index: number, applied: number): void
+  take(): readonly ReadIndexRequest[]
+  onReadIndex(id: string, index: number, applied: number): void
   /** @returns `false` if the id is not of a read. */
   refused(id: string, reason: Refusal): boolean
   applied(index: number): void
@@ -34,25 +34,25 @@ export interface PendingReadOptions {
 }
 
 export function pendingReads(runtime: Runtime, options: PendingReadOptions): PendingReads {
-  type Readers = Waiting<void>[]
+  type Readers = CancellableWait<void>[]
   // The prefix keeps a response from before a restart from matching a new request.
-  const life = runtime.random.id('raft-reads').slice(0, 16)
-  const asking: Record<By, Readers> = { quorum: [], lease: [] }
-  const asked = new Map<string, Readers>()
+  const idPrefix = runtime.random.id('raft-reads').slice(0, 16)
+  const queued: Record<ReadMode, Readers> = { quorum: [], lease: [] }
+  const inFlight = new Map<string, Readers>()
   let parked: Readers = []
   /** Readers that have their read index, and wait until it is applied here. */
   let behind: { readonly index: number; readonly readers: Readers }[] = []
   let count = 0
-  let questions = 0
-  let ended: string | undefined
+  let requestCount = 0
+  let endReason: string | undefined
 
   return {
     wait(by, wait) {
-      if (ended !== undefined) throw new UnavailableError(ended)
+      if (endReason !== undefined) throw new UnavailableError(endReason)
       if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
       if (count >= options.readsMax) throw new LimitExceededError(`${count} reads wait already`)
       count += 1
-      const reader = waiting<void>(
+      const reader = cancellableWait<void>(
         runtime,
         wait,
         (why) =>
@@ -63,54 +63,54 @@ export function pendingReads(runtime: Runtime, options: PendingReadOptions): Pen
           count -= 1
         },
       )
-      asking[by].push(reader)
+      queued[by].push(reader)
       options.wake()
       return reader.promise
     },
     take() {
-      const taken: ReadQuestion[] = []
+      const taken: ReadIndexRequest[] = []
       for (const by of ['quorum', 'lease'] as const) {
-        const readers = asking[by].filter(({ over }) => !over)
-        asking[by] = []
+        const readers = queued[by].filter(({ over }) => !over)
+        queued[by] = []
         if (readers.length === 0) continue
-        questions += 1
-        const id = `${life}-r${questions}`
-        asked.set(id, readers)
+        requestCount += 1
+        const id = `${idPrefix}-r${requestCount}`
+        inFlight.set(id, readers)
         taken.push({ id, by })
       }
       return taken
     },
-    answered(id, index, applied) {
-      const readers = asked.get(id)
+    onReadIndex(id, index, applied) {
+      const readers = inFlight.get(id)
       if (readers === undefined) return
-      asked.delete(id)
+      inFlight.delete(id)
       if (index > applied) behind.push({ index, readers })
       else for (const reader of readers) reader.resolve()
     },
     refused(id, reason) {
-      const readers = asked.get(id)
+      const readers = inFlight.get(id)
       if (readers === undefined) return false
-      asked.delete(id)
+      inFlight.delete(id)
       if (reason === 'full') {
         const error = new UnavailableError('the leader has too many reads waiting')
         for (const reader of readers) reader.reject(error)
       } else if (reason === 'lease-unsure') {
         // Falls back to a quorum read, which is slower but equally safe.
-        asking.quorum.push(...readers)
+        queued.quorum.push(...readers)
         options.wake()
       } else parked.push(...readers)
       return true
     },
     applied(index) {
       if (behind.length === 0) return
-      const reached = behind.filter((one) => one.index <= index)
+      const reached = behind.filter((batch) => batch.index <= index)
       if (reached.length === 0) return
-      behind = behind.filter((one) => one.index > index)
+      behind = behind.filter((batch) => batch.index > index)
       for (const { readers } of reached) for (const reader of readers) reader.resolve()
     },
     retry() {
       if (parked.length === 0) return
-      asking.quorum.push(...parked)
+      queued.quorum.push(...parked)
       parked = []
       options.wake()
     },
@@ -118,12 +118,12 @@ export function pendingReads(runtime: Runtime, options: PendingReadOptions): Pen
       return parked.length > 0
     },
     end(reason) {
-      ended = reason
-      const rest = [parked, asking.quorum, asking.lease, ...asked.values()]
+      endReason = reason
+      const rest = [parked, queued.quorum, queued.lease, ...inFlight.values()]
       for (const reader of [...rest, ...behind.map(({ readers }) => readers)].flat()) {
         reader.reject(new UnavailableError(reason))
       }
-      asked.clear()
+      inFlight.clear()
       parked = []
       behind = []
     },

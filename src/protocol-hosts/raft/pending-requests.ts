@@ -5,19 +5,19 @@
 import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { HostLimits } from './options.ts'
-import { type Errands, errands } from './pending-admin-requests.ts'
+import { type AdminRequests, pendingAdminRequests } from './pending-admin-requests.ts'
 import { type PendingProposals, pendingProposals } from './pending-proposals.ts'
 import { type PendingReads, pendingReads } from './pending-reads.ts'
 
-export interface Desk {
+export interface PendingRequests {
   readonly proposals: PendingProposals
   readonly reads: PendingReads
-  readonly errands: Errands
+  readonly errands: AdminRequests
   gather(): readonly RaftInput[]
   /** Records the log index of each proposal, before committed entries are applied. */
-  placed(outputs: RaftOutputs): void
+  beforeApply(outputs: RaftOutputs): void
   /** Completes reads and admin requests. */
-  answered(outputs: RaftOutputs, applied: number): void
+  afterApply(outputs: RaftOutputs, applied: number): void
   /** Called when a snapshot has replaced the entries up to `index`. */
   skipped(index: number): void
   end(reason: string): void
@@ -25,27 +25,31 @@ export interface Desk {
 
 const batch = { batchMax: 1_024, batchBytesMax: 1_048_576 } as const
 
-export function desk(runtime: Runtime, limits: HostLimits, wake: () => void): Desk {
+export function pendingRequests(
+  runtime: Runtime,
+  limits: HostLimits,
+  wake: () => void,
+): PendingRequests {
   const proposals = pendingProposals(runtime, { ...limits, ...batch, wake })
   const reads = pendingReads(runtime, { readsMax: limits.readsMax, wake })
-  const asked = errands(runtime)
+  const admin = pendingAdminRequests(runtime)
   return {
     proposals,
     reads,
-    errands: asked,
+    errands: admin,
     gather: () => [
-      ...proposals.take().map((one): RaftInput => ({ kind: 'propose', ...one })),
-      ...reads.take().map((one): RaftInput => ({ kind: 'read', ...one })),
+      ...proposals.take().map((item): RaftInput => ({ kind: 'propose', ...item })),
+      ...reads.take().map((item): RaftInput => ({ kind: 'read', ...item })),
     ],
-    placed({ accepted, refused }) {
-      for (const one of accepted) proposals.accepted(one)
+    beforeApply({ accepted, refused }) {
+      for (const item of accepted) proposals.accepted(item)
       for (const { id, reason } of refused) {
-        if (!proposals.refused(id, reason) && !reads.refused(id, reason)) asked.refused(id, reason)
+        if (!proposals.refused(id, reason) && !reads.refused(id, reason)) admin.refused(id, reason)
       }
     },
-    answered(outputs, applied) {
-      for (const { id, index } of outputs.reads) reads.answered(id, index, applied)
-      for (const { id, ok } of outputs.ended) asked.ended(id, ok)
+    afterApply(outputs, applied) {
+      for (const { id, index } of outputs.reads) reads.onReadIndex(id, index, applied)
+      for (const { id, ok } of outputs.ended) admin.ended(id, ok)
     },
     skipped(index) {
       proposals.skipped(index)
@@ -54,7 +58,7 @@ export function desk(runtime: Runtime, limits: HostLimits, wake: () => void): De
     end(reason) {
       proposals.end(reason)
       reads.end(reason)
-      asked.end(reason)
+      admin.end(reason)
     },
   }
 }

@@ -10,18 +10,18 @@ import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import type { RaftHost, ReplicatedMachine } from './contract.ts'
-import { member } from './member.ts'
-import type { MemberGround } from './member-api.ts'
-import { type HostLimits, limitsOf, type RaftHostOptions } from './options.ts'
+import { runMember } from './member.ts'
+import type { MemberContext } from './member-api.ts'
+import { type HostLimits, type RaftHostOptions, resolveLimits } from './options.ts'
 import { raftStorage } from './storage/storage.ts'
 import type { RaftStorage, RaftStorageOptions } from './storage/storage-contract.ts'
 import { requireNotSuperseded } from './storage/superseded.ts'
 import { knownAddresses } from './transport/known-addresses.ts'
-import { type Pins, pins } from './transport/known-disk-ids.ts'
+import { type DiskPins, openDiskPins } from './transport/known-disk-ids.ts'
 import { memberNetwork } from './transport/member-network.ts'
 import { protocolVersions } from './transport/message-codec.ts'
-import type { Self } from './transport/peer-handshake.ts'
-import { heldPort } from './transport/port-reservation.ts'
+import type { LocalPeer } from './transport/peer-handshake.ts'
+import { reservePort } from './transport/port-reservation.ts'
 
 /** The parts of a host that tests or an embedding host can replace. */
 export interface RaftHostParts {
@@ -36,9 +36,9 @@ export interface RaftHostParts {
   /** Receives the state after each tick, to check invariants. */
   watch(state: RaftState): void
   /** The running processes that may be members, for a host that has a registry; `undefined` while that is not known. */
-  readonly directory?: MemberGround['directory']
+  readonly directory?: MemberContext['directory']
   /** Whether a store outside the group knows that it has never existed. Needs `directory`. */
-  readonly isGroupNew?: MemberGround['isGroupNew']
+  readonly isGroupNew?: MemberContext['isGroupNew']
 }
 
 const names = optionNames<RaftHostOptions>({
@@ -85,33 +85,33 @@ const realParts: RaftHostParts = {
 export function raftHost(options: RaftHostOptions): Promise<RaftHost> {
   if (options?.observer)
     checkOptionNames({ observer: options.observer }, 'raftHost()', options, names)
-  return raftHostOf(options, realParts)
+  return startRaftHost(options, realParts)
 }
 
 /** Starts a host with some of its parts replaced. */
-export async function raftHostOf(
+export async function startRaftHost(
   options: RaftHostOptions,
-  replaced: Partial<RaftHostParts>,
+  overrides: Partial<RaftHostParts>,
 ): Promise<RaftHost> {
-  const parts = { ...realParts, ...replaced }
-  const limits = limitsOf(options)
+  const parts = { ...realParts, ...overrides }
+  const limits = resolveLimits(options)
   const secured = memberNetwork(options)
   const requireAddress = (subject: string, address: string): void => {
     if (secured === undefined && !parts.trustsNetwork)
       requireLoopback(subject, address, 'a secret or tls')
   }
   requireAddress('listen', options.listen)
-  const port = await heldPort(secured ?? options.runtime.network, options.listen)
+  const port = await reservePort(secured ?? options.runtime.network, options.listen)
   try {
     const runtime = { ...options.runtime, network: port.network }
-    return await started({ ...options, runtime }, parts, limits, requireAddress)
+    return await restoreAndRun({ ...options, runtime }, parts, limits, requireAddress)
   } catch (error) {
     await port.release().catch(() => {})
     throw error
   }
 }
 
-async function started(
+async function restoreAndRun(
   options: RaftHostOptions,
   parts: RaftHostParts,
   limits: HostLimits,
@@ -127,19 +127,19 @@ async function started(
   try {
     await requireNotSuperseded(runtime.disk, folder, id)
     await restoreMachine(storage, machine)
-    const known = await pins(runtime.disk, folder)
+    const diskPins = await openDiskPins(runtime.disk, folder)
     const { clock, random } = runtime
     const seed = new DataView(random.bytes('raft-seed', 4).buffer).getInt32(0)
     const state = raft({ ...options.raft, id, seed }, storage.restored, clock.monotonicMs())
     const { observer = silentObserver, listen, advertise } = options
-    const ground: MemberGround = {
+    const context: MemberContext = {
       runtime,
       observer,
       machine,
       limits,
       storage,
       state,
-      self: selfOf(options, parts, storage, known, state),
+      self: toLocalPeer(options, parts, storage, diskPins, state),
       folder,
       policy: parts.forgetful ? undefined : (options.bootstrapPolicy ?? 'majority'),
       directory: parts.directory,
@@ -152,20 +152,20 @@ async function started(
       outputs: parts.outputs,
       watch: parts.watch,
     }
-    return await member(ground)
+    return await runMember(context)
   } catch (error) {
     await storage.close().catch(() => {})
     throw error
   }
 }
 
-function selfOf(
+function toLocalPeer(
   { id, clusterId }: RaftHostOptions,
   { versions, forgetful }: RaftHostParts,
   { diskId }: RaftStorage,
-  known: Pins,
+  diskPins: DiskPins,
   { settings }: RaftState,
-): Self {
+): LocalPeer {
   return {
     id,
     clusterId,
@@ -173,7 +173,7 @@ function selfOf(
     versions,
     // A dead address must not cost more than an election.
     greetingMs: Math.max(200, Math.min(5_000, settings.electionMs)),
-    approve: forgetful ? () => Promise.resolve(true) : known.approve,
+    approve: forgetful ? () => Promise.resolve(true) : diskPins.approve,
   }
 }
 

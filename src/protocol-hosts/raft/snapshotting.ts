@@ -14,10 +14,14 @@ import type { HostLimits } from './options.ts'
 import type { RaftStorage } from './storage/storage-contract.ts'
 import type { Writer } from './storage/writer.ts'
 import type { Channel } from './transport/channel.ts'
-import { type Received, receiveSnapshot, sendSnapshot } from './transport/snapshot-transfer.ts'
+import {
+  type ReceivedSnapshot,
+  receiveSnapshot,
+  sendSnapshot,
+} from './transport/snapshot-transfer.ts'
 import type { Transport } from './transport/transport.ts'
 
-export interface SnapshottingOptions {
+export interface SnapshotManagerOptions {
   readonly runtime: Runtime
   readonly observer: Observer
   readonly machine: ReplicatedMachine
@@ -35,28 +39,28 @@ export interface SnapshottingOptions {
   failed(error: Error): void
 }
 
-export interface Snapshotting {
+export interface SnapshotManager {
   /** The index of this member's newest snapshot. */
   readonly index: number
-  consider(): void
+  saveIfDue(): void
   /** @returns its index. @throws {UnavailableError} the disk is full: nothing was lost. */
   save(): Promise<number>
   send(to: MemberId, term: number): void
-  receive(from: MemberId, open: Channel): void
+  receive(from: MemberId, link: Channel): void
   install(mark: SnapshotMark): void
   stop(): void
 }
 
-export function snapshotting(options: SnapshottingOptions): Snapshotting {
+export function createSnapshotManager(options: SnapshotManagerOptions): SnapshotManager {
   const { runtime, observer, machine, storage, applier, push } = options
   const { keepEntries, snapshotEveryBytes, snapshotEveryEntries } = options.limits
   const ending = new AbortController()
-  const talks = new Set<Channel>()
+  const transfers = new Set<Channel>()
   const incoming = new WeakSet<Channel>()
   let index = storage.restored.snapshot.index
   let saving: Promise<number> | undefined
   /** The last one that came, until it is adopted or abandoned. */
-  let received: Received | undefined
+  let received: ReceivedSnapshot | undefined
   let receiving: Promise<void> | undefined
   let installing = false
   let retryAtIndex = 0
@@ -64,7 +68,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
   async function saveNow(): Promise<number> {
     const mark = options.markAt(applier.index)
     if (mark === undefined || mark.index <= index) return index
-    applier.counted()
+    applier.resetBytes()
     await storage.saveSnapshot(mark, machine.snapshot())
     index = mark.index
     const keepFrom = Math.max(1, Math.min(mark.index + 1, mark.index + 1 - keepEntries))
@@ -83,7 +87,7 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
     return saving
   }
 
-  function consider(): void {
+  function saveIfDue(): void {
     const due = applier.index - index >= snapshotEveryEntries || applier.bytes >= snapshotEveryBytes
     if (!due || saving !== undefined || installing || applier.index < retryAtIndex) return
     runtime.tasks.spawn('raft-snapshot', async () => {
@@ -103,70 +107,77 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
 
   function send(to: MemberId, term: number): void {
     runtime.tasks.spawn('raft-snapshot-send', async () => {
-      let open: Channel | undefined
+      let link: Channel | undefined
       let sentIndex = 0
       try {
         const snapshot = await storage.readSnapshot()
         if (snapshot === undefined) throw new UnavailableError('there is no snapshot to send')
         sentIndex = snapshot.mark.index
         try {
-          open = await options.transport().openSnapshot(to, ending.signal)
-          talks.add(open)
-          await sendSnapshot(runtime.timers, open, snapshot, term, options.silentMs)
+          link = await options.transport().openSnapshot(to, ending.signal)
+          transfers.add(link)
+          await sendSnapshot(runtime.timers, link, snapshot, term, options.silentMs)
         } finally {
           await snapshot.close()
         }
         observer.event('raftSnapshotSent', { to, index: sentIndex })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: true })
       } catch (error) {
-        open?.close(asError(error))
+        link?.close(asError(error))
         observer.event('raftSnapshotNotSent', { to, reason: asError(error).message })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: false })
       } finally {
-        if (open !== undefined) talks.delete(open)
+        if (link !== undefined) transfers.delete(link)
       }
     })
   }
 
   /** A new transfer cancels earlier ones, because it comes from the current leader. */
-  function receive(from: MemberId, open: Channel): void {
-    for (const other of talks) if (incoming.has(other)) other.close(superseded())
-    talks.add(open)
-    incoming.add(open)
+  function receive(from: MemberId, link: Channel): void {
+    for (const other of transfers) if (incoming.has(other)) other.close(supersededError())
+    transfers.add(link)
+    incoming.add(link)
     const before = receiving ?? Promise.resolve()
-    receiving = before.then(() => receiveOne(from, open))
-    const mine = receiving
-    runtime.tasks.spawn('raft-snapshot-receive', () => mine)
+    receiving = before.then(() => receiveOne(from, link))
+    const task = receiving
+    runtime.tasks.spawn('raft-snapshot-receive', () => task)
   }
 
-  async function receiveOne(from: MemberId, open: Channel): Promise<void> {
+  async function receiveOne(from: MemberId, link: Channel): Promise<void> {
     try {
-      if (open.over || ending.signal.aborted) return
+      if (link.over || ending.signal.aborted) return
       const isWanted = (mark: SnapshotMark): boolean => {
-        const known = Math.max(applier.index, index, received?.offer.mark.index ?? 0)
-        return !installing && mark.index > known
+        const newestIndex = Math.max(applier.index, index, received?.offer.mark.index ?? 0)
+        return !installing && mark.index > newestIndex
       }
-      const came = await receiveSnapshot(runtime.timers, open, storage, isWanted, options.silentMs)
-      if (came === undefined || ending.signal.aborted) return
+      const snapshot = await receiveSnapshot(
+        runtime.timers,
+        link,
+        storage,
+        isWanted,
+        options.silentMs,
+      )
+      if (snapshot === undefined || ending.signal.aborted) return
       await received?.receiver.abandon()
-      received = came
-      const { term, mark } = came.offer
+      received = snapshot
+      const { term, mark } = snapshot.offer
       push({ kind: 'snapshot-received', from, term, mark })
     } catch (error) {
-      open.close(asError(error))
+      link.close(asError(error))
       observer.event('raftSnapshotNotReceived', { from, reason: asError(error).message })
     } finally {
-      talks.delete(open)
+      transfers.delete(link)
     }
   }
 
-  async function putInPlace(mark: SnapshotMark): Promise<void> {
-    const came = received
+  async function installReceived(mark: SnapshotMark): Promise<void> {
+    const snapshot = received
     received = undefined
     // An older local snapshot must finish first, so that it cannot replace the newer one.
     await saving?.catch(() => {})
-    if (came?.offer.mark.index !== mark.index) throw new Error(`no snapshot at ${mark.index} came`)
-    await came.receiver.adopt()
+    if (snapshot?.offer.mark.index !== mark.index)
+      throw new Error(`no snapshot at ${mark.index} came`)
+    await snapshot.receiver.adopt()
     await storage.resetLog(mark)
     const stored = await storage.readSnapshot()
     if (stored?.mark.index !== mark.index) throw new Error(`no snapshot at ${mark.index} is stored`)
@@ -184,21 +195,21 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
     get index() {
       return index
     },
-    consider,
+    saveIfDue,
     save,
     send,
     receive,
     install(mark) {
       installing = true
-      options.writer.job(() => putInPlace(mark))
+      options.writer.job(() => installReceived(mark))
     },
     stop() {
       ending.abort()
-      for (const open of talks) open.close(superseded())
+      for (const link of transfers) link.close(supersededError())
     },
   }
 }
 
-function superseded(): Error {
+function supersededError(): Error {
   return new UnavailableError('the talk was given up')
 }

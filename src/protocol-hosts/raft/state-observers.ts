@@ -14,13 +14,13 @@ import type { RaftHostStatus } from './contract.ts'
 import type { PendingProposals } from './pending-proposals.ts'
 import type { PendingReads } from './pending-reads.ts'
 
-export interface Notices {
-  look(): void
+export interface StateObservers {
+  afterTick(): void
   add(changed: (status: RaftHostStatus) => void): () => void
   stop(): void
 }
 
-export interface NoticeOptions {
+export interface StateObserverOptions {
   readonly state: RaftState
   readonly runtime: Runtime
   readonly observer: Observer
@@ -29,13 +29,13 @@ export interface NoticeOptions {
   status(): RaftHostStatus
 }
 
-export function notices(options: NoticeOptions): Notices {
+export function stateObservers(options: StateObserverOptions): StateObservers {
   const { state, runtime, observer, proposals, reads, status } = options
   const observers = subscribers<RaftHostStatus>()
   let seen = { role: state.role, term: -1, leader: state.leader, configuration: -1 }
   let retry: Timer | undefined
 
-  function askAgain(): void {
+  function retryParked(): void {
     retry?.cancel()
     retry = undefined
     if (state.leader === undefined) return
@@ -44,15 +44,15 @@ export function notices(options: NoticeOptions): Notices {
   }
 
   return {
-    look() {
+    afterTick() {
       const { role, term, leader } = state
       const configuration = state.configurations.at(-1)?.index ?? 0
       const newLeader = leader !== seen.leader || term !== seen.term
       const changed = newLeader || role !== seen.role || configuration !== seen.configuration
       seen = { role, term, leader, configuration }
-      if (newLeader && leader !== undefined) askAgain()
+      if (newLeader && leader !== undefined) retryParked()
       if (proposals.waitsForLeader || reads.waitsForLeader) {
-        retry ??= runtime.timers.schedule(state.settings.heartbeatMs, askAgain)
+        retry ??= runtime.timers.schedule(state.settings.heartbeatMs, retryParked)
       }
       if (!changed) return
       runtime.probe.note('raft-role', { role, term, ...(leader === undefined ? {} : { leader }) })
@@ -60,9 +60,9 @@ export function notices(options: NoticeOptions): Notices {
       observers.notify(status())
     },
     add: (changed) =>
-      observers.add((news) =>
+      observers.add((current) =>
         guardedCall(
-          () => changed(news),
+          () => changed(current),
           (error) =>
             observer.event('taskFailed', {
               task: 'listener of a Raft member',

@@ -46,7 +46,7 @@ export interface RecordHeader {
 }
 
 /** The location of a record, which its checksum covers. */
-export interface Place {
+export interface RecordLocation {
   /** 16 bytes. */
   readonly logId: Uint8Array
   readonly segment: number
@@ -108,7 +108,7 @@ export function encodeRecord(
   position: number,
   header: Pick<RecordHeader, 'kind' | 'sequence' | 'durable' | 'chain'>,
   payload: Uint8Array,
-  place: Place,
+  location: RecordLocation,
 ): number {
   const bytes = target.subarray(position, position + recordHeaderBytes)
   const view = viewOf(bytes)
@@ -117,20 +117,23 @@ export function encodeRecord(
   view.setUint32(12, header.chain, true)
   setNumber(view, 16, header.sequence)
   setNumber(view, 24, header.durable)
-  const crc = checksumAt(bytes, place)
+  const crc = checksumAt(bytes, location)
   view.setUint32(0, crc, true)
   target.set(payload, position + recordHeaderBytes)
   return crc
 }
 
 /** @returns `undefined` if no record was ever written at this place in this form. */
-export function decodeRecordHeader(bytes: Uint8Array, place: Place): RecordHeader | undefined {
+export function decodeRecordHeader(
+  bytes: Uint8Array,
+  location: RecordLocation,
+): RecordHeader | undefined {
   if (bytes.length < recordHeaderBytes) return undefined
   const view = viewOf(bytes)
   const crc = view.getUint32(0, true)
   const kindAndLength = view.getUint32(8, true)
   const kind = kinds[Math.floor(kindAndLength / lengthLimit)]
-  if (kind === undefined || crc !== checksumAt(bytes, place)) return undefined
+  if (kind === undefined || crc !== checksumAt(bytes, location)) return undefined
   return {
     kind,
     length: kindAndLength % lengthLimit,
@@ -146,14 +149,14 @@ const seeds = new WeakMap<Uint8Array, number>()
 const placeBytes = new Uint8Array(16)
 const placeView = new DataView(placeBytes.buffer)
 
-function checksumAt(bytes: Uint8Array, place: Place): number {
-  let seed = seeds.get(place.logId)
+function checksumAt(bytes: Uint8Array, location: RecordLocation): number {
+  let seed = seeds.get(location.logId)
   if (seed === undefined) {
-    seed = crc32c(place.logId)
-    seeds.set(place.logId, seed)
+    seed = crc32c(location.logId)
+    seeds.set(location.logId, seed)
   }
-  setNumber(placeView, 0, place.segment)
-  setNumber(placeView, 8, place.offset)
+  setNumber(placeView, 0, location.segment)
+  setNumber(placeView, 8, location.offset)
   return crc32c(bytes.subarray(4, recordHeaderBytes), crc32c(placeBytes, seed))
 }
 

@@ -12,7 +12,7 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import type { LogOptions, WriteAheadLog } from './contract.ts'
 import { encodeRecord, payloadBytesMax, type RecordKind, recordBytes } from './format.ts'
-import { newSegment, segmentPath, type Tail } from './new-segment.ts'
+import { createSegment, segmentPath, type Tail } from './new-segment.ts'
 import { recoverLog } from './recovery.ts'
 
 /**
@@ -27,10 +27,10 @@ export async function openLog(disk: Disk, options: LogOptions): Promise<WriteAhe
   await disk.makeDirectory(folder)
   // Names seen here may not be durable yet, and from now on they are relied upon.
   await disk.syncDirectory(folder)
-  const found = await recoverLog(disk, options, logId)
+  const recovered = await recoverLog(disk, options, logId)
   const tail =
-    found?.tail ??
-    (await newSegment(disk, {
+    recovered?.tail ??
+    (await createSegment(disk, {
       folder,
       logId,
       segment: 1,
@@ -38,7 +38,7 @@ export async function openLog(disk: Disk, options: LogOptions): Promise<WriteAhe
       chain: 0,
       opening: options.opening(),
     }))
-  const sizes = found?.sizes ?? new Map([[tail.segment, tail.position]])
+  const sizes = recovered?.sizes ?? new Map([[tail.segment, tail.position]])
   return writableLog(disk, { ...options, segmentBytes }, logId, tail, sizes)
 }
 
@@ -55,11 +55,11 @@ function writableLog(
   let durable = end.sequence - 1
   let failure: OutcomeUnknownError | undefined
   let closed = false
-  let turn: Promise<unknown> = Promise.resolve()
+  let lastOperation: Promise<unknown> = Promise.resolve()
 
-  function inTurn(work: () => Promise<void>): Promise<void> {
-    const done = turn.then(work)
-    turn = done.catch(() => undefined)
+  function serialize(work: () => Promise<void>): Promise<void> {
+    const done = lastOperation.then(work)
+    lastOperation = done.catch(() => undefined)
     return done
   }
 
@@ -69,7 +69,7 @@ function writableLog(
     throw new UnavailableError(`${folder}: the log has failed before`, { cause: failure })
   }
 
-  function failed(what: string, cause: unknown): OutcomeUnknownError {
+  function markFailed(what: string, cause: unknown): OutcomeUnknownError {
     failure = new OutcomeUnknownError(`${folder}: ${what}; open the log again`, { cause })
     return failure
   }
@@ -96,7 +96,7 @@ function writableLog(
     try {
       await tail.file.writeAt(tail.position, group)
     } catch (cause) {
-      if (outcomeOf(cause) !== 'not-applied') await takeBack(cause)
+      if (outcomeOf(cause) !== 'not-applied') await rollBack(cause)
       throw new UnavailableError(`${folder}: nothing was written`, { cause })
     }
     const { position, sequence } = tail
@@ -105,12 +105,12 @@ function writableLog(
   }
 
   /** Truncates a partly written group. If that fails, the log has failed. */
-  async function takeBack(error: unknown): Promise<void> {
+  async function rollBack(error: unknown): Promise<void> {
     try {
       await tail.file.truncate(tail.position)
       await tail.file.sync()
     } catch {
-      throw failed('a write failed and could not be taken back', error)
+      throw markFailed('a write failed and could not be taken back', error)
     }
     durable = tail.sequence - 1
   }
@@ -120,7 +120,7 @@ function writableLog(
     try {
       await tail.file.sync()
     } catch (cause) {
-      throw failed('a sync failed, and what it covered may or may not be durable', cause)
+      throw markFailed('a sync failed, and what it covered may or may not be durable', cause)
     }
     durable = tail.sequence - 1
   }
@@ -132,10 +132,10 @@ function writableLog(
     const segment = tail.segment + 1
     const opening = options.opening()
     try {
-      tail = await newSegment(disk, { folder, logId, segment, sequence, chain, opening })
+      tail = await createSegment(disk, { folder, logId, segment, sequence, chain, opening })
     } catch (cause) {
       if (outcomeOf(cause) === 'not-applied') throw cause
-      throw failed('a new segment may or may not be there', cause)
+      throw markFailed('a new segment may or may not be there', cause)
     }
     sizes.set(segment, tail.position)
     durable = tail.sequence - 1
@@ -169,15 +169,15 @@ function writableLog(
   }
 
   return {
-    append: (records, { sync }) => inTurn(() => append(records, sync)),
+    append: (records, { sync }) => serialize(() => append(records, sync)),
     segment: () => tail.segment,
-    removeBefore: (segment) => inTurn(() => removeBefore(segment)),
+    removeBefore: (segment) => serialize(() => removeBefore(segment)),
     sizeBytes: () => [...sizes.values()].reduce((sum, size) => sum + size, 0),
-    close: () => inTurn(close),
+    close: () => serialize(close),
   }
 }
 
-interface GroupPlace {
+interface GroupContext {
   readonly tail: Tail
   readonly logId: Uint8Array
   readonly durable: number
@@ -188,13 +188,13 @@ function encodeGroup(
   group: Uint8Array,
   kind: RecordKind,
   records: readonly Uint8Array[],
-  { tail, logId, durable }: GroupPlace,
+  { tail, logId, durable }: GroupContext,
 ): number {
   let { sequence, chain } = tail
   let at = 0
   for (const payload of records) {
-    const place = { logId, segment: tail.segment, offset: tail.position + at }
-    chain = encodeRecord(group, at, { kind, sequence, durable, chain }, payload, place)
+    const location = { logId, segment: tail.segment, offset: tail.position + at }
+    chain = encodeRecord(group, at, { kind, sequence, durable, chain }, payload, location)
     at += recordBytes(payload.length)
     sequence++
   }

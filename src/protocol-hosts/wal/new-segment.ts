@@ -19,7 +19,7 @@ export interface Tail {
   readonly chain: number
 }
 
-export interface NewSegment {
+export interface SegmentOptions {
   readonly folder: string
   readonly logId: Uint8Array
   readonly segment: number
@@ -33,11 +33,11 @@ export interface NewSegment {
  * @throws {UnavailableError} no space: there is no such segment.
  * @throws {OutcomeUnknownError} there may be one.
  */
-export async function newSegment(disk: Disk, wanted: NewSegment): Promise<Tail> {
-  const { folder, segment } = wanted
+export async function createSegment(disk: Disk, options: SegmentOptions): Promise<Tail> {
+  const { folder, segment } = options
   const path = segmentPath(folder, segment)
   const file = await disk.open(path, 'create')
-  const { bytes, chain } = firstBytes(wanted)
+  const { bytes, chain } = firstBytes(options)
   try {
     await file.truncate(0)
     await file.writeAt(0, bytes)
@@ -53,18 +53,21 @@ export async function newSegment(disk: Disk, wanted: NewSegment): Promise<Tail> 
     throw new OutcomeUnknownError(`${path} may or may not be durable`, { cause })
   }
   const start = bytes.length
-  return { segment, file, start, position: start, sequence: wanted.sequence + 1, chain }
+  return { segment, file, start, position: start, sequence: options.sequence + 1, chain }
 }
 
-function firstBytes(wanted: NewSegment): { readonly bytes: Uint8Array; readonly chain: number } {
-  const { logId, segment, sequence, chain, opening } = wanted
+function firstBytes(options: SegmentOptions): {
+  readonly bytes: Uint8Array
+  readonly chain: number
+} {
+  const { logId, segment, sequence, chain, opening } = options
   const offset = segmentHeaderBytes
   const bytes = new Uint8Array(offset + recordBytes(opening.length))
   bytes.set(encodeSegmentHeader({ segment, firstSequence: sequence, chain }, logId))
   // The segment before was synced to its last byte.
   const fields = { kind: 'opening', sequence, durable: sequence - 1, chain } as const
-  const place = { logId, segment, offset }
-  return { bytes, chain: encodeRecord(bytes, offset, fields, opening, place) }
+  const location = { logId, segment, offset }
+  return { bytes, chain: encodeRecord(bytes, offset, fields, opening, location) }
 }
 
 async function discard(disk: Disk, folder: string, path: string, file: DiskFile): Promise<void> {

@@ -8,8 +8,8 @@ import { CorruptDataError } from '../../errors.ts'
 import type { Disk, DiskFile } from '../../runtime/disk.ts'
 import type { LogOptions } from './contract.ts'
 import { segmentPath, type Tail } from './new-segment.ts'
-import { type Expected, type SegmentReader, segmentReader } from './segment-reader.ts'
-import { proofBehind } from './torn-tail.ts'
+import { type ExpectedRecord, type SegmentReader, segmentReader } from './segment-reader.ts'
+import { findDurabilityProof } from './torn-tail.ts'
 
 export interface RecoveredLog {
   /** The size of each segment, in order. */
@@ -17,7 +17,7 @@ export interface RecoveredLog {
   readonly tail: Tail
 }
 
-interface Folder {
+interface RecoveryContext {
   readonly disk: Disk
   readonly options: LogOptions
   readonly logId: Uint8Array
@@ -29,41 +29,41 @@ export async function recoverLog(
   options: LogOptions,
   logId: Uint8Array,
 ): Promise<RecoveredLog | undefined> {
-  const where: Folder = { disk, options, logId }
+  const context: RecoveryContext = { disk, options, logId }
   const { folder, mustExist } = options
-  const numbers = await segmentsIn(disk, folder)
+  const numbers = await listSegments(disk, folder)
   const last = numbers.at(-1)
   if (last === undefined) {
     if (!mustExist) return undefined
     throw new CorruptDataError(`${folder}: the log is gone; all its segments are missing`)
   }
   const sizes = new Map<number, number>()
-  let end: Expected | undefined = numbers[0] === 1 ? { sequence: 1, chain: 0 } : undefined
+  let end: ExpectedRecord | undefined = numbers[0] === 1 ? { sequence: 1, chain: 0 } : undefined
   for (const segment of numbers.slice(0, -1)) {
-    const sealed = await readSealed(where, segment, end)
+    const sealed = await readSealed(context, segment, end)
     sizes.set(segment, sealed.sizeBytes)
     end = sealed.end
   }
-  const tail = await readLast(where, last, end)
+  const tail = await readLast(context, last, end)
   if (tail !== undefined) {
     sizes.set(last, tail.position)
     return { sizes, tail }
   }
   if (sizes.size === 0 && (mustExist || last !== 1)) {
-    throw damaged(segmentPath(folder, last), 0, 'it is the first segment, and not whole')
+    throw corruptionError(segmentPath(folder, last), 0, 'it is the first segment, and not whole')
   }
   // A crash interrupted the creation of this segment, so it holds no acknowledged record.
   await disk.remove(segmentPath(folder, last))
   await disk.syncDirectory(folder)
-  return sizes.size === 0 ? undefined : { sizes, tail: await reopened(where, last - 1) }
+  return sizes.size === 0 ? undefined : { sizes, tail: await reopenSealed(context, last - 1) }
 }
 
 /** A segment with another after it was synced to its last byte before that one was begun. */
 async function readSealed(
-  { disk, options, logId }: Folder,
+  { disk, options, logId }: RecoveryContext,
   segment: number,
-  after: Expected | undefined,
-): Promise<{ readonly sizeBytes: number; readonly end: Expected }> {
+  after: ExpectedRecord | undefined,
+): Promise<{ readonly sizeBytes: number; readonly end: ExpectedRecord }> {
   const path = segmentPath(options.folder, segment)
   const file = await disk.open(path, 'read')
   try {
@@ -73,7 +73,7 @@ async function readSealed(
     if (read !== undefined && at === reader.sizeBytes) {
       return { sizeBytes: reader.sizeBytes, end: reader.expected() }
     }
-    throw damaged(path, at, 'the next segment was begun when it was whole')
+    throw corruptionError(path, at, 'the next segment was begun when it was whole')
   } finally {
     await file.close()
   }
@@ -81,9 +81,9 @@ async function readSealed(
 
 /** @returns `undefined` if it holds nothing at all, and never did. */
 async function readLast(
-  { disk, options, logId }: Folder,
+  { disk, options, logId }: RecoveryContext,
   segment: number,
-  after: Expected | undefined,
+  after: ExpectedRecord | undefined,
 ): Promise<Tail | undefined> {
   const path = segmentPath(options.folder, segment)
   const file = await disk.open(path, 'update')
@@ -93,14 +93,14 @@ async function readLast(
     const read = await readRecords(reader, after, options.replay, path)
     const offset = read === undefined ? 0 : reader.position()
     const expected = read === undefined ? after : reader.expected()
-    if (expected === undefined) throw damaged(path, 0, 'it is the first segment left')
-    const place = { logId, segment, offset }
-    const proof = await proofBehind(file, reader.sizeBytes, place, expected.sequence)
+    if (expected === undefined) throw corruptionError(path, 0, 'it is the first segment left')
+    const location = { logId, segment, offset }
+    const proof = await findDurabilityProof(file, reader.sizeBytes, location, expected.sequence)
     if (proof !== undefined) {
-      throw damaged(path, offset, `it was whole when what stands at ${proof} was written`)
+      throw corruptionError(path, offset, `it was whole when what stands at ${proof} was written`)
     }
     if (read === undefined) return undefined
-    await settle(file, reader, read.unprovenFrom)
+    await rewriteTail(file, reader, read.unprovenFrom)
     tail = { segment, file, start: read.start, position: offset, ...expected }
     return tail
   } finally {
@@ -109,14 +109,17 @@ async function readLast(
 }
 
 /** The segment before one that was never finished: whole, and synced before that one was begun. */
-async function reopened({ disk, options, logId }: Folder, segment: number): Promise<Tail> {
+async function reopenSealed(
+  { disk, options, logId }: RecoveryContext,
+  segment: number,
+): Promise<Tail> {
   const file = await disk.open(segmentPath(options.folder, segment), 'update')
   const reader = await segmentReader(file, logId, segment)
   while ((await reader.next()) !== undefined);
   return { segment, file, start: 0, position: reader.position(), ...reader.expected() }
 }
 
-interface ReadRecords {
+interface ReplayResult {
   /** The offset after the opening record. */
   readonly start: number
   /** Where the first record stands that nothing proves durable; 0 if it is the opening. */
@@ -126,10 +129,10 @@ interface ReadRecords {
 /** @returns `undefined` if there is no header or no opening that fits. */
 async function readRecords(
   reader: SegmentReader,
-  after: Expected | undefined,
+  after: ExpectedRecord | undefined,
   replay: LogOptions['replay'],
   path: string,
-): Promise<ReadRecords | undefined> {
+): Promise<ReplayResult | undefined> {
   const { sequence, chain } = reader.expected()
   if (reader.header === undefined) return undefined
   if (after !== undefined && (after.sequence !== sequence || after.chain !== chain)) {
@@ -141,12 +144,12 @@ async function readRecords(
   for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
     const { header, payload, position } = record
     if ((header.kind === 'opening') !== (start === 0)) {
-      throw damaged(path, position, 'an opening is the first record, and no other')
+      throw corruptionError(path, position, 'an opening is the first record, and no other')
     }
     if (header.kind !== 'mark') replay({ kind: header.kind, payload, segment: reader.segment })
     if (header.durable > durable) {
       durable = header.durable
-      unproven = unproven.filter((one) => one.sequence > durable)
+      unproven = unproven.filter((entry) => entry.sequence > durable)
     }
     unproven.push({ sequence: header.sequence, position: start === 0 ? 0 : position })
     if (start === 0) start = reader.position()
@@ -158,7 +161,7 @@ async function readRecords(
 const copyBytes = 1_048_576
 
 /** See the top of this file. */
-async function settle(file: DiskFile, reader: SegmentReader, from: number): Promise<void> {
+async function rewriteTail(file: DiskFile, reader: SegmentReader, from: number): Promise<void> {
   const end = reader.position()
   if (reader.sizeBytes > end) await file.truncate(end)
   for (let at = from; at < end; at += copyBytes) {
@@ -167,7 +170,7 @@ async function settle(file: DiskFile, reader: SegmentReader, from: number): Prom
   await file.sync()
 }
 
-async function segmentsIn(disk: Disk, folder: string): Promise<readonly number[]> {
+async function listSegments(disk: Disk, folder: string): Promise<readonly number[]> {
   const numbers = (await disk.list(folder))
     .filter((name) => /^\d{16}\.log$/.test(name))
     .map((name) => Number(name.slice(0, 16)))
@@ -179,9 +182,9 @@ async function segmentsIn(disk: Disk, folder: string): Promise<readonly number[]
   return numbers
 }
 
-function damaged(path: string, offset: number, why: string): CorruptDataError {
+function corruptionError(path: string, offset: number, reason: string): CorruptDataError {
   return new CorruptDataError(
-    `${path} is damaged at byte ${offset}: ${why}. Nothing was changed. Going on without what was ` +
+    `${path} is damaged at byte ${offset}: ${reason}. Nothing was changed. Going on without what was ` +
       'there would break promises: leave this folder alone and restore from the other replicas',
     { details: { path, offset } },
   )

@@ -24,7 +24,7 @@ export interface SegmentReader {
   /** Where `next` will read: after the last record. */
   position(): number
   /** What `chain` of the next record must be, and its sequence. */
-  expected(): Expected
+  expected(): ExpectedRecord
 }
 
 export interface ReadRecord {
@@ -33,12 +33,12 @@ export interface ReadRecord {
   readonly position: number
 }
 
-export interface Expected {
+export interface ExpectedRecord {
   readonly sequence: number
   readonly chain: number
 }
 
-const pieceBytes = 1_048_576
+const chunkBytes = 1_048_576
 
 export async function segmentReader(
   file: DiskFile,
@@ -59,16 +59,16 @@ export async function segmentReader(
     position: () => position,
     expected: () => ({ sequence, chain }),
     async next() {
-      const place = { logId, segment, offset: position }
-      const found = decodeRecordHeader(await window.at(position, recordHeaderBytes), place)
-      if (found === undefined || found.sequence !== sequence || found.chain !== chain) return
-      if (found.length > sizeBytes - position - recordHeaderBytes) return undefined
-      const payload = await window.at(position + recordHeaderBytes, found.length)
-      if (payload.length < found.length || crc32c(payload) !== found.payloadCrc) return undefined
-      const record = { header: found, payload, position }
-      position += recordBytes(found.length)
+      const location = { logId, segment, offset: position }
+      const parsed = decodeRecordHeader(await window.at(position, recordHeaderBytes), location)
+      if (parsed === undefined || parsed.sequence !== sequence || parsed.chain !== chain) return
+      if (parsed.length > sizeBytes - position - recordHeaderBytes) return undefined
+      const payload = await window.at(position + recordHeaderBytes, parsed.length)
+      if (payload.length < parsed.length || crc32c(payload) !== parsed.payloadCrc) return undefined
+      const record = { header: parsed, payload, position }
+      position += recordBytes(parsed.length)
       sequence++
-      chain = found.crc
+      chain = parsed.crc
       return record
     },
   }
@@ -81,16 +81,16 @@ export interface SlidingWindow {
 
 export function slidingWindow(file: DiskFile, sizeBytes: number): SlidingWindow {
   let start = 0
-  let held: Uint8Array = new Uint8Array(0)
+  let buffer: Uint8Array = new Uint8Array(0)
   return {
     async at(position, length) {
       const wanted = Math.max(0, Math.min(length, sizeBytes - position))
-      if (position < start || position + wanted > start + held.length) {
-        const most = Math.max(0, sizeBytes - position)
-        held = await file.readAt(position, Math.min(most, Math.max(wanted, pieceBytes)))
+      if (position < start || position + wanted > start + buffer.length) {
+        const available = Math.max(0, sizeBytes - position)
+        buffer = await file.readAt(position, Math.min(available, Math.max(wanted, chunkBytes)))
         start = position
       }
-      return held.subarray(position - start, position - start + wanted)
+      return buffer.subarray(position - start, position - start + wanted)
     },
   }
 }

@@ -10,39 +10,43 @@
  * The idea is from Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), 3.3.3.
  */
 import type { DiskFile } from '../../runtime/disk.ts'
-import { decodeRecordHeader, type Place, recordHeaderBytes } from './format.ts'
+import { decodeRecordHeader, type RecordLocation, recordHeaderBytes } from './format.ts'
 
-const pieceBytes = 1_048_576
+const chunkBytes = 1_048_576
 
 /**
  * Looks behind `from` for a record that proves `sequence` durable.
  * @returns where it stands, or `undefined`.
  */
-export async function proofBehind(
+export async function findDurabilityProof(
   file: DiskFile,
   sizeBytes: number,
-  from: Place,
+  from: RecordLocation,
   sequence: number,
 ): Promise<number | undefined> {
-  for (let start = from.offset; start < sizeBytes; start += pieceBytes) {
+  for (let start = from.offset; start < sizeBytes; start += chunkBytes) {
     // Pieces overlap, so that a header that lies across two is seen whole.
-    const piece = await file.readAt(start, Math.min(sizeBytes - start, pieceBytes + 24))
-    const offset = proofIn(piece, { ...from, offset: start }, sequence)
+    const chunk = await file.readAt(start, Math.min(sizeBytes - start, chunkBytes + 24))
+    const offset = scanChunk(chunk, { ...from, offset: start }, sequence)
     if (offset !== undefined) return offset
   }
   return undefined
 }
 
-function proofIn(piece: Uint8Array, place: Place, sequence: number): number | undefined {
-  const view = new DataView(piece.buffer, piece.byteOffset, piece.length)
+function scanChunk(
+  chunk: Uint8Array,
+  location: RecordLocation,
+  sequence: number,
+): number | undefined {
+  const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length)
   const number = (at: number): number =>
     view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32
-  for (let at = 0; at + recordHeaderBytes <= piece.length; at += 8) {
+  for (let at = 0; at + recordHeaderBytes <= chunk.length; at += 8) {
     // This cheap test rejects almost every offset before the checksum is computed.
     if (number(at + 24) < sequence || number(at + 16) <= sequence) continue
-    const offset = place.offset + at
-    const header = decodeRecordHeader(piece.subarray(at, at + recordHeaderBytes), {
-      ...place,
+    const offset = location.offset + at
+    const header = decodeRecordHeader(chunk.subarray(at, at + recordHeaderBytes), {
+      ...location,
       offset,
     })
     if (header !== undefined) return offset

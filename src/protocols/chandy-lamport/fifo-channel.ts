@@ -69,7 +69,7 @@ export class FifoChannel<Item> {
   }
 
   /** Whether either end has restarted. */
-  isStranger({ sender, receiver }: Segment<Item>): boolean {
+  isOtherIncarnation({ sender, receiver }: Segment<Item>): boolean {
     return (this.#other ?? sender) !== sender || (receiver ?? this.#own) !== this.#own
   }
 
@@ -95,8 +95,8 @@ export class FifoChannel<Item> {
     if (beginsWaiting) this.retryAtMs = nowMs + this.#retryMs
     const first = this.#acknowledged + this.#sent
     const items = this.#other === null ? [] : this.#unsent()
-    const greets = beginsWaiting && this.#other === null
-    if (items.length === 0 && !greets && !this.#owesAnswer) return undefined
+    const needsHandshake = beginsWaiting && this.#other === null
+    if (items.length === 0 && !needsHandshake && !this.#owesAnswer) return undefined
     this.#owesAnswer = false
     return { sender: this.#own, receiver: this.#other, first, items, received: this.#received }
   }

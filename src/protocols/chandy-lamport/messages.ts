@@ -30,8 +30,8 @@ export type Item = Marker | { readonly kind: 'message'; readonly text: string } 
 /** Every restore begins an epoch, with new channels. */
 export type Epoch = readonly [count: number, incarnation: string]
 
-export const compareEpochs = (one: Epoch, other: Epoch): number =>
-  one[0] - other[0] || Number(one[1] > other[1]) - Number(one[1] < other[1])
+export const compareEpochs = (left: Epoch, right: Epoch): number =>
+  left[0] - right[0] || Number(left[1] > right[1]) - Number(left[1] < right[1])
 
 export type SnapshotMessage = { readonly epoch: Epoch } & (
   | { readonly kind: 'segment'; readonly segment: Segment<Item> }

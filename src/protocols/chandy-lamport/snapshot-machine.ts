@@ -27,7 +27,7 @@ export interface SnapshotMachineOptions {
   readonly application: Application
 }
 
-export interface Unconfirmed {
+export interface UnconfirmedMember {
   readonly member: string
   readonly hasAnswered: boolean
 }
@@ -39,7 +39,7 @@ interface Recording extends LocalSnapshot {
   characters: number
 }
 
-interface Restoring {
+interface PendingRestore {
   readonly number: number
   readonly cut: GlobalSnapshot
   readonly epoch: Epoch
@@ -62,7 +62,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
   readonly #lastSeen = new Map<string, number>()
   readonly #collecting = new Map<number, Map<string, Report>>()
   readonly #broken = new Set<string>()
-  #restoring: Restoring | undefined
+  #restoring: PendingRestore | undefined
   #epoch: Epoch = [0, '']
   #epochCountMax = 0
   #nowMs = 0
@@ -87,7 +87,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     this.#nowMs = nowMs
     const { self } = this.#options
     this.#collecting.set(number, new Map())
-    this.#marker(self, { kind: 'marker', initiator: self, number })
+    this.#onMarker(self, { kind: 'marker', initiator: self, number })
   }
 
   /** Replaces a restore that is under way here. */
@@ -114,7 +114,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
   }
 
   /** The members that have not confirmed all that was sent to them, and still can. */
-  unconfirmed(): readonly Unconfirmed[] {
+  unconfirmed(): readonly UnconfirmedMember[] {
     return [...this.#channels]
       .filter(([member, { isEmpty }]) => !isEmpty && !this.#broken.has(member))
       .map(([member, { other }]) => ({ member, hasAnswered: other !== null }))
@@ -133,9 +133,9 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     requireMessage(message)
     this.#nowMs = nowMs
     if (from !== this.#options.self && !this.#channels.has(from)) return
-    if (message.kind === 'segment') this.#segment(from, message.epoch, message.segment)
-    else if (message.kind === 'restore') this.#restoreHere(from, message.epoch, message.local)
-    else this.#restored(from, message.epoch)
+    if (message.kind === 'segment') this.#onSegment(from, message.epoch, message.segment)
+    else if (message.kind === 'restore') this.#onRestore(from, message.epoch, message.local)
+    else this.#onRestored(from, message.epoch)
   }
 
   tick(nowMs: number): void {
@@ -167,10 +167,10 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     return outputs
   }
 
-  #segment(from: string, epoch: Epoch, segment: Segment<Item>): void {
+  #onSegment(from: string, epoch: Epoch, segment: Segment<Item>): void {
     const channel = this.#channels.get(from)
     if (channel === undefined) return
-    if (channel.isStranger(segment)) {
+    if (channel.isOtherIncarnation(segment)) {
       // The segment was meant for an earlier incarnation, and a restore has since reset the channel.
       const isForOther =
         (segment.receiver ?? this.#options.incarnation) !== this.#options.incarnation
@@ -182,7 +182,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     if (compareEpochs(epoch, this.#epoch) !== 0) return
     for (const item of channel.receive(segment)) {
       if (item.kind === 'message') this.#deliver(from, item.text)
-      else if (item.kind === 'marker') this.#marker(from, item)
+      else if (item.kind === 'marker') this.#onMarker(from, item)
       else this.#collect(from, item)
     }
   }
@@ -197,7 +197,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     this.#options.application.receive(text, from)
   }
 
-  #marker(from: string, marker: Marker): void {
+  #onMarker(from: string, marker: Marker): void {
     const { initiator, number } = marker
     const id = `${number} ${initiator}`
     if (number > (this.#lastSeen.get(initiator) ?? 0)) this.#record(id, marker)
@@ -239,7 +239,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     this.#events.push({ kind: 'done', number, cut })
   }
 
-  #restoreHere(from: string, epoch: Epoch, { state, inFlight }: LocalSnapshot): void {
+  #onRestore(from: string, epoch: Epoch, { state, inFlight }: LocalSnapshot): void {
     const { application } = this.#options
     if (compareEpochs(epoch, this.#epoch) > 0) {
       if (!application.restore(state)) return
@@ -250,7 +250,7 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     this.#send.push({ to: from, message: { kind: 'restored', epoch: this.#epoch } })
   }
 
-  #restored(from: string, epoch: Epoch): void {
+  #onRestored(from: string, epoch: Epoch): void {
     if (this.#restoring === undefined) return
     const { number, cut, missing } = this.#restoring
     const order = compareEpochs(epoch, this.#restoring.epoch)

@@ -23,18 +23,18 @@ function wins(cell: Cell, other: Cell): boolean {
 }
 
 /** Preserves the object identity of local cells that win. */
-export function join(own: readonly Cell[], others: readonly Cell[]): Cell[] {
+export function join(local: readonly Cell[], others: readonly Cell[]): Cell[] {
   const joined: Cell[] = []
   let index = 0
   for (const other of others) {
-    let cell = own[index]
-    for (; cell !== undefined && cell[0] < other[0]; cell = own[++index]) joined.push(cell)
+    let cell = local[index]
+    for (; cell !== undefined && cell[0] < other[0]; cell = local[++index]) joined.push(cell)
     if (cell?.[0] === other[0]) {
       joined.push(wins(other, cell) ? other : cell)
       index += 1
     } else joined.push(other)
   }
-  return index < own.length ? joined.concat(own.slice(index)) : joined
+  return index < local.length ? joined.concat(local.slice(index)) : joined
 }
 
 /** An upper bound for its JSON. */

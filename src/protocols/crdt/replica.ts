@@ -85,13 +85,13 @@ export abstract class Replica {
 
   private put(key: string, incoming: readonly Cell[], bytesMax: number): boolean {
     const before = this.entries.get(key)
-    const own = before?.[1] ?? []
-    let cells = join(own, incoming)
+    const local = before?.[1] ?? []
+    let cells = join(local, incoming)
     if (!cells.every(isLive)) {
       const expiredMs = this.wallMs() - this.retainMs
       cells = cells.filter((cell) => isLive(cell) || (cell[2] as number) > expiredMs)
     }
-    if (cells.length === own.length && cells.every((cell, index) => cell === own[index]))
+    if (cells.length === local.length && cells.every((cell, index) => cell === local[index]))
       return true
     // `slice` drops the array's spare capacity.
     const entry: Entry = [key, cells.slice()]
@@ -104,7 +104,7 @@ export abstract class Replica {
     else this.entries.set(key, after)
     if (cells.every(isLive)) this.deleted.delete(key)
     else this.deleted.add(key)
-    for (const listener of this.listeners) listener(entry, own)
+    for (const listener of this.listeners) listener(entry, local)
     return true
   }
 }

@@ -100,7 +100,7 @@ export class Gossip<State extends Replica = Replica>
   call(except?: ReadonlySet<string>): boolean {
     const others = except ? this.others.filter((peer) => !except.has(peer)) : this.others
     const peer = others[Math.floor(this.settings.random() * others.length)]
-    if (peer !== undefined) this.digest(peer, true)
+    if (peer !== undefined) this.sendDigest(peer, true)
     return peer !== undefined
   }
 
@@ -118,8 +118,8 @@ export class Gossip<State extends Replica = Replica>
     if (refused.length > 0) this.events.push({ kind: 'full', peer })
     const agrees = message.hash === replica.tree.hash
     if (agrees) this.events.push({ kind: 'agreed', peer, phase: message.phase })
-    if (message.kind === 'digest' && message.fromCaller) this.digest(peer, false)
-    else if (!agrees) this.repair(peer, message)
+    if (message.kind === 'digest' && message.fromCaller) this.sendDigest(peer, false)
+    else if (!agrees) this.sendRepair(peer, message)
   }
 
   tick(nowMs: number): void {
@@ -152,23 +152,23 @@ export class Gossip<State extends Replica = Replica>
     }
   }
 
-  private gives(isCaller: boolean): boolean {
+  private sendsEntries(isCaller: boolean): boolean {
     return this.settings.mode !== (isCaller ? 'pull' : 'push')
   }
 
-  private digest(to: string, isCaller: boolean): void {
-    const entries = this.gives(isCaller)
+  private sendDigest(to: string, isCaller: boolean): void {
+    const entries = this.sendsEntries(isCaller)
       ? this.rumors.take(rumorBytesMax, this.others.length + 1)
       : []
     this.post(to, 'digest', isCaller, { entries, compare: [], want: [], roomBytes: 0 })
   }
 
-  private repair(to: string, message: GossipMessage): void {
+  private sendRepair(to: string, message: GossipMessage): void {
     const isCaller = !message.fromCaller
-    const roomBytes = this.gives(isCaller) ? repairBytesMax : 0
+    const roomBytes = this.sendsEntries(isCaller) ? repairBytesMax : 0
     const repair: Repair = { entries: [], compare: [], want: [], roomBytes }
     if (message.kind === 'digest') this.compare(repair, [], message.hash)
-    for (const path of message.want) this.give(repair, path)
+    for (const path of message.want) this.addEntries(repair, path)
     // A random start keeps a persistent difference from using up the size limit in every round.
     const first = Math.floor(this.settings.random() * branches)
     for (const [path, hashes] of message.compare) {
@@ -184,14 +184,14 @@ export class Gossip<State extends Replica = Replica>
   private compare(repair: Repair, path: Path, theirHash: number): void {
     const node = this.replica.tree.at(path)
     if ((node?.hash ?? 0) === theirHash) return
-    if (theirHash === 0) this.give(repair, path)
+    if (theirHash === 0) this.addEntries(repair, path)
     else if (node === undefined || node.count <= smallSubtree || path.length === depth) {
-      this.give(repair, path)
+      this.addEntries(repair, path)
       if (repair.want.length < subtreesMax) repair.want.push(path)
     } else if (repair.compare.length < subtreesMax) repair.compare.push([path, node.childHashes()])
   }
 
-  private give(repair: Repair, path: Path): void {
+  private addEntries(repair: Repair, path: Path): void {
     this.replica.tree.at(path)?.every((entry) => {
       if (repair.roomBytes <= 0) return false
       repair.entries.push(entry)

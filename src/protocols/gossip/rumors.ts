@@ -58,7 +58,7 @@ export class Rumors<Item> {
       items.push(rumor.item)
       rumor.sent += 1
     }
-    if (items.length < queue.length) queue.sort((one, other) => other.sent - one.sent)
+    if (items.length < queue.length) queue.sort((left, right) => right.sent - left.sent)
     const sentMax = lambda * Math.ceil(Math.log10(groupSize + 1))
     while (queue[0] !== undefined && queue[0].sent >= sentMax) queue.shift()
     return items

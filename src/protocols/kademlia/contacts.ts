@@ -15,7 +15,7 @@ export function send(state: State, to: string, id: number, body: KademliaMessage
 }
 
 /** A request to this member itself is answered before the call returns. */
-export function ask(
+export function sendRequest(
   state: State,
   to: string,
   request: Request,
@@ -48,20 +48,20 @@ export function retryRequests(state: State): void {
 export function ping(state: State, address: string, failed?: () => void): void {
   if (state.pinged.has(address)) return
   state.pinged.add(address)
-  ask(state, address, { type: 'ping' }, (reply) => {
+  sendRequest(state, address, { type: 'ping' }, (reply) => {
     state.pinged.delete(address)
     if (reply === undefined) failed?.()
   })
 }
 
-export function heardFrom(state: State, address: string, incarnation: number): void {
+export function updateContact(state: State, address: string, incarnation: number): void {
   const { table, settings, nowMs } = state
   state.silentUntilMs.delete(address)
-  const known = table.contacts.get(address)
-  if (known !== undefined) {
-    if (known.incarnation !== incarnation) repairNear(state, known)
-    known.incarnation = incarnation
-    known.heardAtMs = nowMs
+  const existing = table.contacts.get(address)
+  if (existing !== undefined) {
+    if (existing.incarnation !== incarnation) repairNear(state, existing)
+    existing.incarnation = incarnation
+    existing.heardAtMs = nowMs
     return
   }
   const contact = { address, id: settings.hash(address), incarnation, heardAtMs: nowMs }
@@ -78,9 +78,9 @@ export function heardFrom(state: State, address: string, incarnation: number): v
 }
 
 /** Requests to a member that has left end at once, so that an orderly stop delays no lookup. */
-export function hasLeft(state: State, address: string, incarnation: number): void {
-  const known = state.table.contacts.get(address)
-  if (known !== undefined && known.incarnation !== incarnation) return
+export function onLeave(state: State, address: string, incarnation: number): void {
+  const existing = state.table.contacts.get(address)
+  if (existing !== undefined && existing.incarnation !== incarnation) return
   evict(state, address)
   for (const [id, pending] of [...state.pending]) {
     if (pending.to === address && state.pending.delete(id)) pending.done(undefined)

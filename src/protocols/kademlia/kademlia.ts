@@ -1,11 +1,11 @@
 /**
  * Kademlia as a pure state machine. This file handles the inputs, and `types.ts` states the guarantees.
  */
-import { hasLeft, heardFrom, ping, repairNear, retryRequests, send } from './contacts.ts'
+import { onLeave, ping, repairNear, retryRequests, send, updateContact } from './contacts.ts'
 import type { Kademlia, KademliaMessage, KademliaOptions } from './contract.ts'
 import { probe, probeSeeds, refresh, republish } from './maintenance.ts'
 import { requireMessage } from './message.ts'
-import { type Answer, beginRepairs, read, write } from './replication.ts'
+import { beginRepairs, type OnComplete, read, write } from './replication.ts'
 import type { Member } from './routing-table.ts'
 import { initialState, type State } from './state.ts'
 import { replyTo } from './values.ts'
@@ -25,7 +25,7 @@ export function kademlia(options: KademliaOptions): Kademlia {
   let inFlight = 0
   /** Those that left the list since may be leaving too, and wait for this member. */
   let seedsAtLeave: readonly string[] = []
-  const answer: Answer = (event) => {
+  const complete: OnComplete = (event) => {
     inFlight -= 1
     state.events.push(event)
   }
@@ -59,9 +59,9 @@ export function kademlia(options: KademliaOptions): Kademlia {
           task.dueAtMs = nowMs + Math.ceil(task.everyMs * (1 - settings.random() / 2))
         refresh(state, () => state.events.push({ type: 'joined' }))
       }),
-    get: (nowMs, id, key) => step(nowMs, () => waiting.push(() => read(state, id, key, answer))),
-    set: (nowMs, id, given) =>
-      step(nowMs, () => waiting.push(() => write(state, id, given, answer))),
+    get: (nowMs, id, key) => step(nowMs, () => waiting.push(() => read(state, id, key, complete))),
+    set: (nowMs, id, request) =>
+      step(nowMs, () => waiting.push(() => write(state, id, request, complete))),
     leave: (nowMs) =>
       step(nowMs, () => {
         state.phase = 'leaving'
@@ -125,15 +125,15 @@ function receive(state: State, from: string, message: KademliaMessage): void {
   const { id, incarnation, body } = message
   if (from === state.self.address) return
   if (body.type === 'leave') {
-    hasLeft(state, from, incarnation)
+    onLeave(state, from, incarnation)
   } else if (body.type === 'reply') {
     const pending = state.pending.get(id)
     if (pending?.to !== from) return
     state.pending.delete(id)
-    heardFrom(state, from, incarnation)
+    updateContact(state, from, incarnation)
     pending.done(body)
   } else {
     send(state, from, id, replyTo(state, body))
-    heardFrom(state, from, incarnation)
+    updateContact(state, from, incarnation)
   }
 }

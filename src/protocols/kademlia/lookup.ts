@@ -2,7 +2,7 @@
  * The iterative lookup of Kademlia: it asks the closest members that it knows for closer ones, a few at a time, until
  * the `bucketSize` closest have all answered. Unlike the paper's, it does not end at the first value, which may be old.
  */
-import { ask } from './contacts.ts'
+import { sendRequest } from './contacts.ts'
 import type { Reply, Request } from './contract.ts'
 import { closestOf, insertByDistance, type Member } from './routing-table.ts'
 import type { State } from './state.ts'
@@ -14,7 +14,7 @@ export interface Candidate extends Member {
   reply: Reply | undefined
 }
 
-export interface Found {
+export interface LookupResult {
   /** All who have answered, the closest first. This member is always one of them. */
   readonly answered: readonly Candidate[]
   /** The reply with the newest version. */
@@ -30,7 +30,7 @@ export function lookUp(
   state: State,
   target: number,
   request: Request,
-  done: (found: Found) => void,
+  done: (result: LookupResult) => void,
 ): void {
   const { self, table } = state
   const { bucketSize, parallelism, hash } = state.settings
@@ -41,7 +41,7 @@ export function lookUp(
   let inFlight = 0
   let requests = 0
   let hasMetSilence = false
-  let isOver = false
+  let isDone = false
 
   function consider(address: string, hops: number, id?: number): void {
     if (seen.has(address)) return
@@ -64,8 +64,8 @@ export function lookUp(
     candidate.isAsked = true
     inFlight += 1
     requests += 1
-    ask(state, candidate.address, request, (reply) => {
-      if (isOver) return
+    sendRequest(state, candidate.address, request, (reply) => {
+      if (isDone) return
       inFlight -= 1
       candidate.reply = reply
       if (reply === undefined) discard(candidate)
@@ -92,7 +92,7 @@ export function lookUp(
       index += 1
     }
     if (!isComplete) return
-    isOver = true
+    isDone = true
     const answered = candidates.filter(({ reply }) => reply !== undefined)
     let newest: Reply | undefined
     for (const { reply } of answered) if (isNewer(reply?.version, newest?.version)) newest = reply
@@ -100,10 +100,10 @@ export function lookUp(
   }
 
   // Twice as many as must answer, since some may be dead.
-  const known = table.closest(target, 2 * bucketSize)
+  const initial = table.closest(target, 2 * bucketSize)
   // A refresh asks seeds, too. Members that start together know only their neighbours, and would stay islands.
-  if (known.length < bucketSize || request.type === 'find-node')
-    known.push(...closestOf(state.seeds.values(), target, 2 * bucketSize))
-  for (const { address, id } of known) consider(address, 1, id)
+  if (initial.length < bucketSize || request.type === 'find-node')
+    initial.push(...closestOf(state.seeds.values(), target, 2 * bucketSize))
+  for (const { address, id } of initial) consider(address, 1, id)
   advance()
 }

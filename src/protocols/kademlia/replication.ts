@@ -1,14 +1,14 @@
 /**
  * Replication in Kademlia: reads, writes, and the repairs that keep each value on the `copies` closest members.
  */
-import { ask } from './contacts.ts'
+import { sendRequest } from './contacts.ts'
 import type { Copy, KademliaEvent, Request, Write } from './contract.ts'
-import { type Candidate, type Found, lookUp } from './lookup.ts'
+import { type Candidate, type LookupResult, lookUp } from './lookup.ts'
 import { closestOf } from './routing-table.ts'
 import { randomId, type State, type StoredValue } from './state.ts'
 import { dropValue, isNewer, liveValue } from './values.ts'
 
-export type Answer = (event: KademliaEvent) => void
+export type OnComplete = (event: KademliaEvent) => void
 
 type Target = Pick<Candidate, 'address' | 'reply'>
 
@@ -20,7 +20,7 @@ const fallbacksMax = 256
 function findNewest(
   state: State,
   request: Extract<Request, { key: string }>,
-  done: (found: Found) => void,
+  done: (result: LookupResult) => void,
 ): void {
   const target = state.settings.hash(request.key)
   lookUp(state, target, request, (first) => {
@@ -32,11 +32,11 @@ function findNewest(
   })
 }
 
-export function read(state: State, id: number, key: string, answer: Answer): void {
+export function read(state: State, id: number, key: string, complete: OnComplete): void {
   findNewest(state, { type: 'find-value', key }, ({ answered, newest, requests }) => {
     const closest = answered.slice(0, state.settings.bucketSize).map(({ address }) => address)
     const hops = answered[0]?.hops ?? 0
-    answer({ type: 'got', id, value: newest?.value, closest, hops, requests })
+    complete({ type: 'got', id, value: newest?.value, closest, hops, requests })
   })
 }
 
@@ -44,12 +44,12 @@ export function write(
   state: State,
   id: number,
   { key, value, retainMs, stamp }: Write,
-  answer: Answer,
+  complete: OnComplete,
 ): void {
   const { random } = state.settings
   findNewest(state, { type: 'find-version', key }, ({ answered, newest }) => {
     const version = [Math.max(stamp, (newest?.version?.[0] ?? 0) + 1), randomId(random)] as const
-    place(
+    storeReplicas(
       state,
       answered,
       key,
@@ -58,17 +58,17 @@ export function write(
       (holders, isInDoubt) => {
         // With too few holders, this member is one of them. Another member may have joined since the lookup.
         if (holders.length < state.settings.copies) state.toRepairLater.add(key)
-        answer({ type: 'stored', id, holders, isInDoubt })
+        complete({ type: 'stored', id, holders, isInDoubt })
       },
     )
   })
 }
 
-const takesNothing = ({ leavers, silentUntilMs }: State, address: string): boolean =>
+const isUnavailable = ({ leavers, silentUntilMs }: State, address: string): boolean =>
   leavers.has(address) || silentUntilMs.has(address)
 
 /** Stores on the first `copies` candidates. For each that refuses or is silent, the next one is asked. */
-function place(
+function storeReplicas(
   state: State,
   candidates: readonly Target[],
   key: string,
@@ -84,30 +84,30 @@ function place(
     if (holder !== undefined) holders.push(holder.address)
     if (--unsettled === 0) done(holders, isInDoubt)
   }
-  function placeOne(): void {
+  function storeNext(): void {
     let candidate = candidates[next++]
-    while (candidate && takesNothing(state, candidate.address)) candidate = candidates[next++]
+    while (candidate && isUnavailable(state, candidate.address)) candidate = candidates[next++]
     if (candidate === undefined || hasCopy(candidate)) {
       settle(candidate)
       return
     }
-    ask(state, candidate.address, { type: 'store', key, copy }, (reply) => {
+    sendRequest(state, candidate.address, { type: 'store', key, copy }, (reply) => {
       isInDoubt ||= reply === undefined
       if (reply?.version !== undefined) return settle(candidate)
       if (state.phase === 'leaving' && reply?.isLeaving) state.leavers.add(candidate.address)
-      placeOne()
+      storeNext()
     })
   }
-  for (let count = 0; count < state.settings.copies; count++) placeOne()
+  for (let count = 0; count < state.settings.copies; count++) storeNext()
 }
 
 /** Begins as many of the repairs that wait as may be in flight. */
 export function beginRepairs(state: State): void {
   if (state.toRepair.size === 0 || state.repairsInFlight === repairsInFlightMax) return
   if (state.phase === 'leaving') {
-    const known = [...state.table.contacts.keys(), ...state.seeds.keys()]
+    const peers = [...state.table.contacts.keys(), ...state.seeds.keys()]
     // The whole group stops, and the values end with it.
-    if (known.every((address) => takesNothing(state, address))) state.toRepair.clear()
+    if (peers.every((address) => isUnavailable(state, address))) state.toRepair.clear()
   }
   for (const key of state.toRepair) {
     state.toRepair.delete(key)
@@ -128,9 +128,9 @@ function repair(state: State, key: string, stored: StoredValue): void {
   state.repairsInFlight += 1
   lookUp(state, stored.target, { type: 'find-version', key }, ({ answered }) => {
     const copy = { value, version, retainMs: stored.expiresAtMs - state.nowMs }
-    place(state, answered, key, copy, hasCopy, (holders, isInDoubt) => {
+    storeReplicas(state, answered, key, copy, hasCopy, (holders, isInDoubt) => {
       if (state.phase === 'leaving' && holders.length === 0)
-        return handOverFurther(state, key, stored.target, copy)
+        return handOverToSeeds(state, key, stored.target, copy)
       state.repairsInFlight -= 1
       if (state.phase === 'leaving') return
       const isSurplus = !holders.includes(state.self.address)
@@ -142,8 +142,8 @@ function repair(state: State, key: string, stored: StoredValue): void {
 }
 
 /** When many leave together, a lookup may find only those. Any seed that stays will do: it passes the value on. */
-function handOverFurther(state: State, key: string, target: number, copy: Copy): void {
-  const willing = [...state.seeds.values()].filter(({ address }) => !takesNothing(state, address))
+function handOverToSeeds(state: State, key: string, target: number, copy: Copy): void {
+  const willing = [...state.seeds.values()].filter(({ address }) => !isUnavailable(state, address))
   const targets = closestOf(willing, target, fallbacksMax).map(({ address }) => ({
     address,
     reply: undefined,
@@ -151,5 +151,5 @@ function handOverFurther(state: State, key: string, target: number, copy: Copy):
   const done = (): void => {
     state.repairsInFlight -= 1
   }
-  place(state, targets, key, copy, () => false, done)
+  storeReplicas(state, targets, key, copy, () => false, done)
 }

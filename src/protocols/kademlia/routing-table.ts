@@ -15,9 +15,9 @@ export interface Contact extends Member {
 }
 
 /** A total order on which all members agree: the address decides between equal ids. */
-export function isCloser(target: number, one: Member, other: Member): boolean {
-  if (one.id === other.id) return one.address < other.address
-  return (one.id ^ target) >>> 0 < (other.id ^ target) >>> 0
+export function isCloser(target: number, first: Member, other: Member): boolean {
+  if (first.id === other.id) return first.address < other.address
+  return (first.id ^ target) >>> 0 < (other.id ^ target) >>> 0
 }
 
 /** Inserts into a list that is sorted by distance. */
@@ -67,7 +67,9 @@ export class RoutingTable {
 
   /** Searches the bucket of this id, which must not be empty. */
   leastRecentlyHeard(id: number): Contact {
-    return this.bucketOf(id).reduce((one, other) => (other.heardAtMs < one.heardAtMs ? other : one))
+    return this.bucketOf(id).reduce((first, other) =>
+      other.heardAtMs < first.heardAtMs ? other : first,
+    )
   }
 
   add(contact: Contact): void {
@@ -99,11 +101,11 @@ export class RoutingTable {
   view(): KademliaView['buckets'] {
     return [...this.buckets]
       .filter(([, bucket]) => bucket.length > 0)
-      .sort(([one], [other]) => one - other)
+      .sort(([first], [other]) => first - other)
       .map(([index, bucket]) => ({
         index,
         contacts: bucket
-          .toSorted((one, other) => one.heardAtMs - other.heardAtMs)
+          .toSorted((first, other) => first.heardAtMs - other.heardAtMs)
           .map(({ address }) => address),
       }))
   }

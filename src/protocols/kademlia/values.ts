@@ -5,9 +5,9 @@ import type { Copy, Reply, Request, Version } from './contract.ts'
 import type { State, StoredValue } from './state.ts'
 
 /** Any version is newer than none. */
-export function isNewer(one: Version | undefined, other: Version | undefined): boolean {
-  if (one === undefined || other === undefined) return one !== undefined
-  return one[0] === other[0] ? one[1] > other[1] : one[0] > other[0]
+export function isNewer(version: Version | undefined, other: Version | undefined): boolean {
+  if (version === undefined || other === undefined) return version !== undefined
+  return version[0] === other[0] ? version[1] > other[1] : version[0] > other[0]
 }
 
 export function dropValue(state: State, key: string): void {

@@ -34,7 +34,10 @@ const sessionKeysMax = 10_000
 /** Limits the rate of retransmission, so that retries do not swamp a burst of large writes. */
 const repeatedPerMs = 4_000
 
-export function callerOf(context: Context, answered: (id: number, answer: Answer) => void): Caller {
+export function createCaller(
+  context: Context,
+  onAnswer: (id: number, answer: Answer) => void,
+): Caller {
   const { settings, member, replica } = context
   const { members, incarnation, timeoutMs, retryMs, quorum, keepsSiblings } = settings
   const zero = zeroVector(members.length)
@@ -46,7 +49,7 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
   let preferred = incarnation.charCodeAt(incarnation.length - 1) % members.length
   let dueMs = Infinity
 
-  function needsOf({ consistency, key }: Request): Vector {
+  function requiredPosition({ consistency, key }: Request): Vector {
     if (consistency === 'eventual' || consistency === 'serial') return zero
     return consistency === 'session' ? (byKey.get(key) ?? folded) : position
   }
@@ -67,9 +70,9 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
     else context.send(to, { type: 'ask', call, request, needs, silent, quorum, keepsSiblings })
   }
 
-  function turnTo(pending: Call, target: number): void {
+  function switchTarget(pending: Call, target: number): void {
     pending.target = target
-    pending.silent = pending.silent.filter((one) => one !== target)
+    pending.silent = pending.silent.filter((other) => other !== target)
     pending.turnMs = context.nowMs + timeoutMs / Math.max(4, members.length)
     send(pending)
   }
@@ -77,7 +80,7 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
   function finish({ id, call, request }: Call, answer: Answer): void {
     calls.delete(call)
     if (answer.status === 'ok') remember(request.key, answer.position)
-    answered(id, answer)
+    onAnswer(id, answer)
   }
 
   function giveUp(pending: Call): void {
@@ -98,7 +101,7 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
         id,
         call: `${incarnation}/${id}`,
         request,
-        needs: join(needsOf(request), request.atLeast ?? zero),
+        needs: join(requiredPosition(request), request.atLeast ?? zero),
         endMs: context.nowMs + timeoutMs,
         target: 0,
         silent: [],
@@ -108,7 +111,7 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
       }
       calls.set(pending.call, pending)
       dueMs = Math.min(dueMs, context.nowMs + retryMs)
-      turnTo(pending, firstTarget(request))
+      switchTarget(pending, firstTarget(request))
     },
     cancel(id) {
       const pending = calls.get(`${incarnation}/${id}`)
@@ -124,22 +127,22 @@ export function callerOf(context: Context, answered: (id: number, answer: Answer
       } else if (pending.offer !== undefined) return
       else if (reply.type === 'offer') {
         pending.offer = reply.offer
-        turnTo(pending, sender)
-      } else if (sender === pending.target) turnTo(pending, reply.leader)
+        switchTarget(pending, sender)
+      } else if (sender === pending.target) switchTarget(pending, reply.leader)
     },
     tick() {
       const { nowMs } = context
       if (nowMs < dueMs) return
-      let asked = 0
+      let pendingLength = 0
       for (const { offer, request } of calls.values())
-        if (offer === undefined) asked += request.value?.length ?? 0
-      const askMs = Math.max(retryMs, asked / repeatedPerMs)
+        if (offer === undefined) pendingLength += request.value?.length ?? 0
+      const resendMs = Math.max(retryMs, pendingLength / repeatedPerMs)
       for (const pending of calls.values()) {
-        const waitMs = pending.offer === undefined && pending.request.value ? askMs : retryMs
+        const waitMs = pending.offer === undefined && pending.request.value ? resendMs : retryMs
         if (nowMs >= pending.endMs) giveUp(pending)
         else if (pending.offer === undefined && nowMs >= pending.turnMs) {
           pending.silent = [...pending.silent, pending.target]
-          turnTo(pending, (pending.target + 1) % members.length)
+          switchTarget(pending, (pending.target + 1) % members.length)
         } else if (nowMs >= pending.sentMs + waitMs) send(pending)
       }
       dueMs = calls.size > 0 ? nowMs + retryMs : Infinity

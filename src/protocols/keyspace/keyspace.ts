@@ -4,7 +4,7 @@
  */
 import type { Outgoing } from '../machine.ts'
 import { antiEntropy } from './anti-entropy.ts'
-import { callerOf } from './caller.ts'
+import { createCaller } from './caller.ts'
 import type { Context } from './context.ts'
 import type {
   KeyspaceEvent,
@@ -71,7 +71,7 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
   }
   const others = antiEntropy(context)
   const coordinator = coordinatorOf(context, others)
-  const caller = callerOf(context, (id, { status, values, position, tag, leftMs }) =>
+  const caller = createCaller(context, (id, { status, values, position, tag, leftMs }) =>
     events.push({ type: 'answered', id, status, values, position, tag, leftMs }),
   )
 

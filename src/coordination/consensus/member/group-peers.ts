@@ -13,7 +13,10 @@ import {
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { openPeers } from '../../../primitives/peers/peers.ts'
 import type { Peers } from '../../../primitives/peers/types.ts'
-import { type Waiting, waiting } from '../../../protocol-hosts/raft/cancellable-wait.ts'
+import {
+  type CancellableWait,
+  cancellableWait,
+} from '../../../protocol-hosts/raft/cancellable-wait.ts'
 import type { Definition } from './replica.ts'
 
 export interface MemberDescription {
@@ -76,7 +79,7 @@ export async function openGroupPeers(
   { kind, name }: Definition,
   handlers: Handlers,
 ): Promise<GroupPeers> {
-  const requests = new Map<string, Waiting<unknown>>()
+  const requests = new Map<string, CancellableWait<unknown>>()
   const ports: GroupPeers['ports'] = new Map()
   const peers: Peers<Message> = await openPeers<Message>(node, {
     ...{ kind, name, transport: 'streams' },
@@ -106,7 +109,9 @@ export async function openGroupPeers(
   function request(to: string, change: Change | undefined, timeoutMs: number): Promise<unknown> {
     const id = node.runtime.random.id('consensus-request')
     const timeoutError = () => new OutcomeUnknownError(`"${to}" does not answer`)
-    const wait = waiting(node.runtime, { timeoutMs }, timeoutError, () => requests.delete(id))
+    const wait = cancellableWait(node.runtime, { timeoutMs }, timeoutError, () =>
+      requests.delete(id),
+    )
     requests.set(id, wait)
     peers.send(to, { kind: 'request', id, change })
     return wait.promise

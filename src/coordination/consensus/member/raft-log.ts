@@ -4,7 +4,7 @@
 import { UnavailableError } from '../../../errors.ts'
 import { advertisedAddress } from '../../../primitives/registration/advertised-address.ts'
 import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
-import { raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
+import { startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import { memberNetwork } from '../../../protocol-hosts/raft/transport/member-network.ts'
 import { joined } from '../../../protocols/paxos/multi-decree/catch-up.ts'
 import type { Network } from '../../../runtime/network.ts'
@@ -23,7 +23,7 @@ export async function openRaftLog(options: LogOptions): Promise<ReplicatedLog> {
   const addresses = Object.fromEntries(voters.map((voter) => [voter, voter]))
   const { network, port } = networkByName(options)
   const marker = createGroupMarker(options)
-  const host = await raftHostOf(
+  const host = await startRaftHost(
     {
       ...{ id, folder, clusterId: groupId, listen: id, advertise: id },
       runtime: { ...node.runtime, network },

@@ -6,7 +6,12 @@ import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import { encodeMark } from '../../../protocols/raft/log/entry-codec.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
-import { blockBytes, checkBlock, damagedSnapshot, idOf } from './storage-snapshot-format.ts'
+import {
+  blockBytes,
+  checkBlock,
+  damagedSnapshot,
+  parseSnapshotId,
+} from './storage-snapshot-format.ts'
 import { checkOpenSnapshot, snapshotPath } from './storage-snapshots.ts'
 
 export interface IncomingFile {
@@ -17,14 +22,14 @@ export interface IncomingFile {
   /** Starts an epoch for a new sender. Calls with an earlier epoch are rejected. */
   takeOver(): number
   /** @throws {CorruptDataError} it does not fit; the file is gone, and the next attempt begins anew. */
-  accept(turn: number, position: number, bytes: Uint8Array): Promise<void>
+  accept(epoch: number, position: number, bytes: Uint8Array): Promise<void>
   /** Checks all, syncs it, and names it `.received`. @throws {CorruptDataError} and the file is gone. */
-  finish(turn: number, sizeBytes: number): Promise<void>
+  finish(epoch: number, sizeBytes: number): Promise<void>
   /**
    * Hands the finished file to the caller.
    * @returns Its path.
    */
-  release(turn: number): Promise<string>
+  release(epoch: number): Promise<string>
   /** Removes it, unless it was released. */
   drop(): Promise<void>
 }
@@ -43,10 +48,10 @@ export async function incomingFile(
   await file.truncate(0)
   let id: Uint8Array | undefined
   let blocks = 0
-  let waiting = new Uint8Array(blockBytes)
-  let waitingLength = 0
+  let partial = new Uint8Array(blockBytes)
+  let partialLength = 0
   let state: 'open' | 'finished' | 'gone' = 'open'
-  let turn = 0
+  let epoch = 0
 
   async function drop(): Promise<void> {
     if (state === 'gone') return
@@ -56,13 +61,13 @@ export async function incomingFile(
     await disk.remove(last)
   }
 
-  function requireTurn(asked: number, wanted: typeof state): void {
-    if (state === wanted && asked === turn) return
-    const why = asked === turn ? `it is ${state}` : 'another sender has taken over'
+  function requireEpoch(senderEpoch: number, wanted: typeof state): void {
+    if (state === wanted && senderEpoch === epoch) return
+    const why = senderEpoch === epoch ? `it is ${state}` : 'another sender has taken over'
     throw new InvalidArgumentError(`${path} takes no more: ${why}`)
   }
 
-  async function orDrop(work: () => Promise<void>): Promise<void> {
+  async function dropOnError(work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {
@@ -71,33 +76,33 @@ export async function incomingFile(
     }
   }
 
-  async function keep(block: Uint8Array): Promise<void> {
-    if (id === undefined) id = idOf(block, path)
+  async function writeBlock(block: Uint8Array): Promise<void> {
+    if (id === undefined) id = parseSnapshotId(block, path)
     else checkBlock(block, id, blocks, path)
     await file.writeAt(blocks * blockBytes, block)
     blocks++
   }
 
-  async function take(bytes: Uint8Array): Promise<void> {
+  async function append(bytes: Uint8Array): Promise<void> {
     for (let done = 0; done < bytes.length; ) {
-      const part = bytes.subarray(done, done + blockBytes - waitingLength)
-      waiting.set(part, waitingLength)
-      waitingLength += part.length
+      const part = bytes.subarray(done, done + blockBytes - partialLength)
+      partial.set(part, partialLength)
+      partialLength += part.length
       done += part.length
-      if (waitingLength < blockBytes) continue
-      await keep(waiting)
-      waiting = new Uint8Array(blockBytes)
-      waitingLength = 0
+      if (partialLength < blockBytes) continue
+      await writeBlock(partial)
+      partial = new Uint8Array(blockBytes)
+      partialLength = 0
     }
   }
 
-  async function settle(sizeBytes: number): Promise<void> {
-    if (waitingLength > 0) await keep(waiting.subarray(0, waitingLength))
-    const found = await checkOpenSnapshot(file, path, mark)
+  async function complete(sizeBytes: number): Promise<void> {
+    if (partialLength > 0) await writeBlock(partial.subarray(0, partialLength))
+    const storedMark = await checkOpenSnapshot(file, path, mark)
     if ((await file.sizeBytes()) !== sizeBytes) {
       throw damagedSnapshot(path, sizeBytes, 'it has another size')
     }
-    if (!sameBytes(encodeMark(found), encodeMark(mark))) {
+    if (!sameBytes(encodeMark(storedMark), encodeMark(mark))) {
       throw new CorruptDataError(`${path} says another configuration than was announced`)
     }
     await file.sync()
@@ -106,30 +111,30 @@ export async function incomingFile(
     await disk.syncDirectory(folder)
   }
 
-  const position = (): number => blocks * blockBytes + waitingLength
+  const position = (): number => blocks * blockBytes + partialLength
   return {
     mark,
     position,
     isOpen: () => state === 'open',
-    takeOver: () => ++turn,
-    async accept(asked, at, bytes) {
-      requireTurn(asked, 'open')
+    takeOver: () => ++epoch,
+    async accept(senderEpoch, at, bytes) {
+      requireEpoch(senderEpoch, 'open')
       if (at !== position() || bytes.length > acceptBytesMax) {
         throw new InvalidArgumentError(
           `${bytes.length} bytes for ${at}; expected at most ${acceptBytesMax} for ${position()}`,
         )
       }
-      await orDrop(() => take(bytes))
+      await dropOnError(() => append(bytes))
     },
-    async finish(asked, sizeBytes) {
-      requireTurn(asked, 'open')
+    async finish(senderEpoch, sizeBytes) {
+      requireEpoch(senderEpoch, 'open')
       if (sizeBytes !== position()) {
         throw new InvalidArgumentError(`${sizeBytes} bytes are said, ${position()} are here`)
       }
-      await orDrop(() => settle(sizeBytes))
+      await dropOnError(() => complete(sizeBytes))
     },
-    async release(asked) {
-      requireTurn(asked, 'finished')
+    async release(senderEpoch) {
+      requireEpoch(senderEpoch, 'finished')
       state = 'gone'
       await file.close()
       return received

@@ -51,7 +51,7 @@ export function encodeWrite(write: RaftWrite): Uint8Array[] {
   let { keepUntil } = write
   let run: Entry[] = []
   let size = 0
-  const put = (): void => {
+  const flush = (): void => {
     records.push(encodeRecord({ ...write, kind: 'write', keepUntil, entries: run }, size))
     keepUntil += run.length
     run = []
@@ -60,9 +60,9 @@ export function encodeWrite(write: RaftWrite): Uint8Array[] {
   for (const entry of write.entries) {
     run.push(entry)
     size += 16 + (entry.kind === 'command' ? entry.data.length : 0)
-    if (size >= recordBytesMax) put()
+    if (size >= recordBytesMax) flush()
   }
-  if (run.length > 0 || records.length === 0) put()
+  if (run.length > 0 || records.length === 0) flush()
   return records
 }
 
@@ -72,12 +72,12 @@ export function encodeRecord(record: StoredRecord, sizeHint = 0): Uint8Array {
   writer.byte(kinds.indexOf(record.kind))
   switch (record.kind) {
     case 'opening':
-      writeBallot(writer, record)
+      writeHardState(writer, record)
       writer.number(record.lastIndex)
       writer.number(record.lastTerm)
       break
     case 'write':
-      writeBallot(writer, record)
+      writeHardState(writer, record)
       writer.number(record.keepUntil)
       writeEntries(writer, record.entries)
       break
@@ -102,14 +102,14 @@ function readRecord(reader: ByteReader): StoredRecord {
   const kind = kinds[reader.byte('the kind of a record')]
   switch (kind) {
     case 'opening': {
-      const ballot = readBallot(reader)
+      const hardState = readHardState(reader)
       const lastIndex = reader.number('the last index')
-      return { kind, ...ballot, lastIndex, lastTerm: reader.number('the last term') }
+      return { kind, ...hardState, lastIndex, lastTerm: reader.number('the last term') }
     }
     case 'write': {
-      const ballot = readBallot(reader)
+      const hardState = readHardState(reader)
       const keepUntil = reader.number('where the log is cut')
-      return { kind, ...ballot, keepUntil, entries: readEntries(reader) }
+      return { kind, ...hardState, keepUntil, entries: readEntries(reader) }
     }
     case 'reset':
       return { kind, index: reader.number('an index'), term: reader.number('a term') }
@@ -118,16 +118,16 @@ function readRecord(reader: ByteReader): StoredRecord {
   }
 }
 
-type Ballot = Pick<OpeningRecord, 'term' | 'vote' | 'commit'>
+type HardState = Pick<OpeningRecord, 'term' | 'vote' | 'commit'>
 
-function writeBallot(writer: ByteWriter, { term, vote, commit }: Ballot): void {
+function writeHardState(writer: ByteWriter, { term, vote, commit }: HardState): void {
   writer.number(term)
   writer.byte(vote === undefined ? 0 : 1)
   if (vote !== undefined) writeId(writer, vote)
   writer.number(commit)
 }
 
-function readBallot(reader: ByteReader): Ballot {
+function readHardState(reader: ByteReader): HardState {
   const term = reader.number('a term')
   const voted = reader.byte('whether there is a vote')
   if (voted > 1) throw reader.corrupt(`${voted} is neither yes nor no`)

@@ -12,10 +12,10 @@ import { openLog } from '../../wal/log.ts'
 import type { RaftStorageOptions } from './storage-contract.ts'
 import { type Identity, readIdentity, writeIdentity } from './storage-identity.ts'
 import { decodeRecord, encodeRecord } from './storage-record.ts'
-import { checkSnapshot, removeLeftovers, snapshotPath, snapshotsIn } from './storage-snapshots.ts'
+import { checkSnapshot, listSnapshots, removeLeftovers, snapshotPath } from './storage-snapshots.ts'
 import { type LogImage, logImage } from './storage-state.ts'
 
-export interface Recovered {
+export interface RecoveredStorage {
   readonly diskId: string
   readonly folders: Folders
   readonly restored: RestoredState
@@ -33,7 +33,7 @@ interface Folders {
 export async function recoverStorage(
   runtime: Runtime,
   { folder, id, bootstrap, segmentBytes }: RaftStorageOptions,
-): Promise<Recovered> {
+): Promise<RecoveredStorage> {
   const { disk } = runtime
   const folders: Folders = { log: `${folder}/log`, snapshots: `${folder}/snapshots` }
   await disk.makeDirectory(folder)
@@ -53,7 +53,7 @@ export async function recoverStorage(
   const best = await newestSnapshot(disk, folders.snapshots, identity)
   const image = logImage(best.mark.index)
   const segmentEnds = new Map<number, number>()
-  let reading = 0
+  let currentSegment = 0
   const log = await openLog(disk, {
     folder: folders.log,
     logId: identity.diskId,
@@ -61,14 +61,15 @@ export async function recoverStorage(
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     opening: () => encodeRecord(image.opening()),
     replay({ payload, segment }) {
-      if (reading > 0 && reading !== segment) segmentEnds.set(reading, image.lastIndex())
-      reading = segment
+      if (currentSegment > 0 && currentSegment !== segment)
+        segmentEnds.set(currentSegment, image.lastIndex())
+      currentSegment = segment
       image.apply(decodeRecord(payload))
     },
   })
   try {
     if (!identity.begun) await writeIdentity(disk, folder, { ...identity, begun: true })
-    const snapshot = await adoptSaid(disk, folders.snapshots, image, best.mark)
+    const snapshot = await finishAdoption(disk, folders.snapshots, image, best.mark)
     const restored = restoredState(image, snapshot, best.needsIndex, folders)
     return { diskId: identity.diskId, folders, restored, image, log, segmentEnds }
   } catch (error) {
@@ -88,15 +89,15 @@ async function newestSnapshot(
   folder: string,
   { bootstrap }: Identity,
 ): Promise<BestSnapshot> {
-  const places = await snapshotsIn(disk, folder)
-  const [newest] = places
+  const positions = await listSnapshots(disk, folder)
+  const [newest] = positions
   if (newest === undefined) {
     return { mark: { index: 0, term: 0, configuration: bootstrap }, needsIndex: 0 }
   }
   let damage: unknown
-  for (const place of places) {
+  for (const position of positions) {
     try {
-      const mark = await checkSnapshot(disk, snapshotPath(folder, place), place)
+      const mark = await checkSnapshot(disk, snapshotPath(folder, position), position)
       return { mark, needsIndex: newest.index }
     } catch (error) {
       if (!(error instanceof CorruptDataError)) throw error
@@ -107,24 +108,24 @@ async function newestSnapshot(
 }
 
 /** Completes an adoption that was logged, but crashed before the file was renamed. */
-async function adoptSaid(
+async function finishAdoption(
   disk: Disk,
   folder: string,
   image: LogImage,
   best: SnapshotMark,
 ): Promise<SnapshotMark> {
-  const said = image.reset()
-  const received = said && snapshotPath(folder, said, '.received')
+  const reset = image.reset()
+  const received = reset && snapshotPath(folder, reset, '.received')
   await removeLeftovers(disk, folder, (name) => received === `${folder}/${name}`)
-  if (said === undefined || received === undefined || said.index <= best.index) return best
-  const there = (await disk.list(folder)).some((name) => received === `${folder}/${name}`)
-  if (!there) {
+  if (reset === undefined || received === undefined || reset.index <= best.index) return best
+  const exists = (await disk.list(folder)).some((name) => received === `${folder}/${name}`)
+  if (!exists) {
     throw new CorruptDataError(
-      `${folder}: the log goes on after a snapshot at ${said.index}, and that is not there`,
+      `${folder}: the log goes on after a snapshot at ${reset.index}, and that is not there`,
     )
   }
-  const mark = await checkSnapshot(disk, received, said)
-  await disk.rename(received, snapshotPath(folder, said))
+  const mark = await checkSnapshot(disk, received, reset)
+  await disk.rename(received, snapshotPath(folder, reset))
   await disk.syncDirectory(folder)
   return mark
 }
@@ -138,31 +139,31 @@ function restoredState(
   const last = image.lastIndex()
   const entries = image.takeEntries().filter(({ index }) => index > snapshot.index)
   if (last < Math.max(snapshot.index, needsIndex)) {
-    throw doesNotReach(folders, `ends at ${last}, before what it must reach`, snapshot, needsIndex)
+    throw logGapError(folders, `ends at ${last}, before what it must reach`, snapshot, needsIndex)
   }
-  requireRun(entries, snapshot, last, folders, needsIndex)
+  requireContiguous(entries, snapshot, last, folders, needsIndex)
   const term = image.termAt(snapshot.index)
   if (term !== undefined && term !== snapshot.term) {
-    throw doesNotReach(folders, `has entry ${snapshot.index} of term ${term}`, snapshot, needsIndex)
+    throw logGapError(folders, `has entry ${snapshot.index} of term ${term}`, snapshot, needsIndex)
   }
   const commit = Math.max(snapshot.index, Math.min(image.commit(), last))
   return { term: image.term(), vote: image.vote(), snapshot, entries, commit }
 }
 
-function requireRun(
+function requireContiguous(
   entries: readonly Entry[],
   snapshot: SnapshotMark,
   last: number,
   folders: Folders,
   needsIndex: number,
 ): void {
-  const whole = entries.every(({ index }, order) => index === snapshot.index + 1 + order)
-  if (whole && entries.length === last - snapshot.index) return
+  const isContiguous = entries.every(({ index }, order) => index === snapshot.index + 1 + order)
+  if (isContiguous && entries.length === last - snapshot.index) return
   const first = entries[0]?.index ?? last + 1
-  throw doesNotReach(folders, `begins at ${first}`, snapshot, needsIndex)
+  throw logGapError(folders, `begins at ${first}`, snapshot, needsIndex)
 }
 
-function doesNotReach(
+function logGapError(
   folders: Folders,
   what: string,
   { index, term }: SnapshotMark,

@@ -40,18 +40,18 @@ export async function writeSnapshot(
   await blocks.put(magic)
   await blocks.put(Uint8Array.of(version))
   await blocks.put(id)
-  await blocks.put(numbers(encoded.length))
+  await blocks.put(encodeUint32s(encoded.length))
   await blocks.put(encoded)
   let count = 0
   let total = 0
   for (const piece of pieces) {
     requireInteger('the size of a piece of the snapshot', piece.length, 0, pieceBytesMax)
-    await blocks.put(numbers(piece.length))
+    await blocks.put(encodeUint32s(piece.length))
     await blocks.put(piece)
     count++
     total += piece.length
   }
-  await blocks.put(numbers(endLength, ...halves(count), ...halves(total)))
+  await blocks.put(encodeUint32s(endLength, ...splitUint64(count), ...splitUint64(total)))
   return blocks.end()
 }
 
@@ -116,7 +116,7 @@ export async function readSnapshot(file: DiskFile, path: string): Promise<Snapsh
   const id = await snapshotId(file, path)
   const stream = streamReader(file, path, sizeBytes, id)
   await stream.take(idAt - crcBytes + id.length)
-  const markLength = numberAt(await stream.take(4))
+  const markLength = readUint32(await stream.take(4))
   if (markLength > markBytesMax) throw damagedSnapshot(path, 0, 'its mark has no length')
   const mark = decodeMark(await stream.take(markLength))
   let count = 0
@@ -125,7 +125,7 @@ export async function readSnapshot(file: DiskFile, path: string): Promise<Snapsh
     mark,
     id,
     async next() {
-      const length = numberAt(await stream.take(4))
+      const length = readUint32(await stream.take(4))
       if (length !== endLength) {
         if (length > pieceBytesMax)
           throw damagedSnapshot(path, stream.position(), 'a piece has no end')
@@ -133,8 +133,8 @@ export async function readSnapshot(file: DiskFile, path: string): Promise<Snapsh
         total += length
         return stream.take(length)
       }
-      const said = await stream.take(16)
-      if (wholeAt(said, 0) !== count || wholeAt(said, 8) !== total || !stream.atEnd()) {
+      const trailer = await stream.take(16)
+      if (readUint64(trailer, 0) !== count || readUint64(trailer, 8) !== total || !stream.atEnd()) {
         throw damagedSnapshot(path, stream.position(), 'its end does not fit')
       }
       return undefined
@@ -144,26 +144,26 @@ export async function readSnapshot(file: DiskFile, path: string): Promise<Snapsh
 
 /** The random id of the snapshot in this file, as its first block says it. */
 export async function snapshotId(file: DiskFile, path: string): Promise<Uint8Array> {
-  return idOf(await file.readAt(0, blockBytes), path)
+  return parseSnapshotId(await file.readAt(0, blockBytes), path)
 }
 
 /** From the first block, or the beginning of it. */
-export function idOf(block: Uint8Array, path: string): Uint8Array {
+export function parseSnapshotId(block: Uint8Array, path: string): Uint8Array {
   const body = block.subarray(crcBytes)
   if (block.length < idAt + 16 || magic.some((byte, at) => byte !== body[at])) {
     throw damagedSnapshot(path, 0, 'it does not begin as a snapshot')
   }
-  const found = body[magic.length] ?? 0
+  const fileVersion = body[magic.length] ?? 0
   const id = block.slice(idAt, idAt + 16)
   checkBlock(block, id, 0, path)
-  if (found <= version) return id
-  throw new FormatTooNewError(`${path} has format ${found}; this code knows ${version}`)
+  if (fileVersion <= version) return id
+  throw new FormatTooNewError(`${path} has format ${fileVersion}; this code knows ${version}`)
 }
 
 /** @throws {CorruptDataError} this is not the block of that number of that snapshot. */
 export function checkBlock(block: Uint8Array, id: Uint8Array, number: number, path: string): void {
   const body = block.subarray(crcBytes)
-  if (body.length > 0 && numberAt(block) === blockCrc(body, id, number)) return
+  if (body.length > 0 && readUint32(block) === blockCrc(body, id, number)) return
   throw damagedSnapshot(path, number * blockBytes, `block ${number} has another checksum`)
 }
 
@@ -214,8 +214,8 @@ function streamReader(
   }
 }
 
-export function damagedSnapshot(path: string, offset: number, why: string): CorruptDataError {
-  return new CorruptDataError(`${path} is damaged at byte ${offset}: ${why}`, {
+export function damagedSnapshot(path: string, offset: number, reason: string): CorruptDataError {
+  return new CorruptDataError(`${path} is damaged at byte ${offset}: ${reason}`, {
     details: { path, offset },
   })
 }
@@ -228,24 +228,24 @@ function blockCrc(body: Uint8Array, id: Uint8Array, number: number): number {
     seed = crc32c(id)
     seeds.set(id, seed)
   }
-  return crc32c(body, crc32c(numbers(number), seed))
+  return crc32c(body, crc32c(encodeUint32s(number), seed))
 }
 
-function numbers(...values: readonly number[]): Uint8Array {
+function encodeUint32s(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(values.length * 4)
   const view = new DataView(bytes.buffer)
   for (const [order, value] of values.entries()) view.setUint32(order * 4, value, true)
   return bytes
 }
 
-function halves(value: number): readonly [number, number] {
+function splitUint64(value: number): readonly [number, number] {
   return [value % 2 ** 32, Math.floor(value / 2 ** 32)]
 }
 
-function numberAt(bytes: Uint8Array, at = 0): number {
+function readUint32(bytes: Uint8Array, at = 0): number {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(at, true)
 }
 
-function wholeAt(bytes: Uint8Array, at: number): number {
-  return numberAt(bytes, at) + numberAt(bytes, at + 4) * 2 ** 32
+function readUint64(bytes: Uint8Array, at: number): number {
+  return readUint32(bytes, at) + readUint32(bytes, at + 4) * 2 ** 32
 }

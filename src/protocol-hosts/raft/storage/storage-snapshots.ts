@@ -16,9 +16,13 @@ import {
 
 export type Suffix = '' | '.new' | '.incoming' | '.received'
 
-export type Place = Pick<SnapshotMark, 'index' | 'term'>
+export type LogPosition = Pick<SnapshotMark, 'index' | 'term'>
 
-export function snapshotPath(folder: string, { index, term }: Place, suffix: Suffix = ''): string {
+export function snapshotPath(
+  folder: string,
+  { index, term }: LogPosition,
+  suffix: Suffix = '',
+): string {
   return `${folder}/${digits(index)}-${digits(term)}.snapshot${suffix}`
 }
 
@@ -27,7 +31,7 @@ function digits(value: number): string {
 }
 
 /** Those with their final name, the newest first. */
-export async function snapshotsIn(disk: Disk, folder: string): Promise<readonly Place[]> {
+export async function listSnapshots(disk: Disk, folder: string): Promise<readonly LogPosition[]> {
   return (await disk.list(folder))
     .map((name) => /^(\d{16})-(\d{16})\.snapshot$/.exec(name))
     .flatMap((match) => (match ? [{ index: Number(match[1]), term: Number(match[2]) }] : []))
@@ -38,26 +42,30 @@ export async function snapshotsIn(disk: Disk, folder: string): Promise<readonly 
 export async function removeLeftovers(
   disk: Disk,
   folder: string,
-  keeps: (name: string) => boolean,
+  shouldKeep: (name: string) => boolean,
 ): Promise<void> {
   for (const name of await disk.list(folder)) {
-    if (/\.snapshot\.(new|incoming|received)$/.test(name) && !keeps(name)) {
+    if (/\.snapshot\.(new|incoming|received)$/.test(name) && !shouldKeep(name)) {
       await disk.remove(`${folder}/${name}`)
     }
   }
 }
 
 export async function removeOlder(disk: Disk, folder: string, newest: number): Promise<void> {
-  for (const place of await snapshotsIn(disk, folder)) {
-    if (place.index < newest) await disk.remove(snapshotPath(folder, place))
+  for (const at of await listSnapshots(disk, folder)) {
+    if (at.index < newest) await disk.remove(snapshotPath(folder, at))
   }
 }
 
 /** Reads all of it. @returns its mark. @throws {CorruptDataError} it is not whole. */
-export async function checkSnapshot(disk: Disk, path: string, place: Place): Promise<SnapshotMark> {
+export async function checkSnapshot(
+  disk: Disk,
+  path: string,
+  at: LogPosition,
+): Promise<SnapshotMark> {
   const file = await disk.open(path, 'read')
   try {
-    return await checkOpenSnapshot(file, path, place)
+    return await checkOpenSnapshot(file, path, at)
   } finally {
     await file.close()
   }
@@ -66,11 +74,11 @@ export async function checkSnapshot(disk: Disk, path: string, place: Place): Pro
 export async function checkOpenSnapshot(
   file: DiskFile,
   path: string,
-  place: Place,
+  at: LogPosition,
 ): Promise<SnapshotMark> {
   const reader = await readSnapshot(file, path)
   const { mark } = reader
-  if (mark.index !== place.index || mark.term !== place.term) {
+  if (mark.index !== at.index || mark.term !== at.term) {
     throw new CorruptDataError(`${path} is the snapshot at ${mark.index} of term ${mark.term}`)
   }
   while ((await reader.next()) !== undefined);
@@ -102,9 +110,10 @@ export async function openSnapshot(disk: Disk, path: string): Promise<StoredSnap
       return blocks.subarray(position - start, end - start)
     },
     async pieces() {
-      const again = await readSnapshot(file, path)
+      const fromStart = await readSnapshot(file, path)
       const pieces: Uint8Array[] = []
-      for (let piece = await again.next(); piece; piece = await again.next()) pieces.push(piece)
+      for (let piece = await fromStart.next(); piece; piece = await fromStart.next())
+        pieces.push(piece)
       return pieces
     },
     close: () => file.close(),

@@ -23,12 +23,12 @@ export interface LogImage {
   takeEntries(): readonly Entry[]
 }
 
-interface TermBegin {
+interface TermStart {
   readonly index: number
   readonly term: number
 }
 
-const beginsMax = 16_384
+const termStartsMax = 16_384
 
 /** `keepAfter`: the snapshot's index. A new log has nothing, and its first entry will be 1. */
 export function logImage(keepAfter: number): LogImage {
@@ -36,19 +36,21 @@ export function logImage(keepAfter: number): LogImage {
   let vote: MemberId | undefined
   let commit = 0
   let lastIndex = 0
-  let begins: TermBegin[] = [{ index: 0, term: 0 }]
+  let termStarts: TermStart[] = [{ index: 0, term: 0 }]
   let reset: ResetRecord | undefined
   let entries: Entry[] | undefined = []
   let opened = false
 
   function termAt(index: number): number | undefined {
-    return index > lastIndex ? undefined : begins.findLast((begin) => begin.index <= index)?.term
+    return index > lastIndex
+      ? undefined
+      : termStarts.findLast((begin) => begin.index <= index)?.term
   }
 
-  function cut(keepUntil: number): void {
+  function truncate(keepUntil: number): void {
     if (keepUntil >= lastIndex) return
     lastIndex = keepUntil
-    begins = begins.filter(({ index }) => index <= keepUntil)
+    termStarts = termStarts.filter(({ index }) => index <= keepUntil)
     const first = entries?.[0]?.index
     if (entries !== undefined && first !== undefined) {
       entries.length = Math.max(0, Math.min(entries.length, keepUntil - first + 1))
@@ -63,32 +65,33 @@ export function logImage(keepAfter: number): LogImage {
     }
     ;({ term, vote, commit, lastIndex } = record)
     // Term 0 has no entries, so here it means that the last term was unknown.
-    const known = record.lastTerm > 0 || lastIndex === 0
-    begins = known ? [{ index: lastIndex, term: record.lastTerm }] : []
+    const isTermKnown = record.lastTerm > 0 || lastIndex === 0
+    termStarts = isTermKnown ? [{ index: lastIndex, term: record.lastTerm }] : []
   }
 
   function applyWrite(record: WriteRecord): void {
     ;({ term, vote, commit } = record)
-    cut(record.keepUntil)
+    truncate(record.keepUntil)
     const [first] = record.entries
     if (first === undefined) return
     if (first.index !== lastIndex + 1) {
       throw new CorruptDataError(`entry ${first.index} comes after ${lastIndex}`)
     }
     for (const entry of record.entries) {
-      if (entry.term !== begins.at(-1)?.term) begins.push({ index: entry.index, term: entry.term })
+      if (entry.term !== termStarts.at(-1)?.term)
+        termStarts.push({ index: entry.index, term: entry.term })
       if (entry.index > keepAfter) entries?.push(entry)
     }
     lastIndex += record.entries.length
     // Only the latest terms are ever asked for.
-    if (begins.length > beginsMax) begins = begins.slice(-beginsMax / 2)
+    if (termStarts.length > termStartsMax) termStarts = termStarts.slice(-termStartsMax / 2)
   }
 
   function applyReset(record: ResetRecord): void {
     reset = record
     if (termAt(record.index) === record.term) return
     lastIndex = record.index
-    begins = [{ index: record.index, term: record.term }]
+    termStarts = [{ index: record.index, term: record.term }]
     if (entries !== undefined) entries = []
   }
 

@@ -16,7 +16,7 @@ import type {
 } from './storage-contract.ts'
 import { type IncomingFile, incomingFile } from './storage-receive.ts'
 import { encodeRecord, encodeWrite, type StoredRecord } from './storage-record.ts'
-import { type Recovered, recoverStorage } from './storage-recovery.ts'
+import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
 import { writeSnapshot } from './storage-snapshot-format.ts'
 import { checkSnapshot, openSnapshot, removeOlder, snapshotPath } from './storage-snapshots.ts'
 import { requireNoGap } from './storage-state.ts'
@@ -30,10 +30,10 @@ export async function raftStorage(
   runtime: Runtime,
   options: RaftStorageOptions,
 ): Promise<RaftStorage> {
-  return openedStorage(runtime, await recoverStorage(runtime, options))
+  return createStorage(runtime, await recoverStorage(runtime, options))
 }
 
-function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
+function createStorage(runtime: Runtime, recovered: RecoveredStorage): RaftStorage {
   const { disk } = runtime
   const { image, log, segmentEnds, folders, restored, diskId } = recovered
   let snapshot: SnapshotMark = restored.snapshot
@@ -63,8 +63,8 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
   async function write(batch: readonly RaftWrite[]): Promise<void> {
     requireUsable()
     requireNoGap(image, batch)
-    const records = batch.map((one): StoredRecord => ({ kind: 'write', ...one }))
-    const sync = batch.some((one) => one.sync)
+    const records = batch.map((item): StoredRecord => ({ kind: 'write', ...item }))
+    const sync = batch.some((item) => item.sync)
     await append(records, batch.flatMap(encodeWrite), sync)
   }
 
@@ -77,7 +77,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
   }
 
   /** Makes the file the current snapshot. After a failure, either snapshot may be current. */
-  async function putInPlace(source: string, mark: SnapshotMark): Promise<void> {
+  async function installFile(source: string, mark: SnapshotMark): Promise<void> {
     try {
       await disk.rename(source, snapshotPath(folders.snapshots, mark))
       await disk.syncDirectory(folders.snapshots)
@@ -107,7 +107,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
       throw new UnavailableError(`no snapshot at ${mark.index} could be saved`, { cause })
     }
     // A received one may have been adopted meanwhile.
-    if (mark.index > snapshot.index) await putInPlace(path, mark)
+    if (mark.index > snapshot.index) await installFile(path, mark)
     else await disk.remove(path)
   }
 
@@ -123,22 +123,22 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
   }
 
   function receiver(file: IncomingFile): SnapshotReceiver {
-    const turn = file.takeOver()
+    const epoch = file.takeOver()
     return {
       position: file.position(),
-      accept: (position, bytes) => file.accept(turn, position, bytes),
-      finish: (sizeBytes) => file.finish(turn, sizeBytes),
+      accept: (position, bytes) => file.accept(epoch, position, bytes),
+      finish: (sizeBytes) => file.finish(epoch, sizeBytes),
       abandon: () => file.drop(),
       async adopt() {
         requireUsable()
-        const source = await file.release(turn)
+        const source = await file.release(epoch)
         if (file.mark.index <= snapshot.index) {
           await disk.remove(source)
           return
         }
         // The reset is logged first, so that recovery can finish the rename after a crash.
         await reset(file.mark)
-        await putInPlace(source, file.mark)
+        await installFile(source, file.mark)
       },
     }
   }
@@ -160,7 +160,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
           `compact(${mark.index}, ${keepFrom}): the snapshot in place is at ${snapshot.index}`,
         )
       }
-      await letGo(log, segmentEnds, keepFrom)
+      await removeSegments(log, segmentEnds, keepFrom)
     },
     async resetLog(mark) {
       requireUsable()
@@ -178,7 +178,7 @@ function openedStorage(runtime: Runtime, recovered: Recovered): RaftStorage {
 }
 
 /** A segment may go if what the log held at its end was all below `keepFrom`. */
-async function letGo(
+async function removeSegments(
   log: WriteAheadLog,
   segmentEnds: Map<number, number>,
   keepFrom: number,

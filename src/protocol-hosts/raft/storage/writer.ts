@@ -11,7 +11,7 @@ import type { RaftStorage } from './storage-contract.ts'
 export interface Writer {
   write(write: RaftWrite): void
   /** Sends the message once the write with this ticket, and all before it, are durable. */
-  after(ticket: number, message: Message): void
+  sendAfter(ticket: number, message: Message): void
   /** Does this between the writes before it and those after it. */
   job(work: () => Promise<void>): void
   /** Drops queued work, and waits for the running operation. */
@@ -32,7 +32,7 @@ type Work = RaftWrite | (() => Promise<void>)
 /** Bounds the time that one group commit takes. */
 const groupMax = 1_024
 
-export function writer(options: WriterOptions): Writer {
+export function createWriter(options: WriterOptions): Writer {
   const { storage, tasks } = options
   let queue: Work[] = []
   let waiting: { readonly ticket: number; readonly message: Message }[] = []
@@ -89,7 +89,7 @@ export function writer(options: WriterOptions): Writer {
       queue.push(write)
       start()
     },
-    after(ticket, message) {
+    sendAfter(ticket, message) {
       if (ticket <= durable) options.send(message)
       else waiting.push({ ticket, message })
     },

@@ -30,16 +30,16 @@ export interface Channel {
   close(error: Error): void
 }
 
-const headBytes = 5
+const headerBytes = 5
 
 export function channel(stream: ByteStream, bodyBytesMax: number, events: ChannelEvents): Channel {
   let listener = events
   let bytesMax = bodyBytesMax
-  let over = false
+  let isClosed = false
 
   function finish(error: Error | undefined): void {
-    if (over) return
-    over = true
+    if (isClosed) return
+    isClosed = true
     listener.closed(error)
   }
   function close(error: Error): void {
@@ -51,12 +51,12 @@ export function channel(stream: ByteStream, bodyBytesMax: number, events: Channe
     bodyBytesMax: () => bytesMax + 1,
     tooLong: (length, max) => new PeerError('malformed', `a frame of ${length} bytes, over ${max}`),
     accept(body) {
-      if (!over) listener.frame(body[0] ?? 0, body.subarray(1))
+      if (!isClosed) listener.frame(body[0] ?? 0, body.subarray(1))
     },
   })
   stream.receive({
     data(bytes) {
-      if (over) return
+      if (isClosed) return
       try {
         reader.push(bytes)
       } catch (error) {
@@ -69,14 +69,14 @@ export function channel(stream: ByteStream, bodyBytesMax: number, events: Channe
   return {
     remote: stream.remote,
     get over() {
-      return over
+      return isClosed
     },
     send(kind, body) {
-      if (over) return true
-      const frame = new Uint8Array(headBytes + body.length)
+      if (isClosed) return true
+      const frame = new Uint8Array(headerBytes + body.length)
       new DataView(frame.buffer).setUint32(0, body.length + 1)
       frame[4] = kind
-      frame.set(body, headBytes)
+      frame.set(body, headerBytes)
       return stream.write(frame)
     },
     drained: () => stream.drained(),
@@ -88,7 +88,7 @@ export function channel(stream: ByteStream, bodyBytesMax: number, events: Channe
       bytesMax = next
     },
     end() {
-      over = true
+      isClosed = true
       stream.end()
     },
     close,

@@ -17,14 +17,16 @@ const fileName = 'addresses.json'
 
 export async function knownAddresses(disk: Disk, folder: string): Promise<KnownAddresses> {
   const path = `${folder}/${fileName}`
-  const known = new Map((await disk.list(folder)).includes(fileName) ? await read(disk, path) : [])
+  const addresses = new Map(
+    (await disk.list(folder)).includes(fileName) ? await read(disk, path) : [],
+  )
   let writing: Promise<unknown> = Promise.resolve()
 
   async function write(): Promise<void> {
     const file = await disk.open(`${path}.new`, 'create')
     try {
       await file.truncate(0)
-      await file.writeAt(0, new TextEncoder().encode(JSON.stringify([...known])))
+      await file.writeAt(0, new TextEncoder().encode(JSON.stringify([...addresses])))
       await file.sync()
     } finally {
       await file.close()
@@ -34,11 +36,11 @@ export async function knownAddresses(disk: Disk, folder: string): Promise<KnownA
   }
 
   return {
-    get: (peer) => known.get(peer),
+    get: (peer) => addresses.get(peer),
     async set(peer, address) {
-      if (known.get(peer) === address) return
-      if (address === undefined) known.delete(peer)
-      else known.set(peer, address)
+      if (addresses.get(peer) === address) return
+      if (address === undefined) addresses.delete(peer)
+      else addresses.set(peer, address)
       const written = writing.then(write)
       writing = written.catch(() => {})
       await written

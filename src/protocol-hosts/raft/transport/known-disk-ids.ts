@@ -9,7 +9,7 @@ import { readId, writeId } from '../../../protocols/raft/log/entry-codec.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import { crc32c } from '../../wal/checksum.ts'
 
-export interface Pins {
+export interface DiskPins {
   /**
    * Pins the id durably on first contact.
    * @returns Whether it matches the pinned id.
@@ -25,24 +25,24 @@ const pinsMax = 4_096
 const fileName = 'peers'
 
 /** @throws {CorruptDataError} the file is damaged. */
-export async function pins(disk: Disk, folder: string): Promise<Pins> {
+export async function openDiskPins(disk: Disk, folder: string): Promise<DiskPins> {
   const path = `${folder}/${fileName}`
-  const known = await read(disk, folder)
+  const diskIds = await read(disk, folder)
   let writing: Promise<unknown> = Promise.resolve()
 
   async function pin(peer: MemberId, diskId: string): Promise<boolean> {
-    const pinned = known.get(peer)
+    const pinned = diskIds.get(peer)
     if (pinned !== undefined) return pinned === diskId
-    if (known.size >= pinsMax) return false
-    await write(disk, path, [...known, [peer, diskId]])
+    if (diskIds.size >= pinsMax) return false
+    await write(disk, path, [...diskIds, [peer, diskId]])
     await disk.syncDirectory(folder)
-    known.set(peer, diskId)
+    diskIds.set(peer, diskId)
     return true
   }
 
   return {
     approve(peer, diskId) {
-      const pinned = known.get(peer)
+      const pinned = diskIds.get(peer)
       if (pinned !== undefined) return Promise.resolve(pinned === diskId)
       const next = writing.then(() => pin(peer, diskId))
       writing = next.catch(() => {})
@@ -82,8 +82,8 @@ async function write(
 }
 
 async function read(disk: Disk, folder: string): Promise<Map<MemberId, string>> {
-  const known = new Map<MemberId, string>()
-  if (!(await disk.list(folder)).includes(fileName)) return known
+  const diskIds = new Map<MemberId, string>()
+  if (!(await disk.list(folder)).includes(fileName)) return diskIds
   const path = `${folder}/${fileName}`
   const file = await disk.open(path, 'read')
   let bytes: Uint8Array
@@ -100,8 +100,8 @@ async function read(disk: Disk, folder: string): Promise<Map<MemberId, string>> 
   const reader = byteReader(body)
   reader.version(path, version)
   for (let left = reader.count('peers', pinsMax); left > 0; left--) {
-    known.set(readId(reader), reader.text('a disk id', 64))
+    diskIds.set(readId(reader), reader.text('a disk id', 64))
   }
   reader.end(path)
-  return known
+  return diskIds
 }

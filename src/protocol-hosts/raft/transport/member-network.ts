@@ -12,7 +12,7 @@ type Credentials = Pick<RaftHostOptions, 'runtime' | 'observer' | 'tls' | 'secre
 
 /** @returns `undefined` without credentials. @throws {InvalidArgumentError | ConfigurationError} */
 export function memberNetwork(options: Credentials): Network | undefined {
-  const tls = tlsOf(options)
+  const tls = resolveTls(options)
   if (tls === undefined) return undefined
   const { clusterId, observer = silentObserver } = options
   const { network } = options.runtime
@@ -31,7 +31,7 @@ export function memberNetwork(options: Credentials): Network | undefined {
 
   return {
     ...network,
-    connect: (address, given) => network.connect(address, { ...given, tls, serverName: clusterId }),
+    connect: (address, base) => network.connect(address, { ...base, tls, serverName: clusterId }),
     listen: (address, accept) =>
       network.listen(
         address,
@@ -41,7 +41,7 @@ export function memberNetwork(options: Credentials): Network | undefined {
   }
 }
 
-function tlsOf({ tls, secrets, clusterId }: Credentials): NetworkTls | undefined {
+function resolveTls({ tls, secrets, clusterId }: Credentials): NetworkTls | undefined {
   if (tls !== undefined && !isPreShared(tls)) requireTls('tls', tls, 'mutual')
   if (secrets === undefined) return tls
   if (tls !== undefined)

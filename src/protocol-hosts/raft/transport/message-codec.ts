@@ -41,7 +41,9 @@ const messagesMax = 65_536
 
 /** Several messages that leave together, in order. */
 export function encodeMessages(messages: readonly Message[]): Uint8Array<ArrayBuffer> {
-  const writer = byteWriter(64 + messages.reduce((bytes, message) => bytes + roughSize(message), 0))
+  const writer = byteWriter(
+    64 + messages.reduce((bytes, message) => bytes + estimateSize(message), 0),
+  )
   writer.number(messages.length)
   for (const message of messages) writeMessage(writer, message)
   return writer.take()
@@ -61,7 +63,7 @@ export function decodeMessages(bytes: Uint8Array, from: MemberId, to: MemberId):
 }
 
 /** Near enough for queues and buffers. */
-export function roughSize(message: Message): number {
+export function estimateSize(message: Message): number {
   let bytes = 48
   if (message.kind === 'append') {
     for (const entry of message.entries) {
@@ -109,12 +111,15 @@ function writeMessage(writer: ByteWriter, message: Message): void {
     case 'timeout-now':
       return
     default:
-      writeErrand(writer, message)
+      writeForwarded(writer, message)
   }
 }
 
 /** Writes the requests that a follower forwards to its leader, and their responses. */
-function writeErrand(writer: ByteWriter, message: Extract<Message, { readonly id: string }>): void {
+function writeForwarded(
+  writer: ByteWriter,
+  message: Extract<Message, { readonly id: string }>,
+): void {
   writer.text(message.id)
   switch (message.kind) {
     case 'forward':
@@ -181,11 +186,11 @@ function readBody(reader: ByteReader, kind: MessageBody['kind']): MessageBody {
     case 'timeout-now':
       return { kind }
     default:
-      return readErrand(reader, kind)
+      return readForwarded(reader, kind)
   }
 }
 
-function readErrand(
+function readForwarded(
   reader: ByteReader,
   kind: Extract<MessageBody, { readonly id: string }>['kind'],
 ): MessageBody {

@@ -9,14 +9,14 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Channel } from './channel.ts'
-import { encodeMessages, roughSize } from './message-codec.ts'
+import { encodeMessages, estimateSize } from './message-codec.ts'
 import { PeerError } from './peer-error.ts'
-import { dial, type Self } from './peer-handshake.ts'
+import { dial, type LocalPeer } from './peer-handshake.ts'
 import { encodeNumber, frameKinds } from './wire-format.ts'
 
 export interface PeerLinkOptions {
   readonly peer: MemberId
-  readonly self: Self
+  readonly self: LocalPeer
   /** Where the peer may be, the likeliest first. */
   addresses(): readonly string[]
   /** This member's advertised address. */
@@ -35,32 +35,32 @@ export interface PeerLinkOptions {
 export interface PeerLink {
   send(message: Message): void
   /** Dials without a message, so that members pin each other's disk ids early. */
-  greet(): void
+  connect(): void
   /** Shortens the backoff, because the peer has just connected to this member. */
-  found(): void
+  redialSoon(): void
   /** Call this periodically. It sends a ping, or closes the connection if the last one got no pong. */
-  pulse(): void
+  checkLiveness(): void
   readonly up: boolean
   close(): void
 }
 
 /** One frame of messages, at most; one larger message goes alone. */
-const frameBytesAim = 1_048_576
-const restMsMin = 20
+const frameBytesTarget = 1_048_576
+const redialMsMin = 20
 
 export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
   const { peer, self, restMsMax } = options
   const ending = new AbortController()
   let state: 'idle' | 'dialling' | 'up' | 'resting' | 'closed' = 'idle'
-  let open: Channel | undefined
+  let current: Channel | undefined
   let queue: Message[] = []
   let queuedBytes = 0
   let scheduled = false
   let blocked = false
   let attempts = 0
   let pinged = false
-  let turn = 0
-  let rest: Timer | undefined
+  let addressIndex = 0
+  let redialTimer: Timer | undefined
 
   function drop(error: Error): void {
     queue = []
@@ -73,21 +73,21 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
     runtime.tasks.spawn('raft-dial', async () => {
       try {
         const addresses = options.addresses()
-        const target = addresses[turn++ % Math.max(1, addresses.length)]
+        const target = addresses[addressIndex++ % Math.max(1, addresses.length)]
         if (target === undefined) throw new PeerError('silent', `no address of "${peer}" is known`)
         const [purpose, signal] = ['log', ending.signal] as const
         const call = { peer, target, address: options.address(), purpose, signal } as const
-        started(await dial(runtime, self, call), target)
+        onConnected(await dial(runtime, self, call), target)
       } catch (error) {
-        lost(asError(error))
+        onDisconnected(asError(error))
       }
     })
   }
 
-  function started(channel: Channel, target: string): void {
+  function onConnected(channel: Channel, target: string): void {
     state = 'up'
-    turn = 0
-    open = channel
+    addressIndex = 0
+    current = channel
     pinged = false
     blocked = false
     channel.listen({
@@ -97,20 +97,20 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
         // Only a pong resets the backoff, because a connection may open and fail immediately.
         attempts = 0
       },
-      closed: (error) => lost(error ?? new PeerError('silent', `"${peer}" hung up`)),
+      closed: (error) => onDisconnected(error ?? new PeerError('silent', `"${peer}" hung up`)),
     })
     options.connected(target)
     flush()
   }
 
-  function lost(error: Error): void {
+  function onDisconnected(error: Error): void {
     if (state === 'closed') return
-    open = undefined
+    current = undefined
     attempts += 1
     state = 'resting'
-    const backoff = { baseMs: 2 * restMsMin, capMs: restMsMax, jitter: 'equal' } as const
-    const restMs = backoffMs(backoff, runtime.random, 'raft-redial', attempts)
-    rest = runtime.timers.schedule(restMs, () => {
+    const backoff = { baseMs: 2 * redialMsMin, capMs: restMsMax, jitter: 'equal' } as const
+    const delayMs = backoffMs(backoff, runtime.random, 'raft-redial', attempts)
+    redialTimer = runtime.timers.schedule(delayMs, () => {
       if (state !== 'resting') return
       if (options.isWanted()) start()
       else state = 'idle'
@@ -119,52 +119,52 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
   }
 
   /** A minimum delay keeps two members with failing connections from redialing in a tight loop. */
-  function found(): void {
-    if (state !== 'up') turn = 0
+  function redialSoon(): void {
+    if (state !== 'up') addressIndex = 0
     if (state !== 'resting') return
-    rest?.cancel()
-    rest = runtime.timers.schedule(restMsMin, () => {
+    redialTimer?.cancel()
+    redialTimer = runtime.timers.schedule(redialMsMin, () => {
       if (state === 'resting') start()
     })
   }
 
   function flush(): void {
     scheduled = false
-    while (open !== undefined && queue.length > 0 && !blocked) {
+    while (current !== undefined && queue.length > 0 && !blocked) {
       let bytes = 0
       let count = 0
       for (const message of queue) {
-        bytes += roughSize(message)
-        if (count > 0 && bytes > frameBytesAim) break
+        bytes += estimateSize(message)
+        if (count > 0 && bytes > frameBytesTarget) break
         count += 1
       }
-      const leaving = queue.splice(0, count)
-      queuedBytes = queue.reduce((sum, message) => sum + roughSize(message), 0)
-      if (open.send(frameKinds.messages, encodeMessages(leaving))) continue
-      const waiting = open
+      const batch = queue.splice(0, count)
+      queuedBytes = queue.reduce((sum, message) => sum + estimateSize(message), 0)
+      if (current.send(frameKinds.messages, encodeMessages(batch))) continue
+      const waiting = current
       blocked = true
       void waiting.drained().then(() => {
-        if (open !== waiting) return
+        if (current !== waiting) return
         blocked = false
         flush()
       })
     }
   }
 
-  function greet(): void {
+  function connect(): void {
     if (state === 'idle') start()
   }
 
   return {
-    greet,
-    found,
+    connect,
+    redialSoon,
     get up() {
       return state === 'up'
     },
     send(message) {
       if (state === 'closed' || state === 'resting') return
       queue.push(message)
-      queuedBytes += roughSize(message)
+      queuedBytes += estimateSize(message)
       if (queuedBytes > options.queueBytesMax) {
         return drop(new PeerError('busy', `too much waits for "${peer}"`))
       }
@@ -173,21 +173,21 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
       scheduled = true
       queueMicrotask(flush)
     },
-    pulse() {
-      if (open === undefined || blocked) return
-      if (pinged) return open.close(new PeerError('silent', `"${peer}" is silent`))
+    checkLiveness() {
+      if (current === undefined || blocked) return
+      if (pinged) return current.close(new PeerError('silent', `"${peer}" is silent`))
       pinged = true
-      open.send(frameKinds.ping, encodeNumber(0))
+      current.send(frameKinds.ping, encodeNumber(0))
     },
     close() {
       if (state === 'closed') return
       // The last messages may transfer leadership, so they are still sent.
       flush()
       state = 'closed'
-      rest?.cancel()
+      redialTimer?.cancel()
       ending.abort()
-      open?.end()
-      open = undefined
+      current?.end()
+      current = undefined
       queue = []
     },
   }

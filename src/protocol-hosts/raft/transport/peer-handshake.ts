@@ -12,12 +12,12 @@ import {
   encodeHello,
   frameBytesMax,
   frameKinds,
-  greetingBytesMax,
+  handshakeBytesMax,
   type Purpose,
 } from './wire-format.ts'
 
 /** The identity that this member presents to peers. */
-export interface Self {
+export interface LocalPeer {
   readonly id: MemberId
   readonly clusterId: string
   readonly diskId: string
@@ -29,7 +29,7 @@ export interface Self {
   approve(peer: MemberId, diskId: string): Promise<boolean>
 }
 
-export interface Call {
+export interface DialOptions {
   readonly peer: MemberId
   readonly target: string
   /** This member's advertised address. */
@@ -39,15 +39,19 @@ export interface Call {
 }
 
 /** @throws {PeerError} @throws {UnavailableError} */
-export async function dial(runtime: Runtime, self: Self, call: Call): Promise<Channel> {
-  const { signal, target } = call
+export async function dial(
+  runtime: Runtime,
+  self: LocalPeer,
+  options: DialOptions,
+): Promise<Channel> {
+  const { signal, target } = options
   const stream = await runtime.network.connect(target, { timeoutMs: self.greetingMs, signal })
-  const { open, diskId } = await greet(runtime, self, call, (events) =>
-    channel(stream, greetingBytesMax, events),
+  const { open, diskId } = await handshake(runtime, self, options, (events) =>
+    channel(stream, handshakeBytesMax, events),
   )
-  const approved = await self.approve(call.peer, diskId)
+  const approved = await self.approve(options.peer, diskId)
   if (!approved) {
-    const error = new PeerError('disk', `"${call.peer}" has another disk than it had`)
+    const error = new PeerError('disk', `"${options.peer}" has another disk than it had`)
     open.close(error)
     throw error
   }
@@ -56,15 +60,15 @@ export async function dial(runtime: Runtime, self: Self, call: Call): Promise<Ch
     open.close(error)
     throw error
   }
-  if (open.over) throw new PeerError('silent', `"${call.peer}" hung up after its welcome`)
+  if (open.over) throw new PeerError('silent', `"${options.peer}" hung up after its welcome`)
   open.allow(frameBytesMax)
   return open
 }
 
-function greet(
+function handshake(
   runtime: Runtime,
-  self: Self,
-  { peer, target, address, purpose }: Call,
+  self: LocalPeer,
+  { peer, target, address, purpose }: DialOptions,
   openChannel: (events: Parameters<typeof channel>[2]) => Channel,
 ): Promise<{ readonly open: Channel; readonly diskId: string }> {
   return new Promise((resolve, reject) => {
@@ -75,8 +79,9 @@ function greet(
       frame(kind, body) {
         if (kind === frameKinds.refusal) {
           const reason = decodeRefusal(body)
-          const why = reason === 'disk' ? 'disk: it knows this member with another folder' : reason
-          throw new RefusedByPeer(reason, `"${peer}" at ${target} refused the link: ${why}`)
+          const detail =
+            reason === 'disk' ? 'disk: it knows this member with another folder' : reason
+          throw new RefusedByPeer(reason, `"${peer}" at ${target} refused the link: ${detail}`)
         }
         if (kind !== frameKinds.welcome) throw new PeerError('malformed', 'no welcome')
         const { version, diskId } = decodeWelcome(body)
@@ -84,7 +89,7 @@ function greet(
           throw new PeerError('version', `"${peer}" chose version ${version}`)
         }
         timer.cancel()
-        open.listen(silence)
+        open.listen(rejectFrames)
         resolve({ open, diskId })
       },
       closed(error) {
@@ -100,7 +105,7 @@ function greet(
 }
 
 /** The peer must send nothing between its welcome and the first request. */
-const silence: Parameters<typeof channel>[2] = {
+const rejectFrames: Parameters<typeof channel>[2] = {
   frame() {
     throw new PeerError('malformed', 'words between the greeting and the talk')
   },

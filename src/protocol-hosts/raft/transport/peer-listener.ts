@@ -10,7 +10,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { type Channel, channel } from './channel.ts'
 import { decodeMessages } from './message-codec.ts'
 import { PeerError, type PeerRefusal } from './peer-error.ts'
-import type { Self } from './peer-handshake.ts'
+import type { LocalPeer } from './peer-handshake.ts'
 import {
   decodeHello,
   encodeNumber,
@@ -18,25 +18,25 @@ import {
   encodeWelcome,
   frameBytesMax,
   frameKinds,
-  greetingBytesMax,
   type Hello,
+  handshakeBytesMax,
 } from './wire-format.ts'
 
-export interface DoorOptions {
-  readonly self: Self
+export interface PeerListenerOptions {
+  readonly self: LocalPeer
   readonly listen: string
   /** The idle timeout of a connection. Members ping more often than this. */
   readonly silenceMs: number
   isRetired(peer: MemberId): boolean
   /** Called after a handshake, with the address that the peer advertises. */
-  met(peer: MemberId, address: string): void
+  onPeer(peer: MemberId, address: string): void
   receive(messages: readonly Message[]): void
   /** Takes over a channel on which a snapshot will come. */
   snapshot(peer: MemberId, open: Channel): void
   turnedAway(remote: string, error: PeerError): void
 }
 
-export interface Door {
+export interface PeerListener {
   readonly address: string
   close(): Promise<void>
 }
@@ -44,14 +44,17 @@ export interface Door {
 /** The limit of concurrent streams, including those that have not finished the handshake. */
 const streamsMax = 1_024
 
-export async function door(runtime: Runtime, options: DoorOptions): Promise<Door> {
+export async function listenForPeers(
+  runtime: Runtime,
+  options: PeerListenerOptions,
+): Promise<PeerListener> {
   const { self } = options
-  const all = new Set<Channel>()
-  const logs = new Map<MemberId, Channel>()
+  const channels = new Set<Channel>()
+  const logChannels = new Map<MemberId, Channel>()
   let streams = 0
   let closed = false
 
-  function enter(raw: ByteStream): void {
+  function accept(raw: ByteStream): void {
     if (closed || streams >= streamsMax) {
       raw.destroy()
       return
@@ -61,7 +64,7 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
       try {
         await admit(raw)
       } catch (error) {
-        options.turnedAway(raw.remote, strange(raw.remote, error))
+        options.turnedAway(raw.remote, toPeerError(raw.remote, error))
       } finally {
         streams -= 1
       }
@@ -70,15 +73,15 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
 
   /** Resolves when the channel is over. */
   async function admit(stream: ByteStream): Promise<void> {
-    const { open, hello } = await greeting(runtime, stream, self.greetingMs)
-    all.add(open)
-    const over = new Promise<void>((resolve) => {
+    const { open, hello } = await readHello(runtime, stream, self.greetingMs)
+    channels.add(open)
+    const finished = new Promise<void>((resolve) => {
       // The peer must send nothing before the welcome.
       open.listen({
         frame: () => open.close(new PeerError('malformed', 'words before the welcome')),
         closed: () => resolve(),
       })
-      void decide(hello).then((reason) => {
+      void findRefusal(hello).then((reason) => {
         if (reason === undefined) welcome(open, hello, resolve)
         else {
           options.turnedAway(open.remote, new PeerError(reason, refusalText(hello, reason)))
@@ -88,11 +91,11 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
         }
       })
     })
-    await over
-    all.delete(open)
+    await finished
+    channels.delete(open)
   }
 
-  async function decide(hello: Hello): Promise<PeerRefusal | undefined> {
+  async function findRefusal(hello: Hello): Promise<PeerRefusal | undefined> {
     const { versions } = self
     if (hello.clusterId !== self.clusterId) return 'cluster'
     if (hello.to !== self.id || hello.from === self.id) return 'member'
@@ -107,32 +110,32 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
     return closed ? 'closed' : undefined
   }
 
-  function welcome(open: Channel, hello: Hello, over: () => void): void {
+  function welcome(open: Channel, hello: Hello, onClose: () => void): void {
     const version = Math.min(hello.max, self.versions.max)
     open.allow(frameBytesMax)
     open.send(frameKinds.welcome, encodeWelcome({ version, diskId: self.diskId }))
-    options.met(hello.from, hello.address)
-    if (hello.purpose === 'log') hear(open, hello.from, over)
+    options.onPeer(hello.from, hello.address)
+    if (hello.purpose === 'log') receiveMessages(open, hello.from, onClose)
     else {
       options.snapshot(hello.from, open)
-      over()
+      onClose()
     }
   }
 
-  function hear(open: Channel, peer: MemberId, over: () => void): void {
+  function receiveMessages(open: Channel, peer: MemberId, onClose: () => void): void {
     // The newest stream replaces an older one, which must be half-open.
-    logs.get(peer)?.close(new PeerError('closed', `"${peer}" dialled again`))
-    logs.set(peer, open)
-    let heardMs = runtime.clock.monotonicMs()
+    logChannels.get(peer)?.close(new PeerError('closed', `"${peer}" dialled again`))
+    logChannels.set(peer, open)
+    let receivedMs = runtime.clock.monotonicMs()
     const watch = (): void => {
-      const silentMs = runtime.clock.monotonicMs() - heardMs
+      const silentMs = runtime.clock.monotonicMs() - receivedMs
       if (silentMs >= options.silenceMs) open.close(new PeerError('silent', `"${peer}" is silent`))
       else timer = runtime.timers.schedule(options.silenceMs - silentMs, watch)
     }
     let timer = runtime.timers.schedule(options.silenceMs, watch)
     open.listen({
       frame(kind, body) {
-        heardMs = runtime.clock.monotonicMs()
+        receivedMs = runtime.clock.monotonicMs()
         if (kind === frameKinds.messages) {
           options.receive(decodeMessages(body, peer, self.id))
         } else if (kind === frameKinds.ping) open.send(frameKinds.pong, encodeNumber(0))
@@ -140,24 +143,25 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
       },
       closed() {
         timer.cancel()
-        if (logs.get(peer) === open) logs.delete(peer)
-        over()
+        if (logChannels.get(peer) === open) logChannels.delete(peer)
+        onClose()
       },
     })
   }
 
-  const listener: Listener = await runtime.network.listen(options.listen, enter)
+  const listener: Listener = await runtime.network.listen(options.listen, accept)
   return {
     address: listener.address,
     async close() {
       closed = true
       await listener.close()
-      for (const open of [...all]) open.close(new PeerError('closed', 'this member is closing'))
+      for (const open of [...channels])
+        open.close(new PeerError('closed', 'this member is closing'))
     },
   }
 }
 
-function greeting(
+function readHello(
   { timers }: Runtime,
   stream: ByteStream,
   greetingMs: number,
@@ -166,7 +170,7 @@ function greeting(
     const timer = timers.schedule(greetingMs, () => {
       open.close(new PeerError('silent', `${stream.remote} said nothing`))
     })
-    const open = channel(stream, greetingBytesMax, {
+    const open = channel(stream, handshakeBytesMax, {
       frame(kind, body) {
         if (kind !== frameKinds.hello) throw new PeerError('malformed', 'no hello')
         const hello = decodeHello(body)
@@ -192,7 +196,7 @@ function refusalText({ from, to }: Hello, reason: PeerRefusal): string {
   return `"${from}" ${explanations[reason] ?? `cannot be admitted now (${reason})`}`
 }
 
-function strange(remote: string, error: unknown): PeerError {
+function toPeerError(remote: string, error: unknown): PeerError {
   if (error instanceof PeerError) return error
   const text = errorMessage(error)
   return new PeerError('malformed', `${remote}: ${text}`, error)

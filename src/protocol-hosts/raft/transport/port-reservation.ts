@@ -4,7 +4,7 @@
  */
 import type { ByteStream, Network } from '../../../runtime/network.ts'
 
-export interface HeldPort {
+export interface ReservedPort {
   /** The same network; its first `listen` on the held address gets the listener that is there. */
   readonly network: Network
   /** For a start that failed. */
@@ -12,20 +12,20 @@ export interface HeldPort {
 }
 
 /** @throws {ConfigurationError} the address is taken or not ours. */
-export async function heldPort(network: Network, address: string): Promise<HeldPort> {
-  let enter = (stream: ByteStream): void => stream.destroy()
-  const listener = await network.listen(address, (stream) => enter(stream))
+export async function reservePort(network: Network, address: string): Promise<ReservedPort> {
+  let onStream = (stream: ByteStream): void => stream.destroy()
+  const listener = await network.listen(address, (stream) => onStream(stream))
   let taken = false
   return {
     network: {
-      async listen(asked, accept, options) {
-        if (asked !== address || taken) return network.listen(asked, accept, options)
+      async listen(requested, accept, options) {
+        if (requested !== address || taken) return network.listen(requested, accept, options)
         taken = true
-        enter = accept
+        onStream = accept
         return listener
       },
       connect: (target, options) => network.connect(target, options),
-      bind: (asked, receive) => network.bind(asked, receive),
+      bind: (requested, receive) => network.bind(requested, receive),
       resolve: (name, type, options) => network.resolve(name, type, options),
       request: (request) => network.request(request),
     },

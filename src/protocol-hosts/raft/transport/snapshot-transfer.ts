@@ -28,36 +28,36 @@ const windowPieces = 8
  */
 export async function sendSnapshot(
   timers: Timers,
-  open: Channel,
+  link: Channel,
   snapshot: StoredSnapshot,
   term: number,
   silentMs: number,
 ): Promise<void> {
-  const talk = conversation(timers, open, silentMs)
+  const frames = frameQueue(timers, link, silentMs)
   try {
     const { mark, sizeBytes } = snapshot
-    open.send(frameKinds.snapshotOffer, encodeOffer({ term, mark, sizeBytes }))
-    let heard = await talk.next()
-    if (heard.kind === frameKinds.snapshotDone) return
-    let acknowledged = wanted(heard)
+    link.send(frameKinds.snapshotOffer, encodeOffer({ term, mark, sizeBytes }))
+    let frame = await frames.next()
+    if (frame.kind === frameKinds.snapshotDone) return
+    let acknowledged = decodeAckedPosition(frame)
     let position = acknowledged
     while (position < sizeBytes) {
       while (position - acknowledged >= windowPieces * pieceBytes)
-        acknowledged = wanted(await talk.next())
+        acknowledged = decodeAckedPosition(await frames.next())
       const bytes = await snapshot.readAt(position, Math.min(pieceBytes, sizeBytes - position))
-      open.send(frameKinds.snapshotPiece, encodePiece(position, bytes))
+      link.send(frameKinds.snapshotPiece, encodePiece(position, bytes))
       position += bytes.length
     }
-    open.send(frameKinds.snapshotEnd, encodeNumber(sizeBytes))
-    do heard = await talk.next()
-    while (heard.kind === frameKinds.snapshotWanted)
-    if (heard.kind !== frameKinds.snapshotDone) throw unexpected(heard)
+    link.send(frameKinds.snapshotEnd, encodeNumber(sizeBytes))
+    do frame = await frames.next()
+    while (frame.kind === frameKinds.snapshotWanted)
+    if (frame.kind !== frameKinds.snapshotDone) throw unexpected(frame)
   } finally {
-    talk.end()
+    frames.end()
   }
 }
 
-export interface Received {
+export interface ReceivedSnapshot {
   readonly offer: SnapshotOffer
   readonly receiver: SnapshotReceiver
 }
@@ -68,38 +68,38 @@ export interface Received {
  */
 export async function receiveSnapshot(
   timers: Timers,
-  open: Channel,
+  link: Channel,
   storage: RaftStorage,
   isWanted: (mark: SnapshotMark) => boolean,
   silentMs: number,
-): Promise<Received | undefined> {
-  const talk = conversation(timers, open, silentMs)
+): Promise<ReceivedSnapshot | undefined> {
+  const frames = frameQueue(timers, link, silentMs)
   try {
-    const first = await talk.next()
+    const first = await frames.next()
     if (first.kind !== frameKinds.snapshotOffer) throw unexpected(first)
     const offer = decodeOffer(first.body)
     if (!isWanted(offer.mark)) {
-      open.send(frameKinds.snapshotDone, encodeNumber(offer.mark.index))
+      link.send(frameKinds.snapshotDone, encodeNumber(offer.mark.index))
       return undefined
     }
     const receiver = await storage.receiveSnapshot(offer.mark)
     let { position } = receiver
-    open.send(frameKinds.snapshotWanted, encodeNumber(position))
+    link.send(frameKinds.snapshotWanted, encodeNumber(position))
     for (;;) {
-      const heard = await talk.next()
-      if (heard.kind === frameKinds.snapshotEnd) break
-      if (heard.kind !== frameKinds.snapshotPiece) throw unexpected(heard)
-      const piece = decodePiece(heard.body)
+      const frame = await frames.next()
+      if (frame.kind === frameKinds.snapshotEnd) break
+      if (frame.kind !== frameKinds.snapshotPiece) throw unexpected(frame)
+      const piece = decodePiece(frame.body)
       if (piece.position !== position) throw new PeerError('malformed', 'a piece is out of place')
       await receiver.accept(position, piece.bytes)
       position += piece.bytes.length
-      open.send(frameKinds.snapshotWanted, encodeNumber(position))
+      link.send(frameKinds.snapshotWanted, encodeNumber(position))
     }
     await receiver.finish(offer.sizeBytes)
-    open.send(frameKinds.snapshotDone, encodeNumber(offer.mark.index))
+    link.send(frameKinds.snapshotDone, encodeNumber(offer.mark.index))
     return { offer, receiver }
   } finally {
-    talk.end()
+    frames.end()
   }
 }
 
@@ -108,45 +108,45 @@ interface Frame {
   readonly body: Uint8Array
 }
 
-interface Conversation {
+interface FrameQueue {
   /** @throws {PeerError} nothing came for so long, or the link ended. */
   next(): Promise<Frame>
   end(): void
 }
 
 /** Lets callers await frames. Too many unread frames close the channel. */
-function conversation(timers: Timers, open: Channel, silentMs: number): Conversation {
+function frameQueue(timers: Timers, link: Channel, silentMs: number): FrameQueue {
   const inbox: Frame[] = []
-  let asking: { resolve(frame: Frame): void; reject(error: Error): void } | undefined
-  let over: Error | undefined
+  let waiter: { resolve(frame: Frame): void; reject(error: Error): void } | undefined
+  let closeError: Error | undefined
 
-  open.listen({
+  link.listen({
     frame(kind, body) {
-      if (asking !== undefined) asking.resolve({ kind, body })
+      if (waiter !== undefined) waiter.resolve({ kind, body })
       else if (inbox.push({ kind, body }) > 2 * windowPieces + 4) {
         throw new PeerError('malformed', 'more than was asked for')
       }
     },
     closed(error) {
-      over = error ?? new PeerError('silent', `${open.remote} hung up`)
-      asking?.reject(over)
+      closeError = error ?? new PeerError('silent', `${link.remote} hung up`)
+      waiter?.reject(closeError)
     },
   })
   return {
     next() {
-      const here = inbox.shift()
-      if (here !== undefined) return Promise.resolve(here)
-      if (over !== undefined) return Promise.reject(over)
+      const buffered = inbox.shift()
+      if (buffered !== undefined) return Promise.resolve(buffered)
+      if (closeError !== undefined) return Promise.reject(closeError)
       return new Promise((resolve, reject) => {
         const timer = timers.schedule(silentMs, () => {
-          asking = undefined
-          reject(new PeerError('silent', `${open.remote} is silent`))
+          waiter = undefined
+          reject(new PeerError('silent', `${link.remote} is silent`))
         })
         const done = (): void => {
           timer.cancel()
-          asking = undefined
+          waiter = undefined
         }
-        asking = {
+        waiter = {
           resolve(frame) {
             done()
             resolve(frame)
@@ -159,14 +159,14 @@ function conversation(timers: Timers, open: Channel, silentMs: number): Conversa
       })
     },
     end() {
-      if (over === undefined) open.end()
+      if (closeError === undefined) link.end()
     },
   }
 }
 
-function wanted(heard: Frame): number {
-  if (heard.kind !== frameKinds.snapshotWanted) throw unexpected(heard)
-  return decodeNumber(heard.body)
+function decodeAckedPosition(frame: Frame): number {
+  if (frame.kind !== frameKinds.snapshotWanted) throw unexpected(frame)
+  return decodeNumber(frame.body)
 }
 
 function unexpected({ kind }: Frame): PeerError {

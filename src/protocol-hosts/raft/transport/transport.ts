@@ -12,11 +12,11 @@ import type { Channel } from './channel.ts'
 import type { KnownAddresses } from './known-addresses.ts'
 import { type PeerLink, peerLink } from './peer-connection.ts'
 import { PeerError } from './peer-error.ts'
-import { dial, type Self } from './peer-handshake.ts'
-import { door } from './peer-listener.ts'
+import { dial, type LocalPeer } from './peer-handshake.ts'
+import { listenForPeers } from './peer-listener.ts'
 
 export interface TransportOptions {
-  readonly self: Self
+  readonly self: LocalPeer
   readonly listen: string
   /** Where others reach this member; `undefined`: where it listens. */
   readonly advertise: string | undefined
@@ -42,7 +42,7 @@ export interface Transport {
   readonly address: string
   send(message: Message): void
   /** Dials, unless there is a link or an attempt has just failed. */
-  greet(peer: MemberId): void
+  connect(peer: MemberId): void
   moved(): { readonly moved?: Readonly<Record<MemberId, string>> }
   /** Who is a member, and where. */
   configure(configuration: Configuration): void
@@ -53,16 +53,19 @@ export interface Transport {
 }
 
 /** Addresses learnt from greetings of members that no configuration names yet. */
-const strangersMax = 1_024
+const advertisedMax = 1_024
 /** Members do not start at the same moment, and a restart is no outage. */
 const graceMs = 3_000
 /** A founder that has lost its folder must be dialed while it waits. See `../bootstrap.ts`. */
 const redialMsMax = 500
 
-export async function transport(runtime: Runtime, options: TransportOptions): Promise<Transport> {
+export async function createTransport(
+  runtime: Runtime,
+  options: TransportOptions,
+): Promise<Transport> {
   const { self, pulseMs, givenAddresses, knownAddresses } = options
   const links = new Map<MemberId, PeerLink>()
-  const met = new Map<MemberId, string>()
+  const advertised = new Map<MemberId, string>()
   const reached = new Map<MemberId, string>()
   let configured: Readonly<Record<MemberId, string>> = {}
   let members: readonly MemberId[] = []
@@ -71,30 +74,30 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
   const leaving = new Set<MemberId>()
   let closed = false
 
-  const entrance = await door(runtime, {
+  const listener = await listenForPeers(runtime, {
     self,
     listen: options.listen,
     silenceMs: 4 * pulseMs,
     isRetired: (peer) => retired.has(peer),
-    met(peer, at) {
-      if (met.size < strangersMax || met.has(peer)) met.set(peer, at)
-      links.get(peer)?.found()
-      if (met.has(peer)) options.called(peer)
+    onPeer(peer, at) {
+      if (advertised.size < advertisedMax || advertised.has(peer)) advertised.set(peer, at)
+      links.get(peer)?.redialSoon()
+      if (advertised.has(peer)) options.called(peer)
     },
     receive: options.receive,
     snapshot: options.snapshot,
     turnedAway: options.turnedAway,
   })
-  const address = options.advertise ?? entrance.address
+  const address = options.advertise ?? listener.address
 
   function addressesOf(peer: MemberId): readonly string[] {
     const given = Object.hasOwn(givenAddresses, peer) ? givenAddresses[peer] : undefined
     // A directory finds members by their names.
     const last = options.isByName ? peer : configured[peer]
-    const all = [met.get(peer), knownAddresses.get(peer), given, last].filter(
-      (known) => known !== undefined,
+    const all = [advertised.get(peer), knownAddresses.get(peer), given, last].filter(
+      (candidate) => candidate !== undefined,
     )
-    for (const one of all) options.requireAddress(one)
+    for (const candidate of all) options.requireAddress(candidate)
     return [...new Set(all)]
   }
 
@@ -108,15 +111,15 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
   }
 
   function linkTo(peer: MemberId): PeerLink {
-    const known = links.get(peer)
-    if (known !== undefined) return known
+    const existing = links.get(peer)
+    if (existing !== undefined) return existing
     const task = `the connection from Raft member "${self.id}" to "${peer}"`
-    const link = trackOutage(
+    const outage = trackOutage(
       { runtime, observer: options.observer },
       { task, fields: { id: self.id, peer } },
     )
     let lostMs: number | undefined
-    const made = peerLink(runtime, {
+    const created = peerLink(runtime, {
       peer,
       self,
       addresses: () => addressesOf(peer),
@@ -127,26 +130,26 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
       unreachable(error) {
         const nowMs = runtime.clock.monotonicMs()
         lostMs ??= nowMs
-        if (nowMs - lostMs >= graceMs && !retired.has(peer)) link.failed(error)
+        if (nowMs - lostMs >= graceMs && !retired.has(peer)) outage.failed(error)
         options.unreachable(peer, error)
       },
       connected(at) {
         reached.set(peer, at)
         if (!closed) remember(peer, at)
         lostMs = undefined
-        link.recovered()
+        outage.recovered()
         options.connected(peer)
       },
     })
-    links.set(peer, made)
-    return made
+    links.set(peer, created)
+    return created
   }
 
-  let beat = runtime.timers.schedule(pulseMs, pulse, { background: true })
-  function pulse(): void {
+  let pingTimer = runtime.timers.schedule(pulseMs, checkLinks, { background: true })
+  function checkLinks(): void {
     if (closed) return
     for (const [peer, link] of links) {
-      if (!retired.has(peer)) link.pulse()
+      if (!retired.has(peer)) link.checkLiveness()
       else if (!leaving.has(peer)) leaving.add(peer)
       else {
         link.close()
@@ -154,7 +157,7 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
         remember(peer, undefined)
       }
     }
-    beat = runtime.timers.schedule(pulseMs, pulse, { background: true })
+    pingTimer = runtime.timers.schedule(pulseMs, checkLinks, { background: true })
   }
 
   return {
@@ -162,8 +165,8 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
     send(message) {
       if (!closed && message.to !== self.id) linkTo(message.to).send(message)
     },
-    greet(peer) {
-      if (!closed) linkTo(peer).greet()
+    connect(peer) {
+      if (!closed) linkTo(peer).connect()
     },
     moved() {
       const moved = members.flatMap((peer) => {
@@ -177,7 +180,7 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
       retired = new Set(configuration.retired)
       members = [...configuration.voters, ...configuration.learners]
       for (const peer of members) {
-        if (peer !== self.id && !closed) linkTo(peer).greet()
+        if (peer !== self.id && !closed) linkTo(peer).connect()
       }
     },
     async openSnapshot(peer, signal) {
@@ -188,9 +191,9 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
     connected: () => [...links].filter(([, link]) => link.up).map(([peer]) => peer),
     async close() {
       closed = true
-      beat.cancel()
+      pingTimer.cancel()
       for (const link of links.values()) link.close()
-      await entrance.close()
+      await listener.close()
       await knownAddresses.close()
     },
   }

@@ -30,7 +30,7 @@ export const frameKinds = {
 } as const
 
 /** The frame limit until the handshake completes. */
-export const greetingBytesMax: number = 8_192
+export const handshakeBytesMax: number = 8_192
 export const frameBytesMax: number = 33_554_432
 /** A piece of a snapshot on the wire. */
 export const pieceBytes: number = 131_072

@@ -4,7 +4,7 @@
 import { silentObserver } from '../../../observability/observer.ts'
 import type { RaftHost, ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../../protocol-hosts/raft/options.ts'
-import { type RaftHostParts, raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
+import { type RaftHostParts, startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -83,7 +83,7 @@ export function startMember(world: World, id: MemberId, options: StartOptions): 
         ...rest,
       }
       try {
-        const host = await raftHostOf(given, { trustsNetwork: true, ...parts })
+        const host = await startRaftHost(given, { trustsNetwork: true, ...parts })
         resolve({ host, machine, process, seen })
         await host.stopped
       } catch (error) {

@@ -5,7 +5,7 @@
 
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { type Observer, silentObserver } from '../../../observability/observer.ts'
-import { raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
+import { startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -48,7 +48,7 @@ async function life(
   const machine = bug.machine?.(made) ?? made
   const isFounder = founders.includes(id)
   const hasTls = world.seed % 8 === 5
-  const host = await raftHostOf(
+  const host = await startRaftHost(
     {
       runtime,
       id,
