@@ -13,7 +13,7 @@ import {
 } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import type { BootstrapPolicy } from '../../protocol-hosts/raft/contract.ts'
+import type { BootstrapPolicy } from '../../protocol-hosts/raft/types.ts'
 
 const shared = { members: true, folder: true, timeoutMs: true } as const
 const aliases = {

@@ -11,7 +11,7 @@ import {
   type FailureDetector,
   isPresent,
   type MemberView,
-} from '../../protocols/failure-detection/contract.ts'
+} from '../../protocols/failure-detection/types.ts'
 import { type Heartbeat, PhiAccrual } from '../../protocols/phi-accrual/phi-accrual.ts'
 import type { SwimMessage } from '../../protocols/swim/message.ts'
 import { Swim } from '../../protocols/swim/swim.ts'

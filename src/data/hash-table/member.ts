@@ -5,14 +5,14 @@
 import { ClosedError, LimitExceededError, OutcomeUnknownError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
+import { kademlia } from '../../protocols/kademlia/kademlia.ts'
 import {
   defaultTuning,
   type Kademlia,
   type KademliaEvent,
   type KademliaMessage,
   type Write,
-} from '../../protocols/kademlia/contract.ts'
-import { kademlia } from '../../protocols/kademlia/kademlia.ts'
+} from '../../protocols/kademlia/types.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 

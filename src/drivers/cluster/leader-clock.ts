@@ -6,7 +6,7 @@
  * When something is about to expire in an idle cluster, the leader commits `clock.tick` to advance the time.
  */
 import { isHoldfastError } from '../../errors.ts'
-import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/contract.ts'
+import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'

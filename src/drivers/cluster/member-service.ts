@@ -5,7 +5,7 @@
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { LeaseInfo } from '../../ports/lease-store.ts'
-import type { RaftHost } from '../../protocol-hosts/raft/contract.ts'
+import type { RaftHost } from '../../protocol-hosts/raft/types.ts'
 import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { LinkNotifier, LinkService } from './connection/server-connection.ts'

@@ -6,14 +6,14 @@ import type { Observer } from '../../observability/observer.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import { requireObject, requireRuntime, requireText } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { type RaftHostOptions, requireBootstrapPolicy } from '../../protocol-hosts/raft/options.ts'
+import { type RaftHostParts, startRaftHost } from '../../protocol-hosts/raft/raft-host.ts'
 import type {
   BootstrapPolicy,
   RaftHost,
   RaftHostStatus,
   StopReason,
-} from '../../protocol-hosts/raft/contract.ts'
-import { type RaftHostOptions, requireBootstrapPolicy } from '../../protocol-hosts/raft/options.ts'
-import { type RaftHostParts, startRaftHost } from '../../protocol-hosts/raft/raft-host.ts'
+} from '../../protocol-hosts/raft/types.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'

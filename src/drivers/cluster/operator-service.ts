@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError, LimitExceededError, UnavailableError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
-import type { RaftHostStatus } from '../../protocol-hosts/raft/contract.ts'
+import type { RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { Timer } from '../../runtime/clock.ts'

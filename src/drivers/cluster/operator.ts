@@ -4,7 +4,7 @@
 
 import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import { requireObject, requireRuntime } from '../../ports/arguments.ts'
-import type { ChangeOptions } from '../../protocol-hosts/raft/contract.ts'
+import type { ChangeOptions } from '../../protocol-hosts/raft/types.ts'
 import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'

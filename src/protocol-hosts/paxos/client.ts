@@ -8,8 +8,8 @@ import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../errors
 import { requireInteger, requireNumber } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encode } from './codec.ts'
-import type { ClientAnswer, ClientRequest } from './contract.ts'
 import { parseResponse } from './message-shape.ts'
+import type { ClientAnswer, ClientRequest } from './types.ts'
 
 export interface PaxosClient extends AsyncDisposable {
   /**

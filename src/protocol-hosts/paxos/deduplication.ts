@@ -4,7 +4,7 @@
  */
 import { clientSessions, type SessionPicture } from '../../protocols/sessions/sessions.ts'
 import { decode, encode } from './codec.ts'
-import type { ClientAnswer, ClientRequest, PaxosMachine } from './contract.ts'
+import type { ClientAnswer, ClientRequest, PaxosMachine } from './types.ts'
 
 export interface DeduplicatingMachine {
   /** @returns The response for the client. */

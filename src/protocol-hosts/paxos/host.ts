@@ -20,12 +20,12 @@ import {
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { encode } from './codec.ts'
-import type { ClientMessage, PaxosHost, PaxosHostOptions, StopReason } from './contract.ts'
 import { withDeduplication } from './deduplication.ts'
 import { parseMemberInput } from './message-shape.ts'
 import { addressBook } from './peers.ts'
 import { clientRequests } from './requests.ts'
 import { paxosStorage } from './storage.ts'
+import type { ClientMessage, PaxosHost, PaxosHostOptions, StopReason } from './types.ts'
 import { writer } from './writer.ts'
 
 const datagramBytesMax = 65_507

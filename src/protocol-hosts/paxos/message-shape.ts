@@ -3,7 +3,7 @@
  */
 import type { Message } from '../../protocols/paxos/message.ts'
 import { decode } from './codec.ts'
-import type { ClientAnswer, ClientRequest } from './contract.ts'
+import type { ClientAnswer, ClientRequest } from './types.ts'
 
 type Check = (value: unknown) => boolean
 type Kinds<Union extends { readonly kind: string }> = Readonly<Record<Union['kind'], Check>>

@@ -9,7 +9,7 @@ import type {
   Refusal,
 } from '../../protocols/paxos/contract.ts'
 import { encode } from './codec.ts'
-import type { ClientAnswer, ClientMessage, ClientRequest } from './contract.ts'
+import type { ClientAnswer, ClientMessage, ClientRequest } from './types.ts'
 
 export interface ClientRequests {
   onRequest(message: ClientMessage, source: string): void

@@ -5,7 +5,7 @@
 import { asError } from '../../errors/describe-error.ts'
 import type { Configuration, Entry } from '../../protocols/raft/log/entry.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import type { ReplicatedMachine } from './contract.ts'
+import type { ReplicatedMachine } from './types.ts'
 
 export interface Applier {
   readonly index: number

@@ -3,7 +3,7 @@
  * got.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { WaitOptions } from './contract.ts'
+import type { WaitOptions } from './types.ts'
 
 export interface CancellableWait<Value> {
   readonly promise: Promise<Value>

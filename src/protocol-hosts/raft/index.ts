@@ -1,3 +1,6 @@
+export type { RaftHostOptions } from './options.ts'
+export { raftHost } from './raft-host.ts'
+export { PeerError, type PeerRefusal } from './transport/peer-error.ts'
 export type {
   BootstrapPolicy,
   ChangeOptions,
@@ -6,7 +9,4 @@ export type {
   ReplicatedMachine,
   StopReason,
   WaitOptions,
-} from './contract.ts'
-export type { RaftHostOptions } from './options.ts'
-export { raftHost } from './raft-host.ts'
-export { PeerError, type PeerRefusal } from './transport/peer-error.ts'
+} from './types.ts'

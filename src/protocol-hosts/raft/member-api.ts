@@ -9,6 +9,15 @@ import { quorumOf } from '../../protocols/raft/quorum.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import type { EventLoop } from './event-loop.ts'
+import type { HostLimits } from './options.ts'
+import { requireWait } from './options.ts'
+import type { PendingRequests } from './pending-requests.ts'
+import type { SnapshotManager } from './snapshot-manager.ts'
+import type { StateObservers } from './state-observers.ts'
+import type { RaftStorage } from './storage/types.ts'
+import type { KnownAddresses } from './transport/known-addresses.ts'
+import type { LocalPeer } from './transport/peer-handshake.ts'
 import type {
   BootstrapPolicy,
   ChangeOptions,
@@ -17,16 +26,7 @@ import type {
   ReplicatedMachine,
   StopReason,
   WaitOptions,
-} from './contract.ts'
-import type { EventLoop } from './event-loop.ts'
-import type { HostLimits } from './options.ts'
-import { requireWait } from './options.ts'
-import type { PendingRequests } from './pending-requests.ts'
-import type { SnapshotManager } from './snapshotting.ts'
-import type { StateObservers } from './state-observers.ts'
-import type { RaftStorage } from './storage/storage-contract.ts'
-import type { KnownAddresses } from './transport/known-addresses.ts'
-import type { LocalPeer } from './transport/peer-handshake.ts'
+} from './types.ts'
 
 export function createMemberApi(internals: MemberInternals): RaftHost {
   const { ground, loop, snapshots, notices } = internals

@@ -13,9 +13,8 @@ import { snapshotMark } from '../../protocols/raft/log/snapshots.ts'
 import { status, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import { type Applier, createApplier } from './applier.ts'
-import type { RaftHost, RaftHostStatus, StopReason } from './contract.ts'
+import { createBootstrap } from './bootstrap.ts'
 import { createEventLoop } from './event-loop.ts'
-import { createBootstrap } from './founding.ts'
 import {
   chooseSuccessor,
   createMemberApi,
@@ -23,12 +22,13 @@ import {
   type MemberInternals,
 } from './member-api.ts'
 import { pendingRequests } from './pending-requests.ts'
-import { createSnapshotManager } from './snapshotting.ts'
+import { createSnapshotManager } from './snapshot-manager.ts'
 import { stateObservers } from './state-observers.ts'
 import { lostFolderError, markSuperseded } from './storage/superseded.ts'
 import { createWriter, type Writer } from './storage/writer.ts'
 import { PeerError, RefusedByPeer } from './transport/peer-error.ts'
 import { createTransport, type Transport } from './transport/transport.ts'
+import type { RaftHost, RaftHostStatus, StopReason } from './types.ts'
 
 export async function runMember(context: MemberContext): Promise<RaftHost> {
   const { runtime, observer, limits, storage, state, self } = context

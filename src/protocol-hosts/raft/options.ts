@@ -8,7 +8,7 @@ import type { RaftOptions } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
-import type { BootstrapPolicy, ReplicatedMachine } from './contract.ts'
+import type { BootstrapPolicy, ReplicatedMachine } from './types.ts'
 
 export interface RaftHostOptions {
   readonly runtime: Runtime

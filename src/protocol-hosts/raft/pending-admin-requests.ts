@@ -12,7 +12,7 @@ import {
 import type { Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
-import type { WaitOptions } from './contract.ts'
+import type { WaitOptions } from './types.ts'
 
 export type AdminRequestKind = 'change' | 'transfer'
 

@@ -14,7 +14,7 @@ import {
 import type { Accepted, Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
-import type { WaitOptions } from './contract.ts'
+import type { WaitOptions } from './types.ts'
 
 interface Proposal {
   readonly command: Uint8Array

@@ -6,7 +6,7 @@ import { CancelledError, LimitExceededError, UnavailableError } from '../../erro
 import type { Refusal } from '../../protocols/raft/contract.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
-import type { WaitOptions } from './contract.ts'
+import type { WaitOptions } from './types.ts'
 
 type ReadMode = 'quorum' | 'lease'
 

@@ -9,8 +9,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { bytes, type ListMachine, listMachine } from '../../testing/scenarios/raft/members.sim.ts'
-import type { RaftHost } from './contract.ts'
 import { raftHost } from './raft-host.ts'
+import type { RaftHost } from './types.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-raft-'))
 const runtime = nodeRuntime()

@@ -10,9 +10,9 @@ import type { Timer } from '../../runtime/clock.ts'
 import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { RaftHostStatus } from './contract.ts'
 import type { PendingProposals } from './pending-proposals.ts'
 import type { PendingReads } from './pending-reads.ts'
+import type { RaftHostStatus } from './types.ts'
 
 export interface StateObservers {
   afterTick(): void

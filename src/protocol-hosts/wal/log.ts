@@ -10,10 +10,10 @@ import {
 } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Disk } from '../../runtime/disk.ts'
-import type { LogOptions, WriteAheadLog } from './contract.ts'
 import { encodeRecord, payloadBytesMax, type RecordKind, recordBytes } from './format.ts'
 import { createSegment, segmentPath, type Tail } from './new-segment.ts'
 import { recoverLog } from './recovery.ts'
+import type { LogOptions, WriteAheadLog } from './types.ts'
 
 /**
  * Opens the log of a folder, or begins one.

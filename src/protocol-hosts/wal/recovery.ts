@@ -6,10 +6,10 @@
  */
 import { CorruptDataError } from '../../errors.ts'
 import type { Disk, DiskFile } from '../../runtime/disk.ts'
-import type { LogOptions } from './contract.ts'
 import { segmentPath, type Tail } from './new-segment.ts'
 import { type ExpectedRecord, type SegmentReader, segmentReader } from './segment-reader.ts'
 import { findDurabilityProof } from './torn-tail.ts'
+import type { LogOptions } from './types.ts'
 
 export interface RecoveredLog {
   /** The size of each segment, in order. */

@@ -2,9 +2,10 @@
  * Sends requests and maintains the routing table. A member becomes a contact only through its own message, never through a
  * referral, and remains one while it responds.
  */
-import type { KademliaMessage, Request } from './contract.ts'
+
 import type { Member } from './routing-table.ts'
 import { type PendingRequest, randomId, type State } from './state.ts'
+import type { KademliaMessage, Request } from './types.ts'
 import { replyTo } from './values.ts'
 
 /** Beyond this, further silent members are not remembered, and lookups ask them again. */

@@ -1,8 +1,8 @@
+export { kademlia } from './kademlia.ts'
 export type {
   Kademlia,
   KademliaEvent,
   KademliaMessage,
   KademliaOptions,
   KademliaView,
-} from './contract.ts'
-export { kademlia } from './kademlia.ts'
+} from './types.ts'

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Overlay } from '../../testing/scenarios/hash-table/overlay.sim.ts'
-import type { KademliaMessage } from './contract.ts'
 import { kademlia } from './kademlia.ts'
+import type { KademliaMessage } from './types.ts'
 
 const contactsOf = (overlay: Overlay, name: string) =>
   overlay.members

@@ -2,12 +2,12 @@
  * Kademlia as a pure state machine. This file handles the inputs, and `types.ts` states the guarantees.
  */
 import { onLeave, ping, repairNear, retryRequests, send, updateContact } from './contacts.ts'
-import type { Kademlia, KademliaMessage, KademliaOptions } from './contract.ts'
 import { probe, probeSeeds, refresh, republish } from './maintenance.ts'
 import { requireMessage } from './message.ts'
 import { beginRepairs, type OnComplete, read, write } from './replication.ts'
 import type { Member } from './routing-table.ts'
 import { initialState, type State } from './state.ts'
+import type { Kademlia, KademliaMessage, KademliaOptions } from './types.ts'
 import { replyTo } from './values.ts'
 
 /** Further reads and writes wait, so that a burst does not overflow the buffers of sockets. */

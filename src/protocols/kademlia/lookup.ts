@@ -3,9 +3,9 @@
  * the `bucketSize` closest have all answered. Unlike the paper's, it does not end at the first value, which may be old.
  */
 import { sendRequest } from './contacts.ts'
-import type { Reply, Request } from './contract.ts'
 import { closestOf, insertByDistance, type Member } from './routing-table.ts'
 import type { State } from './state.ts'
+import type { Reply, Request } from './types.ts'
 import { isNewer, replyTo } from './values.ts'
 
 export interface Candidate extends Member {

@@ -2,7 +2,7 @@
  * Validation of Kademlia's messages, before they change any state.
  */
 import { CorruptDataError } from '../../errors.ts'
-import type { KademliaMessage } from './contract.ts'
+import type { KademliaMessage } from './types.ts'
 
 const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 512
 const isVersion = (value: unknown): boolean =>

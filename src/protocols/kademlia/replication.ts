@@ -2,10 +2,10 @@
  * Replication in Kademlia: reads, writes, and the repairs that keep each value on the `copies` closest members.
  */
 import { sendRequest } from './contacts.ts'
-import type { Copy, KademliaEvent, Request, Write } from './contract.ts'
 import { type Candidate, type LookupResult, lookUp } from './lookup.ts'
 import { closestOf } from './routing-table.ts'
 import { randomId, type State, type StoredValue } from './state.ts'
+import type { Copy, KademliaEvent, Request, Write } from './types.ts'
 import { dropValue, isNewer, liveValue } from './values.ts'
 
 export type OnComplete = (event: KademliaEvent) => void

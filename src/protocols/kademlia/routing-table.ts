@@ -2,7 +2,7 @@
  * The routing table of Kademlia: one k-bucket for each power of two of the XOR distance. So a member knows all of its
  * neighbours, and a few members in each region further away.
  */
-import type { KademliaView } from './contract.ts'
+import type { KademliaView } from './types.ts'
 
 export interface Member {
   readonly address: string

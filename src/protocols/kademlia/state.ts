@@ -2,6 +2,7 @@
  * The state of one member of Kademlia, on which the other files of this folder work.
  */
 import type { Outgoing } from '../machine.ts'
+import { type Member, RoutingTable } from './routing-table.ts'
 import {
   defaultTuning,
   type KademliaEvent,
@@ -11,8 +12,7 @@ import {
   type Request,
   type Settings,
   type Version,
-} from './contract.ts'
-import { type Member, RoutingTable } from './routing-table.ts'
+} from './types.ts'
 
 export interface PendingRequest {
   readonly to: string

@@ -1,8 +1,9 @@
 /**
  * The values that one member keeps, and its replies to requests. The newest version of a key wins.
  */
-import type { Copy, Reply, Request, Version } from './contract.ts'
+
 import type { State, StoredValue } from './state.ts'
+import type { Copy, Reply, Request, Version } from './types.ts'
 
 /** Any version is newer than none. */
 export function isNewer(version: Version | undefined, other: Version | undefined): boolean {

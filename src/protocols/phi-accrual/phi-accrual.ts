@@ -3,6 +3,7 @@
  * one whose silence is unlikely, given how regular it was. Each member decides alone, and its load grows with the group.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { RunningClock } from '../failure-detection/running-clock.ts'
 import {
   type DetectorEvent,
   type DetectorSettings,
@@ -12,8 +13,7 @@ import {
   type MemberView,
   membersMax,
   retainPeriods,
-} from '../failure-detection/contract.ts'
-import { RunningClock } from '../failure-detection/running-clock.ts'
+} from '../failure-detection/types.ts'
 import { isCount, isText } from '../gossip/wire.ts'
 import type { Outgoing, Outputs } from '../machine.ts'
 import { IntervalWindow, phi } from './phi.ts'

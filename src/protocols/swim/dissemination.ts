@@ -1,10 +1,7 @@
 /** The dissemination component of SWIM: it applies updates, refutes those about itself, and adds news to messages. */
-import {
-  type DetectorEvent,
-  type DetectorSettings,
-  isPresent,
-} from '../failure-detection/contract.ts'
+
 import { RunningClock } from '../failure-detection/running-clock.ts'
+import { type DetectorEvent, type DetectorSettings, isPresent } from '../failure-detection/types.ts'
 import { Rumors } from '../gossip/rumors.ts'
 import { datagramBytes, textBytes } from '../gossip/wire.ts'
 import type { Outgoing } from '../machine.ts'

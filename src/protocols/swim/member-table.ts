@@ -1,5 +1,5 @@
 /** The membership list of one SWIM member: the latest update about each other member, and who is probed next. */
-import { isPresent, membersMax } from '../failure-detection/contract.ts'
+import { isPresent, membersMax } from '../failure-detection/types.ts'
 import type { Update } from './message.ts'
 
 export class MemberTable {

@@ -1,5 +1,5 @@
 /** The messages of SWIM, and the order of precedence between two updates about one member. */
-import { type MemberState, type MemberView, membersMax } from '../failure-detection/contract.ts'
+import { type MemberState, type MemberView, membersMax } from '../failure-detection/types.ts'
 import { isCount, isList, isText, textBytes } from '../gossip/wire.ts'
 
 /** A tuple, because twice as many fit into a datagram. Only the member itself raises its incarnation number. */

@@ -5,7 +5,7 @@ import {
   swimExperiment,
   swimGroup,
 } from '../../testing/scenarios/gossip/experiments.sim.ts'
-import type { MemberState } from '../failure-detection/contract.ts'
+import type { MemberState } from '../failure-detection/types.ts'
 import { Rumors } from '../gossip/rumors.ts'
 import { overrides, type SwimMessage, type Update } from './message.ts'
 import { Suspicion } from './suspicion.ts'

@@ -11,7 +11,7 @@ import {
   type FailureDetector,
   type MemberView,
   retainPeriods,
-} from '../failure-detection/contract.ts'
+} from '../failure-detection/types.ts'
 import type { Outputs } from '../machine.ts'
 import { Dissemination, type SwimSettings } from './dissemination.ts'
 import { isSwimMessage, type SwimMessage, type Update, viewOf, withState } from './message.ts'

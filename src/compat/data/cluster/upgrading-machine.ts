@@ -5,7 +5,7 @@
  */
 import { decodeChunks, encodeChunks } from '../../../drivers/cluster/state-machine/snapshot.ts'
 import type { ClusterMachine } from '../../../drivers/cluster/state-machine/state-machine.ts'
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
+import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { convertedSnapshot } from './convert.ts'
 import { firstLine, loadText, snapshotTexts } from './format-1/snapshot.ts'
 import { emptyState, replay, type State } from './format-1/state.ts'

@@ -6,7 +6,7 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { parentOf } from '../../../protocol-hosts/raft/storage/storage-recovery.ts'
+import { parentOf } from '../../../protocol-hosts/raft/storage/recovery.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupPeers, MemberDescription } from './group-peers.ts'
 import { toStopError } from './log.ts'

@@ -3,9 +3,9 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import { advertisedAddress } from '../../../primitives/registration/advertised-address.ts'
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
 import { startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import { memberNetwork } from '../../../protocol-hosts/raft/transport/member-network.ts'
+import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { joined } from '../../../protocols/paxos/multi-decree/catch-up.ts'
 import type { Network } from '../../../runtime/network.ts'
 import { createGroupMarker } from './group-marker.ts'

@@ -9,7 +9,7 @@
 
 import { InvalidArgumentError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
+import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import {
   subscribers as newSubscribers,

@@ -1,7 +1,7 @@
 /**
  * Hosts the production SWIM machine in the Lab.
  */
-import type { DetectorEvent, MemberState } from '../../../protocols/failure-detection/contract.ts'
+import type { DetectorEvent, MemberState } from '../../../protocols/failure-detection/types.ts'
 import type { SwimMessage } from '../../../protocols/swim/message.ts'
 import { Swim, type SwimView } from '../../../protocols/swim/swim.ts'
 import { adapt } from '../../world/adapt.ts'

@@ -1,7 +1,7 @@
 /**
  * The tour of SWIM: an indirect probe, a refuted suspicion, and a real crash.
  */
-import type { MemberState } from '../../../protocols/failure-detection/contract.ts'
+import type { MemberState } from '../../../protocols/failure-detection/types.ts'
 import type { SwimView } from '../../../protocols/swim/swim.ts'
 import type { Experiment } from '../../world/experiment.ts'
 import { cut, happened, joinAll, kill } from '../../world/goals.ts'

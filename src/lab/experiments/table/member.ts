@@ -1,8 +1,9 @@
 /**
  * Hosts the production Kademlia machine in the Lab. Ids have four bits, so that a reader can compute distances.
  */
-import type { KademliaEvent, KademliaMessage } from '../../../protocols/kademlia/contract.ts'
+
 import { kademlia } from '../../../protocols/kademlia/kademlia.ts'
+import type { KademliaEvent, KademliaMessage } from '../../../protocols/kademlia/types.ts'
 import { adapt } from '../../world/adapt.ts'
 import type { Note } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'

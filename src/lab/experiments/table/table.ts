@@ -1,7 +1,7 @@
 /**
  * Kademlia in the Lab: ten members and one key. Colour is the value.
  */
-import type { KademliaMessage } from '../../../protocols/kademlia/contract.ts'
+import type { KademliaMessage } from '../../../protocols/kademlia/types.ts'
 import type { Experiment } from '../../world/experiment.ts'
 import { lastNote } from '../../world/goals.ts'
 import { circleOf, hueOf } from '../../world/layout.ts'

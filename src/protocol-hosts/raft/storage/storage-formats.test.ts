@@ -7,9 +7,9 @@ import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'
 import type { Configuration, Entry } from '../../../protocols/raft/log/entry.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
 import { fileInMemory } from '../../../testing/scenarios/raft/memory-file.sim.ts'
-import { readIdentity, writeIdentity } from './storage-identity.ts'
-import { decodeRecord, encodeRecord, encodeWrite, type StoredRecord } from './storage-record.ts'
-import { readSnapshot, writeSnapshot } from './storage-snapshot-format.ts'
+import { readIdentity, writeIdentity } from './identity.ts'
+import { decodeRecord, encodeRecord, encodeWrite, type StoredRecord } from './record-codec.ts'
+import { readSnapshot, writeSnapshot } from './snapshot-format.ts'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 const unhex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'))

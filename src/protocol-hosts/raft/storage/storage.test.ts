@@ -9,7 +9,7 @@ import type { Runtime } from '../../../runtime/index.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
 import { crc32c } from '../../wal/checksum.ts'
 import { raftStorage } from './storage.ts'
-import type { RaftStorage, SnapshotReceiver } from './storage-contract.ts'
+import type { RaftStorage, SnapshotReceiver } from './types.ts'
 
 const bootstrap: Configuration = {
   voters: ['a', 'b'],

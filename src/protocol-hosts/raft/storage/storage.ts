@@ -7,19 +7,14 @@ import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { WriteAheadLog } from '../../wal/contract.ts'
-import type {
-  RaftStorage,
-  RaftStorageOptions,
-  SnapshotReceiver,
-  StoredSnapshot,
-} from './storage-contract.ts'
-import { type IncomingFile, incomingFile } from './storage-receive.ts'
-import { encodeRecord, encodeWrite, type StoredRecord } from './storage-record.ts'
-import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
-import { writeSnapshot } from './storage-snapshot-format.ts'
-import { checkSnapshot, openSnapshot, removeOlder, snapshotPath } from './storage-snapshots.ts'
-import { requireNoGap } from './storage-state.ts'
+import type { WriteAheadLog } from '../../wal/types.ts'
+import { type IncomingFile, incomingFile } from './incoming-snapshot.ts'
+import { requireNoGap } from './log-image.ts'
+import { encodeRecord, encodeWrite, type StoredRecord } from './record-codec.ts'
+import { type RecoveredStorage, recoverStorage } from './recovery.ts'
+import { checkSnapshot, openSnapshot, removeOlder, snapshotPath } from './snapshot-files.ts'
+import { writeSnapshot } from './snapshot-format.ts'
+import type { RaftStorage, RaftStorageOptions, SnapshotReceiver, StoredSnapshot } from './types.ts'
 
 /**
  * Opens a member's folder, or begins in an empty one.

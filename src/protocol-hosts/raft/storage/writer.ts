@@ -6,7 +6,7 @@ import { asError } from '../../../errors/describe-error.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Tasks } from '../../../runtime/tasks.ts'
-import type { RaftStorage } from './storage-contract.ts'
+import type { RaftStorage } from './types.ts'
 
 export interface Writer {
   write(write: RaftWrite): void

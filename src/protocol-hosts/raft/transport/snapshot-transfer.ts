@@ -4,7 +4,7 @@
  */
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import type { RaftStorage, SnapshotReceiver, StoredSnapshot } from '../storage/storage-contract.ts'
+import type { RaftStorage, SnapshotReceiver, StoredSnapshot } from '../storage/types.ts'
 import type { Channel } from './channel.ts'
 import { PeerError } from './peer-error.ts'
 import {

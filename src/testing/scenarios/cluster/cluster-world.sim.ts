@@ -16,7 +16,7 @@ import {
   clusterMachine,
 } from '../../../drivers/cluster/state-machine/state-machine.ts'
 import { isHoldfastError } from '../../../errors.ts'
-import type { RaftHostStatus } from '../../../protocol-hosts/raft/contract.ts'
+import type { RaftHostStatus } from '../../../protocol-hosts/raft/types.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { SimulatedDriver } from '../../driver-conformance.ts'

@@ -13,7 +13,7 @@ import {
   type FailureDetector,
   isPresent,
   type MemberView,
-} from '../../../protocols/failure-detection/contract.ts'
+} from '../../../protocols/failure-detection/types.ts'
 import { PhiAccrual } from '../../../protocols/phi-accrual/phi-accrual.ts'
 import { Swim } from '../../../protocols/swim/swim.ts'
 import { MachineNetwork } from './machine-network.sim.ts'

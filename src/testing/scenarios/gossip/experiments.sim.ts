@@ -1,6 +1,6 @@
 /** Experiments with the pure machines in large groups. Tests run them small, and `bench/gossip/run.mjs` at full size. */
 import { OrSetReplica } from '../../../protocols/crdt/crdts.ts'
-import type { DetectorEvent, MemberView } from '../../../protocols/failure-detection/contract.ts'
+import type { DetectorEvent, MemberView } from '../../../protocols/failure-detection/types.ts'
 import { Gossip, type GossipEvent, type GossipMessage } from '../../../protocols/gossip/gossip.ts'
 import { PhiAccrual } from '../../../protocols/phi-accrual/phi-accrual.ts'
 import type { SwimMessage, Update } from '../../../protocols/swim/message.ts'

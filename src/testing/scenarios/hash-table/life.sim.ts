@@ -9,7 +9,7 @@
  *   table        no bucket is too large or has a contact of another bucket
  *   no-answer, answered-twice
  */
-import type { KademliaView } from '../../../protocols/kademlia/contract.ts'
+import type { KademliaView } from '../../../protocols/kademlia/types.ts'
 import { drawsOf } from '../../simulator/seeded-random.ts'
 import { Overlay } from './overlay.sim.ts'
 

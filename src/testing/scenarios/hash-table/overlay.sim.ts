@@ -2,13 +2,14 @@
  * An overlay of pure Kademlia machines in one thread. Messages arrive in random order, and time passes only while none is
  * on its way, so a member that is reachable is never too slow.
  */
+
+import { kademlia } from '../../../protocols/kademlia/kademlia.ts'
 import type {
   Kademlia,
   KademliaEvent,
   KademliaMessage,
   KademliaOptions,
-} from '../../../protocols/kademlia/contract.ts'
-import { kademlia } from '../../../protocols/kademlia/kademlia.ts'
+} from '../../../protocols/kademlia/types.ts'
 import { type Draws, drawsOf, hashText, mix } from '../../simulator/seeded-random.ts'
 
 export interface Packet {

@@ -1,5 +1,5 @@
 /** The store on trial: texts by key, to be put, appended to and got. */
-import type { PaxosMachine } from '../../../protocol-hosts/paxos/contract.ts'
+import type { PaxosMachine } from '../../../protocol-hosts/paxos/types.ts'
 
 export type StoreCommand =
   | { readonly type: 'get'; readonly key: string }

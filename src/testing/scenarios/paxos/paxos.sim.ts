@@ -7,14 +7,14 @@
  */
 import { outcomeOf } from '../../../errors.ts'
 import { paxosClient } from '../../../protocol-hosts/paxos/client.ts'
+import { paxosHost } from '../../../protocol-hosts/paxos/host.ts'
+import type { PaxosStorage } from '../../../protocol-hosts/paxos/storage.ts'
 import type {
   PaxosHost,
   PaxosHostOptions,
   PaxosMachine,
   PaxosProtocol,
-} from '../../../protocol-hosts/paxos/contract.ts'
-import { paxosHost } from '../../../protocol-hosts/paxos/host.ts'
-import type { PaxosStorage } from '../../../protocol-hosts/paxos/storage.ts'
+} from '../../../protocol-hosts/paxos/types.ts'
 import type { Configuration } from '../../../protocols/paxos/entry.ts'
 import { type PaxosState, step, take } from '../../../protocols/paxos/paxos.ts'
 import { type Quorums, quorums } from '../../../protocols/paxos/quorum.ts'

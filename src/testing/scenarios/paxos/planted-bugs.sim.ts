@@ -2,7 +2,7 @@
  * The wrong Paxoses of the protocol, on a host, and one more that only a host can have.
  */
 import { decode, encode } from '../../../protocol-hosts/paxos/codec.ts'
-import type { PaxosHostOptions } from '../../../protocol-hosts/paxos/contract.ts'
+import type { PaxosHostOptions } from '../../../protocol-hosts/paxos/types.ts'
 import type { PaxosInput } from '../../../protocols/paxos/contract.ts'
 import { step, take } from '../../../protocols/paxos/paxos.ts'
 import type { PaxosTrial } from './paxos.sim.ts'

@@ -3,7 +3,7 @@
  * that is sent again is carried out once. It notices when it is not fed each index once, in order.
  */
 
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
+import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import type { Model } from '../../../verification/linearizability/model.ts'
 import { hashText } from '../../../verification/models/value.ts'

@@ -2,9 +2,9 @@
  * Members of a small cluster, each on a machine of its own, for tests of one thing at a time.
  */
 import { silentObserver } from '../../../observability/observer.ts'
-import type { RaftHost, ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
+import type { RaftHost, ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'

@@ -3,7 +3,7 @@
  * the trial must find them all.
  */
 import { raftStorage } from '../../../protocol-hosts/raft/storage/storage.ts'
-import type { RaftStorage } from '../../../protocol-hosts/raft/storage/storage-contract.ts'
+import type { RaftStorage } from '../../../protocol-hosts/raft/storage/types.ts'
 import type { RaftOutputs, RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -2,8 +2,8 @@
  * What the members and the operator of the Raft scenario share.
  */
 
-import type { RaftHost } from '../../../protocol-hosts/raft/contract.ts'
 import type { RaftHostParts } from '../../../protocol-hosts/raft/raft-host.ts'
+import type { RaftHost } from '../../../protocol-hosts/raft/types.ts'
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { RaftState } from '../../../protocols/raft/state.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -10,9 +10,9 @@
  *   refused    It starts: no crash may look like damage.
  */
 import { outcomeOf } from '../../../errors.ts'
+import { writeSnapshot } from '../../../protocol-hosts/raft/storage/snapshot-format.ts'
 import { raftStorage } from '../../../protocol-hosts/raft/storage/storage.ts'
-import type { RaftStorage } from '../../../protocol-hosts/raft/storage/storage-contract.ts'
-import { writeSnapshot } from '../../../protocol-hosts/raft/storage/storage-snapshot-format.ts'
+import type { RaftStorage } from '../../../protocol-hosts/raft/storage/types.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Configuration, Entry, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Disk } from '../../../runtime/disk.ts'

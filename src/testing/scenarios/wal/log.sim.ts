@@ -9,8 +9,8 @@
  *   refused   The log opens: no crash may look like damage.
  */
 import { outcomeOf } from '../../../errors.ts'
-import type { WriteAheadLog } from '../../../protocol-hosts/wal/contract.ts'
 import { openLog } from '../../../protocol-hosts/wal/log.ts'
+import type { WriteAheadLog } from '../../../protocol-hosts/wal/types.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'

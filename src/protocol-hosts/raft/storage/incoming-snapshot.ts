@@ -6,13 +6,8 @@ import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import { encodeMark } from '../../../protocols/raft/log/entry-codec.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
-import {
-  blockBytes,
-  checkBlock,
-  damagedSnapshot,
-  parseSnapshotId,
-} from './storage-snapshot-format.ts'
-import { checkOpenSnapshot, snapshotPath } from './storage-snapshots.ts'
+import { checkOpenSnapshot, snapshotPath } from './snapshot-files.ts'
+import { blockBytes, checkBlock, damagedSnapshot, parseSnapshotId } from './snapshot-format.ts'
 
 export interface IncomingFile {
   readonly mark: SnapshotMark

@@ -9,9 +9,8 @@ import type { RaftInput } from '../../protocols/raft/contract.ts'
 import type { MemberId, SnapshotMark } from '../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Applier } from './applier.ts'
-import type { ReplicatedMachine } from './contract.ts'
 import type { HostLimits } from './options.ts'
-import type { RaftStorage } from './storage/storage-contract.ts'
+import type { RaftStorage } from './storage/types.ts'
 import type { Writer } from './storage/writer.ts'
 import type { Channel } from './transport/channel.ts'
 import {
@@ -20,6 +19,7 @@ import {
   sendSnapshot,
 } from './transport/snapshot-transfer.ts'
 import type { Transport } from './transport/transport.ts'
+import type { ReplicatedMachine } from './types.ts'
 
 export interface SnapshotManagerOptions {
   readonly runtime: Runtime

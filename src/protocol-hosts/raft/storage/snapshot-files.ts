@@ -5,14 +5,14 @@
 import { CorruptDataError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
-import type { StoredSnapshot } from './storage-contract.ts'
 import {
   blockBytes,
   checkBlock,
   readSnapshot,
   type SnapshotReader,
   snapshotId,
-} from './storage-snapshot-format.ts'
+} from './snapshot-format.ts'
+import type { StoredSnapshot } from './types.ts'
 
 export type Suffix = '' | '.new' | '.incoming' | '.received'
 

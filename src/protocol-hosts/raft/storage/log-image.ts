@@ -5,7 +5,7 @@
 import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Entry, MemberId } from '../../../protocols/raft/log/entry.ts'
-import type { OpeningRecord, ResetRecord, StoredRecord, WriteRecord } from './storage-record.ts'
+import type { OpeningRecord, ResetRecord, StoredRecord, WriteRecord } from './record-codec.ts'
 
 export interface LogImage {
   term(): number
