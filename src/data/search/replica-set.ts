@@ -1,9 +1,9 @@
 /**
- * Leaderless replication of one shard: a write goes to all copies, a question to the one that answers first.
+ * Leaderless replication of one shard. A write goes to all replicas, and a read uses the first response.
  *
- * The writer chooses the version, from its clock. A copy that has a larger one says so, and the write goes out again above
- * it. So a write that begins after another has returned replaces it whatever the clocks say, as long as the two meet on one
- * copy: which they do if `confirmedBy` is more than half of the copies.
+ * The writer takes the version from its clock. If a replica has a higher version, the write is sent again above it. A write
+ * that starts after another has returned therefore replaces it regardless of clock skew, provided that the two share a
+ * replica. They always do if `confirmedBy` is a majority.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -16,13 +16,13 @@ import { catchUp, type ShardCopy } from './shard-copy.ts'
 export type PreparedDocument = Omit<IndexedDocument, 'id' | 'version'>
 
 export interface ReplicaSet {
-  /** `products/2` */
+  /** For example, `products/2`. */
   readonly name: string
-  /** Waits until one copy can answer. */
+  /** Waits until one replica can serve reads. */
   open(): Promise<void>
   write(id: string, document: PreparedDocument): Promise<void>
   read<Value>(ask: (shard: SearchShard) => Promise<Value>): Promise<Value>
-  /** Each copy catches up with the others. Never rejects. */
+  /** Makes each replica catch up with the others. Never rejects. */
   repair(): Promise<void>
 }
 
@@ -33,7 +33,7 @@ export interface ReplicaSetOptions {
   readonly signal: AbortSignal
 }
 
-/** A copy that is silent for so long gets the next one as its rival. */
+/** If a replica has not responded within this time, the read is also sent to the next one. */
 const hedgeMs = 200
 
 export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): ReplicaSet {
@@ -50,7 +50,7 @@ export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): Repl
   const opened = openOnce(async () => {
     await probe().catch((error: unknown) => {
       if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
-      return repair().then(probe) // in a new index no copy is filled yet
+      return repair().then(probe) // In a new index, no replica has caught up yet.
     })
     return true
   })
@@ -114,9 +114,9 @@ function confirmedWrites(
     let isAboveEarlier = false
     let cause: unknown
     let inSync = copies.filter((copy) => copy.isInSync())
-    // At most three rounds: one more with all copies, and one more with a larger version.
+    // There are at most three rounds: one retry with all replicas, and one with a higher version.
     for (;;) {
-      // Nobody waits for a copy that has failed and is not needed: it catches up by replay.
+      // Skip a failed replica if the quorum does not need it. It catches up by replay.
       const targets = inSync.length >= confirmedBy ? inSync : copies
       versionLast = Math.max(versionLast + 1, Math.floor(runtime.clock.wallMs() * 1_000))
       const document = { id, version: versionLast, ...content }
@@ -126,7 +126,7 @@ function confirmedWrites(
       if (results.every(stands)) return
       const answers = results.filter((result) => result.status === 'fulfilled')
       const newer = answers.flatMap(({ value }) => value ?? [])
-      // Once this is above all earlier writes, a newer one was made at the same time, and may replace it.
+      // Once this version is above all earlier writes, any newer write is concurrent and may replace it.
       if (answers.length >= confirmedBy && (newer.length === 0 || isAboveEarlier)) return
       const errors = results.flatMap((result) =>
         result.status === 'rejected' ? [result.reason] : [],

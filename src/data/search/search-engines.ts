@@ -1,6 +1,6 @@
 /**
- * Shard placement: several SQLite files or Postgres servers as one driver for the port `search`. Copy `c` of shard `s` lies
- * on engine `s + c`, counted round the list, so no engine has two copies of a shard.
+ * Combines several SQLite files or Postgres servers into one driver for the `search` port. Replica `c` of shard `s` is on
+ * engine `s + c` modulo the number of engines, so no engine has two replicas of a shard.
  */
 import { CapabilityMissingError, ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { requireList, shownValue } from '../../ports/arguments.ts'

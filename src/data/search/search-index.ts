@@ -1,8 +1,8 @@
 /**
- * Distributed full-text search: documents are spread over shards, and found as if they were in one index.
+ * Distributed full-text search. Documents are spread over shards and found as if they were in one index.
  *
- * Promised: a write that has returned is durable, and the next search sees it. An answer is complete, or says what is missing.
- * Not promised: a snapshot. A document that changes between two pages can be on both, or on neither.
+ * A result is either complete or lists the missing shards. Pagination is not a snapshot, so a document that changes between
+ * two pages can appear on both or on neither.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -122,9 +122,9 @@ export interface Found<Document> {
   readonly hits: readonly Hit<Document>[]
   readonly total: number
   readonly facets: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** Shards that did not answer. Empty unless you allowed it. */
+  /** The shards that did not respond. Empty unless you set `partial`. */
   readonly missing: readonly string[]
-  /** For `after`. Only its absence says that this was the last page. */
+  /** The cursor to pass as `after`. Only its absence marks the last page. */
   readonly next: string | undefined
 }
 
@@ -254,7 +254,8 @@ function indexPart<Document>(
         const body = JSON.stringify(stored)
         requireLength(`document "${id}" as JSON`, body, documentLengthMax)
         const analysis = loaded.current ?? (await loaded())
-        // As a search will give it back: with the schema's defaults, and refused now if it cannot be read then.
+        // Index the document as a search will return it, with the schema's defaults. This also rejects one that could not be
+        // read back.
         return { body, ...extractContent(fields, analysis, await values.read(stored)) }
       }),
     delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),

@@ -1,6 +1,6 @@
 /**
- * One replica of a shard as this process sees it, and anti-entropy between two: a copy replays the changes of another one
- * from its checkpoint on. The largest version of an id stands, so replay may repeat and go in both directions.
+ * One replica of a shard as this process sees it, and anti-entropy between replicas. A replica replays another's changes from
+ * its checkpoint. The highest version of an id wins, so replay may repeat and run in both directions.
  */
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -15,19 +15,22 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface OpenedCopy {
   readonly shard: SearchShard
-  /** It has caught up once since it was created. Until then it answers no search: it may replace a lost disk. */
+  /**
+   * Whether the replica has caught up once since its creation. Until then it serves no searches, because it may be replacing a
+   * lost disk.
+   */
   isFilled: boolean
 }
 
 export interface ShardCopy {
-  /** It has not failed since it last caught up. */
+  /** Returns whether the replica has not failed since it last caught up. */
   isInSync(): boolean
   markInSync(): void
-  /** Opens the copy if need be. A failure takes it out of sync. */
+  /** Opens the replica if necessary. A failure marks it as out of sync. */
   use<Value>(work: (opened: OpenedCopy) => Promise<Value>): Promise<Value>
 }
 
-/** The name of a checkpoint. No copy has it as its id. */
+/** The name of a checkpoint that cannot clash with a replica's id. */
 const filled = 'filled'
 const pageLength = 100
 
@@ -86,8 +89,8 @@ function replicationOf({ replication }: SearchShard): ShardReplication {
 }
 
 /**
- * Brings `target` up to all `sources` that answer.
- * @param sourcesMin so many filled copies have every confirmed write between them.
+ * Brings `target` up to date with all `sources` that respond.
+ * @param sourcesMin how many caught-up replicas together hold every confirmed write.
  */
 export async function catchUp(
   target: ShardCopy,
@@ -95,7 +98,7 @@ export async function catchUp(
   sourcesMin: number,
   signal: AbortSignal,
 ): Promise<void> {
-  // All goes to the copy that was opened here. If another one replaces it meanwhile, that begins anew.
+  // All changes go to the replica that is opened here. If another replaces it meanwhile, that one starts over.
   const opened = await target.use(async (opened) => opened)
   const own = replicationOf(opened.shard)
   const checkpoints = await target.use(() => own.checkpoints())

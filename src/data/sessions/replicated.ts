@@ -1,6 +1,6 @@
 /**
- * Replicated sessions: the records are on the disks of the nodes. One copy of each leads, and a write counts when a majority
- * has it. So a failover forgets no logout, and the small side of a split answers `unavailable`.
+ * Replicated sessions keep their records on the disks of the nodes. Each record has a leader, and a write succeeds when a
+ * majority has it. A failover therefore loses no logout, and the minority side of a partition responds with `unavailable`.
  */
 
 import { requireObject, requireText } from '../../ports/arguments.ts'
@@ -34,7 +34,7 @@ export function replicated(options: ReplicatedOptions): SessionStore {
   return deferUnknownOptions('replicated()', options, replicatedNames, made)
 }
 
-/** A method and no closure, so that two stores with equal options are equal. */
+/** This is a method rather than a closure, so that two stores with equal options compare as equal. */
 function storage(this: ReplicatedOptions, node: HoldfastNode, name: string): SessionStorage {
   const { members, copies, folder } = this
   const definition = { kind: 'sessions', name, members, copies, folder, timeoutMs: 5_000 }

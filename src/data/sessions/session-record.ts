@@ -1,17 +1,17 @@
 /**
- * The stored form of a session, and its pure transitions. It holds only digests of the id, so a copy of the store
- * logs nobody in.
+ * The stored form of a session, and its pure transitions. It holds only digests of the id, so a leaked copy of the store
+ * cannot be used to log in.
  *
- * Where tokens carry the data, a change waits in the record until the client has shown a token that has it. So a
- * parallel request with an older token builds on the change, and a lost response loses nothing. A minute after the
- * client has shown a token, the ones before it are refused.
+ * When tokens carry the data, a change stays in the record until the client presents a token that includes it. A parallel
+ * request with an older token therefore sees the change, and a lost response loses nothing. A minute after the client presents
+ * a token, all earlier tokens are rejected.
  */
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 
 export interface Ownership {
   readonly owner?: string | undefined
-  /** How often the owner had been logged out everywhere at the login. */
+  /** The owner's logout epoch at the time of the login. `deleteAll` changes the epoch. */
   readonly epoch?: string | undefined
 }
 
@@ -25,7 +25,7 @@ export interface SessionRecord extends Ownership {
   readonly expiresMs?: number
   /** Owners that later versions of the option `owner` derived. None had ever been logged out everywhere. */
   readonly aliases?: readonly string[] | undefined
-  /** Absent: every token that is accepted carries the present data. */
+  /** Absent if every accepted token carries the current data. */
   readonly data?: StoredValue | undefined
   readonly tokens?: Revisions | undefined
   /** The session as it was before the last `renew`. */
@@ -40,11 +40,11 @@ export interface Previous extends Ownership {
 
 interface Revisions {
   readonly newest: number
-  /** The first that carries the present data. */
+  /** The first revision that carries the current data. */
   readonly changed: number
-  /** The first that is accepted. */
+  /** The oldest revision that is accepted. */
   readonly oldest: number
-  /** Will be `oldest`. */
+  /** A revision that the client has presented, which becomes `oldest` after `overlapMs`. */
   readonly shown?: { readonly revision: number; readonly atMs: number }
 }
 
@@ -61,7 +61,7 @@ export function firstRevision(
   return carriesData ? { tokens: { newest: 0, changed: 0, oldest: 0 } } : { data }
 }
 
-/** After a request with this revision. Drops what no request can need any more. */
+/** Records a request with this revision, and drops what no request can need any more. */
 export function used(record: SessionRecord, revision: number, nowMs: number): SessionRecord {
   const previous = nowMs < (record.previous?.untilMs ?? 0) ? record.previous : undefined
   const next = { ...record, usedMs: nowMs, previous }
@@ -88,7 +88,7 @@ export function withAlias(record: SessionRecord, owner: string | undefined): Ses
   return { ...record, aliases: [...aliases, owner].slice(-aliasesMax) }
 }
 
-/** With one more token, and with other data if that is given. */
+/** Adds a token revision, and replaces the data if `data` is given. */
 export function revised(record: SessionRecord, data?: StoredValue): SessionRecord {
   const next = data === undefined ? record : { ...record, data }
   if (record.tokens === undefined) return next

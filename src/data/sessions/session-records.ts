@@ -1,6 +1,6 @@
 /**
- * Session lookup and conditional writes: finds the record of an id and decides whether the id still counts. Every
- * write names the version that it has read, so none can bring back a record that was deleted or has expired.
+ * Looks up the record of a session id and decides whether the id is still valid. Every write is a compare-and-set, so none can
+ * revive a record that was deleted or has expired.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
@@ -29,7 +29,7 @@ export interface Found {
 
 export interface SessionRecords {
   find(claims: Claims): Promise<Found | RefusalReason>
-  /** @returns `false`: another write was first. */
+  /** Resolves with `false` on a conflict. */
   put(handle: string, record: SessionRecord, expected: bigint | 'absent'): Promise<boolean>
   delete(handle: string, expected: bigint): Promise<boolean>
   ownership(owner: string | undefined): Promise<Ownership>
@@ -126,7 +126,7 @@ export function sessionRecords(
       )
     },
     async raiseEpoch(owner) {
-      // It never expires: a number that began again would let old sessions back in.
+      // The epoch never expires, because restarting its count would revive old sessions.
       await (await storage()).add(epochs, owner, { by: 1 })
     },
   }

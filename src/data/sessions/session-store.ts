@@ -23,7 +23,7 @@ export interface SessionStorage extends Pick<RecordStore, 'get' | 'put'> {
   add(space: string, key: string, addition: { readonly by: 1 }): Promise<unknown>
 }
 
-/** What an id says. */
+/** The contents of a session id. */
 export interface Claims {
   /** Finds the record, and stays for the life of the session. 128 random bits. */
   readonly handle: string
@@ -43,7 +43,7 @@ export interface IdContext {
   /** Namespace and name: a token of other sessions is refused, even under the same secrets. */
   readonly audience: string
   readonly nowMs: number
-  /** How long a token that is made now may count. */
+  /** The lifetime of a token that is issued now. */
   readonly lifeMs: number
 }
 

@@ -29,11 +29,11 @@ interface Content<Data> extends Omit<Session<Data>, 'id'> {
 
 interface Opened<Data> extends Found {
   readonly value: Data
-  /** What this process's option `owner` makes of the data. It takes precedence in `owner`. */
+  /** The owner that this process's `owner` option derives from the data. It takes precedence over the stored one. */
   readonly derivedOwner: string | undefined
 }
 
-/** What a change makes of a session. */
+/** Computes the next secrets and record of a session. */
 type Transition<Data> = (
   claims: Claims,
   found: Opened<Data>,
@@ -110,7 +110,7 @@ export function sessionsPart<Data>(
     before?: Found,
   ): Promise<SessionRecord> {
     const usedMs = nowMs()
-    // The same owner keeps epoch and age. A renewal must not outlive a logout that runs beside it.
+    // An unchanged owner keeps its epoch and age, so that a renewal cannot survive a concurrent logout.
     const { owner, epoch, aliases, loginMs } =
       before !== undefined && before.owner === content.owner
         ? withAlias(before.record, content.owner)

@@ -1,8 +1,7 @@
 /**
- * Sessions: what a server remembers about a visitor between requests, in all processes together.
+ * Sessions hold a visitor's state between requests, shared by all processes.
  *
- * Promised: parallel changes all survive, and no late request brings back a session that has ended. Not promised:
- * more than the engine keeps. An engine that forgets a write at a failover can forget a logout.
+ * They are only as durable as the engine: one that loses a write in a failover can lose a logout.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -14,7 +14,7 @@ export interface Column {
   readonly name: string
   readonly type: string
   readonly isGenerated: boolean
-  /** Can different texts be equal by its collation? Not known on SQLite. */
+  /** Whether its collation can treat different strings as equal. Unknown on SQLite. */
   readonly isLoose: boolean
   /** Empty if the type has none, and on SQLite. */
   readonly collation: string
@@ -31,7 +31,7 @@ const columnsOf = {
   sqlite: 'SELECT name, type, hidden AS made, 0 AS loose FROM pragma_table_xinfo(?)',
 }
 
-/** Empty: there is no such table. */
+/** Returns no columns if the table does not exist. */
 export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
   const { rows } = yield shard.sql(columnsOf[shard.dialect.name], table)
   return rows.map(({ name, type, made, loose, collated }) => ({
@@ -72,7 +72,7 @@ const primaryKeyOf = {
   sqlite: 'SELECT name FROM pragma_table_info(?) WHERE pk > 0',
 }
 
-/** Its columns in alphabetical order. Empty: the table has none. */
+/** Returns the columns in alphabetical order, or none if the table has no primary key. */
 export function* readPrimaryKey(shard: Shard, table: string): Steps<string[]> {
   const { rows } = yield shard.sql(primaryKeyOf[shard.dialect.name], table)
   return rows.map(({ name }) => String(name)).sort()
@@ -85,7 +85,10 @@ const kindsOfTypes: readonly (readonly [RegExp, KeyKind])[] = [
   [/^date$/, 'date'],
 ]
 
-/** @param known what other shards have. @throws {ConfigurationError} a key column is missing, or cannot be a key. */
+/**
+ * @param expectedKinds the key types of the other shards.
+ * @throws {ConfigurationError} if a key column is missing or cannot be a key.
+ */
 export function* readKeyKinds(
   shard: Shard,
   tables: Tables,

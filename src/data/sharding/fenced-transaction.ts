@@ -15,7 +15,7 @@ import { shardNamed } from './shard-map.ts'
 const bucketRow = 'holdfast_shard_bucket b WHERE scope = ? AND bucket = ?'
 const polling = { baseMs: 2, capMs: 20 }
 
-/** Postgres lets new sharers of a row overtake a waiting mover for ever. Advisory locks have a fair line. */
+/** Postgres lets new shared locks on a row overtake a waiting mover indefinitely. Advisory locks have a fair queue. */
 export const advisoryKey = "'holdfast_shard_bucket'::regclass::int"
 const fences = {
   postgres: (bucket: number) =>
@@ -24,7 +24,7 @@ const fences = {
   sqlite: () => `SELECT state FROM ${bucketRow}`,
 }
 
-/** Rolls back a transaction that the fence has not let in. */
+/** Rolls back a transaction that the fence has rejected. */
 class Refused extends Error {}
 
 /**
@@ -69,7 +69,7 @@ export async function fencedTransaction<Result>(
     return work(tx)
   }
 
-  /** @param leftMs of the pause that is allowed. */
+  /** @param leftMs the remainder of the allowed pause. */
   async function wait(leftMs = polling.capMs): Promise<void> {
     await sleep(timers, Math.min(leftMs, exponentialMs(polling, ++waits)), { signal })
   }

@@ -34,7 +34,7 @@ export interface Holdings {
   readonly buckets: ReadonlyMap<number, Bucket>
 }
 
-/** A process trusts holdings that are not moving for so long when it reads. The mover waits longer before it begins. */
+/** For reads, a process trusts holdings that are not moving for this long. The mover waits longer before it starts. */
 export const readLeaseMs = 250
 
 function tablesWith(serial: string, options = ''): string[] {
@@ -83,7 +83,7 @@ export const headOf = ({ sql, scope }: Shard): Statement =>
 export const nextVersion = ({ sql, scope }: Shard): Statement =>
   sql('UPDATE holdfast_shard SET version = version + 1 WHERE scope = ?', scope)
 
-/** `undefined`: the database has never been one of these shards. */
+/** Returns `undefined` if the database has never been one of these shards. */
 export async function findHoldings(shard: Shard): Promise<Holdings | undefined> {
   const text = `SELECT name, placement, version, moving, bucket, state, peer, move_id
     FROM holdfast_shard LEFT JOIN holdfast_shard_bucket USING (scope) WHERE scope = ? ORDER BY bucket`
@@ -172,8 +172,8 @@ export function noteKeys(
 }
 
 /**
- * Logs a transaction on a leaving bucket: its key, and under the bucket `~bucket` its start by the writer's clock. That
- * time tells the mover how old the notes of participants and inboxes can be that the transaction writes.
+ * Logs a transaction on a leaving bucket: its key, and under the bucket `~bucket` its start time on the writer's clock. That
+ * time tells the mover how old the deduplication markers that the transaction writes can be.
  */
 export function noteWrite(
   { sql, scope }: Shard,

@@ -19,7 +19,7 @@ import { hashRing } from '../../services/hashing/hash-ring.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
 
 export interface ShardPlacement {
-  /** Is stored. It is the same for two placements exactly if they put all keys into the same buckets. */
+  /** A stored fingerprint, which is equal for two placements exactly if they put all keys into the same buckets. */
   readonly placement: string
 }
 
@@ -27,9 +27,12 @@ export interface Placement extends ShardPlacement {
   readonly buckets: number
   /** How many columns the key must have. Absent: any number. */
   readonly columns?: number
-  /** Are neighbouring keys spread over all buckets? */
+  /** Whether neighbouring keys are spread over all buckets. */
   readonly isHashed?: boolean
-  /** Only of `byRange`: the range of each bucket. @throws {InvalidArgumentError} they do not suit keys of this type. */
+  /**
+   * Returns the range of each bucket. Only `byRange` has it.
+   * @throws {InvalidArgumentError} if the ranges do not suit keys of this type.
+   */
   rangesFor?(type: 'string' | 'bigint'): readonly Range[]
   bucketOf(key: CanonicalKey): number
   /** The database of each bucket. @param present where they are now; empty at first. */

@@ -1,6 +1,6 @@
 /**
- * The router: what this process knows about where the buckets are. Nobody tells it of a move. The database that a bucket
- * has left names the next one, and the router follows.
+ * The router caches where the buckets are. It is not notified of moves: the database that a bucket has left names the next
+ * one, and the router follows that redirect.
  */
 import { UnavailableError } from '../../errors.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
@@ -37,9 +37,9 @@ export interface Router {
   allBuckets(): readonly number[]
   /** The shards that hold these buckets, if that is known. It may be out of date. */
   known(buckets: readonly number[]): readonly View[] | undefined
-  /** Asks the databases until it is known. */
+  /** Queries the databases until it finds the shards that hold these buckets. */
   locate(buckets: readonly number[], signal?: AbortSignal): Promise<readonly View[]>
-  /** Has the view been true from its making until now? */
+  /** Returns whether the view has been accurate from its creation until now. */
   confirm(view: View): boolean | Promise<boolean>
   /** Reads the map again, as a database that fails may have been retired. @returns whether to try again. */
   reload(error?: unknown): Promise<boolean>
@@ -76,7 +76,7 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
       const subject = `the range of bucket ${bucket} of "${set.name}" has been split`
       if (isRetired(splits, bucket)) throw new RangeSplitError(subject)
       if (peer === splitPeer) throw new UnavailableError(`${subject}, and the map cannot be read`)
-      // The view may answer a question that was put before the bucket came.
+      // The view may come from a request that was sent before the bucket arrived.
       const next = peer ?? (await readHoldings(view.shard)).buckets.get(bucket)?.peer
       if (next === undefined) throw notAShard(view.shard)
       owners[bucket] = shardNamed(set, next).name
@@ -155,7 +155,7 @@ function shardViews(set: ShardSet) {
   }
 
   async function confirmLate(view: View, nowMs: number): Promise<boolean> {
-    // A question that is on its way was put too early to prove anything, but it may extend the lease.
+    // A request in flight was sent too early to confirm the view, but it may extend the lease.
     await asking.get(view.shard.name)
     return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
   }

@@ -18,7 +18,7 @@ export interface ShardSet extends Definition {
   readonly node: HoldfastNode
   readonly name: string
   readonly shards: ReadonlyMap<string, Shard>
-  /** The same databases with wider rights, for resharding. */
+  /** The same databases with more privileges, for resharding. */
   readonly moverShards?: ReadonlyMap<string, Shard>
   readonly placement: Placement
   readonly timeoutMs: number
@@ -28,7 +28,7 @@ export interface ShardSet extends Definition {
 export interface ShardMap {
   /** 2 once a range has been split: release 0.2 would put keys into retired buckets. */
   readonly format: 1 | 2
-  /** That of the first start. */
+  /** The placement at the first start. */
   readonly placement: string
   readonly splits?: Splits
   readonly kinds: readonly KeyKind[]
@@ -36,7 +36,7 @@ export interface ShardMap {
   readonly tables: readonly (readonly [string, readonly string[]])[]
   readonly tableShards?: readonly StoredTableShards[]
   readonly owners: readonly string[]
-  /** Has every database been given its first buckets? */
+  /** Whether every database has been given its first buckets. */
   readonly isEnrolled: boolean
   /** The decision of the resharding that is under way. */
   readonly resharding?: string | undefined
@@ -116,7 +116,7 @@ function requirePlacement(set: ShardSet, first: string, splits: Splits | undefin
   )
 }
 
-/** `undefined`: nothing is missing. */
+/** Returns `undefined` if the map is already complete. */
 async function completed(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
   requirePlacement(set, map.placement, map.splits)
   for (const [table, keys] of map.tables) {
@@ -179,7 +179,7 @@ async function checkedTableShards(
   return checked
 }
 
-/** `undefined`: another process was faster. */
+/** Returns `undefined` if another process created the map first. */
 async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
   const found = new Map<number, string>()
   const placements: string[] = []

@@ -29,11 +29,11 @@ export interface Shard {
   run(statement: Statement, signal?: AbortSignal): Promise<Answer>
   /** Reads from one snapshot. */
   read<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
-  /** One transaction at READ COMMITTED. After any error it may have committed: look before you go on. */
+  /** Runs one transaction at READ COMMITTED. It may have committed despite an error, so read the state before continuing. */
   write<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
 }
 
-/** The server ends a transaction of ours that is silent for so long, so a stopped process keeps no locks. */
+/** The server ends our transactions after this idle time, so that a paused process keeps no locks. */
 const idleSeconds = 10
 
 /** MariaDB runs the first comment and MySQL the second. MySQL has no timeout just for idle transactions. */
@@ -130,7 +130,7 @@ export function shardOf(
   }
 }
 
-/** Gives a promise only where the client does. The error of a statement is thrown inside the steps. */
+/** Stays synchronous if the client is. The error of a statement is thrown into the generator. */
 export function runSteps<Result>(
   dialect: Dialect,
   tx: unknown,
@@ -164,12 +164,12 @@ interface ClientError {
   readonly message?: string
 }
 
-/** Classes of SQLSTATE, and numbers of MariaDB that have none, which come again unless somebody changes something. */
+/** The SQLSTATE classes of errors that a retry cannot fix, and the numbers of such MariaDB errors that have no class. */
 const lastingStates = /^(0A|21|22|23|42|44|45|54|P0)...$/
 const lastingNumbers = [1111, 1153, 1265, 1267, 1271, 1364]
 const passingOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
 
-/** For statements that changed nothing of the user's. */
+/** Translates the error of a statement that changed none of the user's data. */
 export function shardError(shard: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   const { code = '', sqlState = code, errno = 0 } = (cause ?? {}) as ClientError
@@ -183,7 +183,7 @@ export function shardError(shard: string, cause: unknown): Error {
     : new UnavailableError(`shard "${shard}" is unavailable: ${message || code}`, options)
 }
 
-/** Did the statement lose against another transaction, or wait too long for it? */
+/** Returns whether the statement lost a conflict with another transaction, or timed out waiting for it. */
 export function isContention(cause: unknown): boolean {
   const { code = '', errno = 0, message = '' } = (cause ?? {}) as ClientError
   return (

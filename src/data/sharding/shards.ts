@@ -1,8 +1,8 @@
 /**
- * Sharding: the rows of some tables are spread over several databases by a key, and are read as from one.
+ * Sharding spreads the rows of some tables over several databases by a key, and reads them as one database.
  *
- * Not promised: one snapshot, one transaction or a unique index over several shards. Nothing checks the SQL inside
- * `shard(key).transaction()`: it must touch only rows of that key.
+ * Snapshots, transactions and unique indexes do not span shards. The SQL inside `shard(key).transaction()` is not checked, and
+ * must touch only rows of that key.
  */
 
 import { createToolPart } from '../../coordination/ids/tool-part.ts'

@@ -41,7 +41,7 @@ function orderOf([kind]: readonly KeyKind[]) {
   const isBelow = (one: string, other: string): boolean => read(one) < read(other)
   return {
     isBelow,
-    /** Does the range have the key `bound`, where `''` is below all keys? */
+    /** Returns whether the range contains the key `bound`, where `''` is below all keys. */
     has: ([from, before]: Range, bound: string): boolean =>
       bound === '' ? !from : !(from && isBelow(bound, from)) && (!before || isBelow(bound, before)),
   }

@@ -31,13 +31,13 @@ export interface BroadcastPart extends Part {
   run<Result>(work: Work<Result>, signal: AbortSignal | undefined): Promise<Result>
 }
 
-/** A started process looks for an incomplete copy so often. */
+/** How often a started process checks for an incomplete copy. */
 const pollMs = 2_000
 
 /** Rolls back a transaction in a database that has handed its role over. */
 class NotTheSource extends Error {}
 
-/** Rolls back a synchronous transaction, whose dry run tells its error only later. */
+/** Rolls back a synchronous transaction whose dry run reports its error asynchronously. */
 class DryRunFailed extends Error {
   readonly failure: Promise<unknown>
   constructor(failure: Promise<unknown>) {
@@ -108,7 +108,7 @@ async function commitAtSource<Result>(
   throw sourceKeepsChanging(set)
 }
 
-/** Gives a promise only where the client does. */
+/** Like `then`, but stays synchronous if the value is not a promise. */
 function chained<Value, Next>(
   value: Value | Promise<Value>,
   next: (value: Value) => Next | Promise<Next>,

@@ -41,7 +41,10 @@ function changeState(
   return shard.write(withSettings(shard, steps()))
 }
 
-/** A source draws the ids, and on Postgres a copied row does not advance the sequence. `undefined`: another engine. */
+/**
+ * The source generates the ids, and on Postgres a copied row does not advance the sequence. Returns `undefined` for other
+ * engines.
+ */
 async function readSequences(set: ShardSet, shard: Shard): Promise<Side | undefined> {
   if (shard.dialect.name !== 'postgres') return undefined
   return readSide(shard, new Map(set.broadcast.map((table) => [table, []])))
@@ -81,7 +84,7 @@ export async function requireSameShapes(set: ShardSet, shards: readonly Shard[])
   }
 }
 
-/** The rows on which all copies agree that are not empty. `undefined`: they differ. */
+/** Returns the rows that all non-empty copies share, or `undefined` if they differ. */
 async function agreedCopy(
   set: ShardSet,
   members: readonly Shard[],

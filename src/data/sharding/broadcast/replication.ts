@@ -36,7 +36,7 @@ export function* readCopies(
   return copies
 }
 
-/** Takes the snapshot, unless the database has it already. */
+/** Does nothing if the database already has this version. */
 export function* receive(target: Shard, { state, copies }: Snapshot): Steps<void> {
   const own = yield* lockState(target, { ...state, tables: [] })
   if (own.version >= state.version) return
@@ -80,7 +80,7 @@ export async function survey(
   }
 }
 
-/** Completes a handover that it meets. `undefined`: no database has a state yet. */
+/** Also completes an unfinished handover. Returns `undefined` if no database has a state yet. */
 export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
   const { newest, failures } = await survey(ownersOf(set, (await openMap(set)).map), signal)
   if (newest === undefined && failures.length > 0) throw failures[0]

@@ -24,7 +24,7 @@ export interface TableCopy {
   readonly rows: ReadonlyMap<string, readonly string[]>
 }
 
-/** One statement, and the same as one statement for each row. */
+/** A statement, with `parts` as its equivalent of one statement per row. */
 interface Change {
   readonly text: string
   readonly parts?: readonly string[]

@@ -27,7 +27,10 @@ export function* readState(shard: Shard, isLocking = false): Steps<BroadcastStat
   return { version: Number(row.version), source: String(row.name), members, tables }
 }
 
-/** Locks the state of this database. @param first is stored if it has none. */
+/**
+ * Locks the state of this database.
+ * @param initial is stored if it has none.
+ */
 export function* lockState(shard: Shard, first: BroadcastState): Steps<BroadcastState> {
   const found = yield* readState(shard, true)
   if (found !== undefined) return found

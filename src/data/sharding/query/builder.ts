@@ -8,7 +8,7 @@ import type { SqlDialect } from '../../../ports/transaction.ts'
 import type { Row, Statement } from '../dialects.ts'
 
 export interface Builder {
-  /** Builds the user's query, has it answered, and passes the rows through the query's plugins. */
+  /** Builds the user's query, executes it, and passes the rows through the query's plugins. */
   run(
     build: (tables: never) => unknown,
     answer: (tree: K.OperationNode) => Promise<readonly Row[]>,

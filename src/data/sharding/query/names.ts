@@ -23,7 +23,7 @@ export interface QueryCatalog {
   readonly tables: Catalog
   /** `table.column` of MySQL's INVISIBLE columns, which `*` leaves out. */
   readonly invisible: ReadonlySet<string>
-  /** Of the broadcast tables. */
+  /** The primary keys of the broadcast tables. */
   readonly primaryKeys: ReadonlyMap<string, readonly string[]>
 }
 

@@ -28,12 +28,12 @@ interface Pruned extends Source {
 export type Rewrite = (query: SelectQueryNode) => SelectQueryNode
 
 export interface PhysicalPlan {
-  /** Does a source have several tables? Only then does `union` need the catalog. */
+  /** Whether a source has several tables. Only then does `union` need the catalog. */
   readonly hasUnion: boolean
   union(catalog: QueryCatalog | undefined): Rewrite
-  /** `undefined`: the union is as good. */
+  /** `undefined` if the union is used instead. */
   readonly branches: readonly Rewrite[] | undefined
-  /** Do all joined rows of one shard key come from one branch? */
+  /** Whether all joined rows of one shard key come from one branch. */
   readonly keepsKeysTogether: boolean
 }
 

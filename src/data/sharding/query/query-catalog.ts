@@ -24,7 +24,7 @@ export async function commonCatalog(
       shards.map((shard) => shard.read(readCommonColumns(shard, names), signal)),
     )
     const common = tables.get(table)?.filter(({ name }) => found.every((all) => all.includes(name)))
-    // None: a table is missing, which the database reports best.
+    // No common column means that a table is missing, which the database reports best.
     if (common?.length) tables.set(table, common)
   }
   return { ...catalog, tables }

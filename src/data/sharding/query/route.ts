@@ -70,7 +70,7 @@ export function routeOf(query: Node, tables: Tables): Route {
 
 const isSharded = ({ keys }: Source): boolean => keys.length > 0
 
-/** At least the values that the key of these sources has in the rows of the query. `undefined`: any. */
+/** Returns a superset of the keys that these sources have in the query's rows, or `undefined` if any key is possible. */
 export function keysOf(query: SelectQueryNode, sources: Source[]): Route['keys'] {
   let keys: (readonly unknown[])[] = [[]]
   for (const at of sources[0]?.keys.keys() ?? []) {
@@ -95,7 +95,7 @@ function sourceOf(node: Node, tables: Tables): Source {
   return { alias, table, keys }
 }
 
-/** Is it this column of the shard key, in one of these tables? */
+/** Returns whether the node is this column of the shard key in one of these tables. */
 export function isKey(node: Node, sources: readonly Source[], at: number): boolean {
   const { table, name } = columnOf(node) ?? {}
   return sources.some(({ alias, keys }) => keys[at] === name && (table ?? alias) === alias)
@@ -119,7 +119,7 @@ export function equates(
   )
 }
 
-/** At least the values that this column of the key can have where the condition holds. `undefined`: any. */
+/** Returns a superset of the values that this key column can have where the condition holds, or `undefined` if any is possible. */
 function valuesOf(
   node: Node | undefined,
   sources: Source[],

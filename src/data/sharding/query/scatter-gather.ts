@@ -1,6 +1,6 @@
 /**
- * Scatter-gather: runs a query on the shards that it needs. An answer counts only if its shard held the same buckets
- * from before the query until after it; otherwise the query runs again. So a move neither hides nor doubles a row.
+ * Scatter-gather runs a query on the shards that it needs. A result counts only if its shard held the same buckets throughout
+ * the query; otherwise the query runs again. A move therefore neither hides nor duplicates a row.
  */
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
@@ -58,7 +58,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
     return catalog
   }
 
-  /** Runs the queries in one snapshot. `undefined`: the view was out of date. */
+  /** Runs the queries in one snapshot. Returns `undefined` if the view was stale. */
   async function ask(
     view: View,
     queries: readonly SelectQueryNode[],
@@ -74,7 +74,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
     return confirmed === true || (await confirmed) ? answer : undefined
   }
 
-  /** The answers of each view. `undefined`: one was out of date. */
+  /** Returns the results of each view, or `undefined` if one was stale. */
   async function askAll(
     views: readonly View[],
     queriesFor: (view: View, at: number) => readonly SelectQueryNode[],
@@ -131,7 +131,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
     return final.finish((await shard.run(builder.compile(final.query), signal)).rows)
   }
 
-  /** `undefined`: a view was out of date. */
+  /** Returns `undefined` if a view was stale. */
   async function execute(views: readonly View[], attempt: Attempt) {
     const { route, plan } = attempt
     try {

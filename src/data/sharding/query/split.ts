@@ -35,7 +35,7 @@ export interface SplitOptions {
   readonly dialect: SqlDialect
   readonly end: number | undefined
   readonly rowsMax: number
-  /** Are the rows of one value of the shard key all in one answer? */
+  /** Whether all rows of one shard key are in one partial result. */
   readonly keepsKeysTogether: boolean
 }
 
@@ -43,7 +43,7 @@ export interface SplitOptions {
 interface PartialColumns {
   readonly nodes: readonly Node[]
   readonly grouped: ReadonlySet<number>
-  /** From 1. These three add the expression if it is new. */
+  /** Positions start at 1. Each of these three methods adds the expression if it is new. */
   position(node: Node): number
   name(node: Node): string
   group(node: Node): string

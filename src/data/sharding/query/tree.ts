@@ -57,7 +57,7 @@ export function findBelow(parent: object, test: Test): Node | undefined {
   return found
 }
 
-/** Does the node pass the test, or one below it? */
+/** Returns whether the node or one of its descendants passes the test. */
 export const contains = (node: Node, test: Test): boolean => findBelow([node], test) !== undefined
 
 function findFrom(node: Node | undefined, parent: object, test: Test): Node | undefined {
