@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { byHash, type Shards } from '../../src/data/index.ts'
-import { placementOf } from '../../src/data/sharding/placement.ts'
+import { requirePlacement } from '../../src/data/sharding/placement.ts'
 import { isContention } from '../../src/data/sharding/shard.ts'
 import { builtRelease, releases } from '../golden/stores.mjs'
 import type { Connected } from '../shards/connect.mjs'
@@ -35,7 +35,7 @@ async function shop(
   const { engine } = fixture
   const layout = { placement: byHash({ buckets }), tables: shopTables }
   const admins = await fixture.databases(four, ...shopSchema(engine))
-  const { assign, bucketOf } = placementOf('placement', layout.placement)
+  const { assign, bucketOf } = requirePlacement('placement', layout.placement)
   const owners = assign(['a', 'b'], [])
   for (const name of ['a', 'b'] as const) {
     const own = [...Array(customers).keys()].filter((id) => owners[bucketOf([BigInt(id)])] === name)

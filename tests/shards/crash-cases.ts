@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { byHash, type Shards } from '../../src/data/index.ts'
-import { placementOf } from '../../src/data/sharding/placement.ts'
+import { requirePlacement } from '../../src/data/sharding/placement.ts'
 import { isContention } from '../../src/data/sharding/shard.ts'
 import { decisionSpace } from '../../src/primitives/decision/conditional-write.ts'
 import { until } from '../shop/running-shop.ts'
@@ -106,7 +106,7 @@ export function crashCases({ engine, databases, open, records, defer, server }: 
 
   async function filled() {
     const all = await databases(['a', 'b', 'c', 'd'], ...schema)
-    const { assign, bucketOf } = placementOf('placement', layout.placement)
+    const { assign, bucketOf } = requirePlacement('placement', layout.placement)
     const owners = assign(['a', 'b'], [])
     for (const name of ['a', 'b'] as const) {
       const own = [...Array(users).keys()].filter(

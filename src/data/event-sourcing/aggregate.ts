@@ -23,7 +23,7 @@ import { requireVersioned, type VersionedOptions } from '../../ports/versioned.t
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { writeQueue } from '../sessions/write-queue.ts'
+import { createWriteQueue } from '../sessions/write-queue.ts'
 import { createEventStore, type EventStore } from './event-store.ts'
 import { createReplayer, fold, type StateDefinition } from './replay.ts'
 
@@ -139,7 +139,7 @@ function createAggregatePart<State, Event>(
   const runSubject = `run() of ${subject}`
   const store = createEventStore(node, name, options)
   const replay = createReplayer(node, name, store, options)
-  const serialize = writeQueue(runtime, `a key of ${subject}`)
+  const serialize = createWriteQueue(runtime, `a key of ${subject}`)
 
   async function attempt(
     key: string,

@@ -12,13 +12,7 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
 import { replicate } from '../sharding/broadcast/replication.ts'
-import {
-  openMap,
-  type ShardMap,
-  type ShardSet,
-  shardNamed,
-  writeMap,
-} from '../sharding/shard-map.ts'
+import { getShard, openMap, type ShardMap, type ShardSet, writeMap } from '../sharding/shard-map.ts'
 import { bucketFinder, type SplitPlan } from '../sharding/split-ranges.ts'
 import { type MoveResult, moveBuckets } from './mover.ts'
 import { fenceShards, PauseExceededError } from './mover-fence.ts'
@@ -101,7 +95,7 @@ export async function controlResharding(
     return moveBuckets({
       ...{ ...set, shards, goal, isRollback, signal, kinds: map.kinds, pauseMaxMs },
       bucketOf: bucketFinder(set.placement, map.splits),
-      appShard: (name) => shardNamed(set, name),
+      appShard: (name) => getShard(set, name),
       groupSize: Math.max(1, groupSizeMax >> overruns),
       async onMoved(buckets) {
         overruns = 0

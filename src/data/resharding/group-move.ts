@@ -6,7 +6,13 @@ import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { type Catalog, readCatalog } from '../sharding/catalog.ts'
 import type { Statement } from '../sharding/dialects.ts'
-import { addBuckets, completeMove, type Move, nextVersion, thaw } from '../sharding/ownership.ts'
+import {
+  addBuckets,
+  completeMove,
+  incrementVersion,
+  type Move,
+  unfreeze,
+} from '../sharding/ownership.ts'
 import type { Shard, Steps } from '../sharding/shard.ts'
 import type { CanonicalKey } from '../sharding/shard-key.ts'
 import type { ShardSet } from '../sharding/shard-map.ts'
@@ -131,7 +137,7 @@ async function moveGroup(
     target.scope,
   )
   await target.write(
-    statements(addBuckets(target, buckets, 'left'), markArriving, nextVersion(target)),
+    statements(addBuckets(target, buckets, 'left'), markArriving, incrementVersion(target)),
   )
   await catchUp(mover, copy)
   await verify(copy, () => catchUp(mover, copy))
@@ -149,7 +155,7 @@ async function moveGroup(
     await transition(source, { ...move, from: 'frozen', state: 'left', pauseMaxMs }, leave(copy))
   } catch (error) {
     // If this fails too, the writers unfreeze the buckets.
-    await source.write(thaw(source, buckets)).catch(() => {})
+    await source.write(unfreeze(source, buckets)).catch(() => {})
     throw error
   }
   await target.write(completeMove(target, buckets, move.moveId))
@@ -179,7 +185,7 @@ function* leave({ source: { shard, schema }, tables }: CopyContext): Steps<void>
   if (schemaStamp(yield* readCatalog(shard, tables)) !== schemaStamp(schema.catalog)) {
     throw new UnavailableError(`the columns in "${shard.name}" have changed during the copy`)
   }
-  yield nextVersion(shard)
+  yield incrementVersion(shard)
 }
 
 async function catchUp(mover: Mover, copy: CopyContext): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { LeaseLostError, LimitExceededError } from '../../errors.ts'
 import { advisoryKey } from '../sharding/fenced-transaction.ts'
-import { type Bucket, headOf } from '../sharding/ownership.ts'
+import { type Bucket, selectHead } from '../sharding/ownership.ts'
 import { isContention, type Shard, type Steps } from '../sharding/shard.ts'
 
 /** The attempt was abandoned because writes would have waited longer than `pauseMaxMs`. */
@@ -19,7 +19,7 @@ export async function fenceShards(
   proveOwnership: () => Promise<void>,
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, Shard>> {
-  const heads = await Promise.all(shards.map((shard) => shard.run(headOf(shard), signal)))
+  const heads = await Promise.all(shards.map((shard) => shard.run(selectHead(shard), signal)))
   await proveOwnership()
   const fenced = new Map<string, Shard>()
   for (const [at, shard] of shards.entries()) {
@@ -44,7 +44,7 @@ export function* setMoving({ sql, scope }: Shard, isMoving: boolean): Steps<void
 }
 
 function* withFence<Result>(shard: Shard, token: number, steps: Steps<Result>): Steps<Result> {
-  const { text, values } = headOf(shard)
+  const { text, values } = selectHead(shard)
   const { rows } = yield {
     text: shard.dialect.name === 'sqlite' ? text : `${text} FOR UPDATE`,
     values,

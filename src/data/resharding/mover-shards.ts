@@ -2,27 +2,27 @@
  * The databases as the mover connects to them.
  */
 import { ConfigurationError } from '../../errors.ts'
-import { headOf, nextVersion } from '../sharding/ownership.ts'
-import { type Shard, shardOf } from '../sharding/shard.ts'
-import { type ShardSet, shardNamed } from '../sharding/shard-map.ts'
+import { incrementVersion, selectHead } from '../sharding/ownership.ts'
+import { createShard, type Shard } from '../sharding/shard.ts'
+import { getShard, type ShardSet } from '../sharding/shard-map.ts'
 import { withoutForeignKeys } from './schema/sqlite.ts'
 
 export async function openMoverShard(set: ShardSet, name: string): Promise<Shard> {
-  const shard = set.moverShards?.get(name) ?? shardNamed(set, name)
+  const shard = set.moverShards?.get(name) ?? getShard(set, name)
   if (shard.dialect.name !== 'sqlite') return shard
   const session = await shard.database.session()
   session.release(true)
   const database = withoutForeignKeys(shard.database, session.tx)
-  return shardOf({ scope: shard.scope, name, database }, set.node.runtime.timers, set.timeoutMs)
+  return createShard({ scope: shard.scope, name, database }, set.node.runtime.timers, set.timeoutMs)
 }
 
 /** A restored copy has the same name and buckets, but it does not see a write. @throws {ConfigurationError} */
 export async function requireSameDatabase(set: ShardSet, name: string): Promise<void> {
-  const [appShard, mover] = [shardNamed(set, name), set.moverShards?.get(name)]
+  const [appShard, mover] = [getShard(set, name), set.moverShards?.get(name)]
   if (mover === undefined) return
-  const version = async () => Number((await mover.run(headOf(mover))).rows[0]?.version)
+  const version = async () => Number((await mover.run(selectHead(mover))).rows[0]?.version)
   const before = await version()
-  await appShard.run(nextVersion(appShard))
+  await appShard.run(incrementVersion(appShard))
   if ((await version()) > before) return
   throw new ConfigurationError(
     `"${name}" in moverDatabases is another database than in databases; expected the same one`,

@@ -8,19 +8,19 @@ import { type Catalog, keysPerPage, readKeys } from '../sharding/catalog.ts'
 import type { Statement } from '../sharding/dialects.ts'
 import {
   completeMove,
-  headOf,
+  incrementVersion,
   isHeld,
+  listMoves,
+  logKeys,
   type Move,
-  movesIn,
-  nextVersion,
-  noteKeys,
   readHoldings,
   readLeaseMs,
-  thaw,
+  selectHead,
+  unfreeze,
 } from '../sharding/ownership.ts'
 import type { Shard } from '../sharding/shard.ts'
 import { type CanonicalKey, canonicalKey, keyText } from '../sharding/shard-key.ts'
-import { bucketsAt, misplaced, shardNamed } from '../sharding/shard-map.ts'
+import { bucketsAt, getShard, misplacedError } from '../sharding/shard-map.ts'
 import { splitPeer } from '../sharding/split-ranges.ts'
 import {
   deleteMovedRows,
@@ -67,11 +67,11 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
   }
   for (const source of sides.values()) {
     await beginLogging(mover, source.shard, source.schema.catalog)
-    const moves = movesIn(await readHoldings(source.shard), 'leaving')
+    const moves = listMoves(await readHoldings(source.shard), 'leaving')
     if (moves.length === 0) continue
     await scanKeys(mover, withAllRowsVisible(source))
     for (const move of moves) {
-      const target = sides.get(shardNamed(mover, move.peer).name) as Side
+      const target = sides.get(getShard(mover, move.peer).name) as Side
       requireSameSchema(source, target, 'columns')
       await moveGroups(mover, { source, target }, splitIntoGroups(mover, move))
     }
@@ -126,7 +126,12 @@ async function requireNoStrays(mover: Mover, source: Shard): Promise<void> {
       keys = await readKeys(source, table, mover.kinds, keys.at(-1))
       const stray = keys.find((key) => !isHeld(buckets.get(mover.bucketOf(key))))
       if (stray !== undefined)
-        throw misplaced(source, table[0], stray, 'expected every write to go through shard(key)')
+        throw misplacedError(
+          source,
+          table[0],
+          stray,
+          'expected every write to go through shard(key)',
+        )
       return keys.length < keysPerPage
     })
   }
@@ -134,8 +139,9 @@ async function requireNoStrays(mover: Mover, source: Shard): Promise<void> {
 
 async function endPauses(mover: Mover, source: Shard): Promise<void> {
   const holdings = await readHoldings(source)
-  for (const { buckets } of movesIn(holdings, 'frozen')) await source.write(thaw(source, buckets))
-  for (const move of movesIn(holdings, 'left')) {
+  for (const { buckets } of listMoves(holdings, 'frozen'))
+    await source.write(unfreeze(source, buckets))
+  for (const move of listMoves(holdings, 'left')) {
     const target = mover.shards.get(move.peer)
     await target?.write(completeMove(target, move.buckets, move.moveId))
   }
@@ -144,7 +150,7 @@ async function endPauses(mover: Mover, source: Shard): Promise<void> {
 /** Cancels the moves out of this database that do not match the goal or the current schema. */
 async function cancelUnwantedMoves(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
   const { goal, pauseMaxMs } = mover
-  for (const move of movesIn(await readHoldings(source), 'leaving')) {
+  for (const move of listMoves(await readHoldings(source), 'leaving')) {
     const isCurrent = move.moveId.startsWith(schemaStamp(catalog))
     const buckets = move.buckets.filter((bucket) => !isCurrent || goal[bucket] !== move.peer)
     for (const group of splitIntoGroups(mover, { ...move, buckets })) {
@@ -156,8 +162,8 @@ async function cancelUnwantedMoves(mover: Mover, source: Shard, catalog: Catalog
 
 /** Marks for deletion the rows that were copied by moves that their source has cancelled. */
 async function discardAbandoned(mover: Mover, target: Shard): Promise<void> {
-  for (const { peer, moveId, buckets } of movesIn(await readHoldings(target), 'arriving')) {
-    const atSource = (await readHoldings(shardNamed(mover, peer))).buckets
+  for (const { peer, moveId, buckets } of listMoves(await readHoldings(target), 'arriving')) {
+    const atSource = (await readHoldings(getShard(mover, peer))).buckets
     const abandoned = buckets.filter(
       (bucket) =>
         atSource.get(bucket)?.state === 'owned' || atSource.get(bucket)?.peer === splitPeer,
@@ -165,7 +171,7 @@ async function discardAbandoned(mover: Mover, target: Shard): Promise<void> {
     if (abandoned.length === 0) continue
     const text = `UPDATE holdfast_shard_bucket SET state = 'left', move_id = ''
       WHERE scope = ? AND bucket IN (${abandoned}) AND state = 'arriving' AND move_id = ?`
-    await target.write(statements(target.sql(text, target.scope, moveId), nextVersion(target)))
+    await target.write(statements(target.sql(text, target.scope, moveId), incrementVersion(target)))
   }
 }
 
@@ -193,7 +199,7 @@ async function beginLogging(mover: Mover, source: Shard, catalog: Catalog): Prom
 /** Adds the keys that were there before, in one pass over each table for all buckets. */
 async function scanKeys(mover: Mover, source: Shard): Promise<void> {
   const { buckets } = await readHoldings(source)
-  const [head] = (await source.run(headOf(source))).rows
+  const [head] = (await source.run(selectHead(source))).rows
   const scanned: ScanProgress = new Map(JSON.parse(String(head?.scanned)))
   for (const table of mover.tables) {
     await repeatThrottled(mover, async () => {
@@ -208,11 +214,12 @@ async function scanKeys(mover: Mover, source: Shard): Promise<void> {
       for (const key of keys) {
         const bucket = mover.bucketOf(key)
         const { state = 'left' } = buckets.get(bucket) ?? {}
-        if (state === 'left') throw misplaced(source, table[0], key, 'move or delete them first')
+        if (state === 'left')
+          throw misplacedError(source, table[0], key, 'move or delete them first')
         if (state === 'leaving') leaving.set(keyText(key), bucket)
         scanned.set(table[0], key.map(String))
       }
-      const inserts = leaving.size > 0 ? [noteKeys(source, 'change', leaving)] : []
+      const inserts = leaving.size > 0 ? [logKeys(source, 'change', leaving)] : []
       await source.write(statements(...inserts, saveScan(source, scanned)))
       // A short page is the last: on a table that grows at its end, an empty one may never come.
       return keys.length < keysPerPage

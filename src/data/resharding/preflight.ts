@@ -7,7 +7,7 @@ import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../sharding/ca
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../sharding/ownership.ts'
 import type { Shard } from '../sharding/shard.ts'
 import { type CanonicalKey, keyText } from '../sharding/shard-key.ts'
-import { misplaced, type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
+import { getShard, misplacedError, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
 import { openMoverShard, requireSameDatabase } from './mover-shards.ts'
 import { read } from './rows/copy.ts'
 import { findLooseKeys, requireSameKey } from './rows/references.ts'
@@ -23,7 +23,7 @@ export async function preflight(
   map: ShardMap,
   goal: readonly string[],
 ): Promise<void> {
-  const shards = [...new Set([...map.owners, ...goal])].map((name) => shardNamed(set, name))
+  const shards = [...new Set([...map.owners, ...goal])].map((name) => getShard(set, name))
   const sides: Side[] = []
   for (const shard of shards) {
     await shard.read(readKeyKinds(shard, set.tables, map.kinds))
@@ -43,7 +43,7 @@ export async function preflight(
     for (const table of set.tables) {
       const [key] = await readKeys(sides[at]?.shard ?? shard, table, map.kinds)
       if (key !== undefined)
-        throw misplaced(shard, table[0], key, 'expected a new shard to be empty')
+        throw misplacedError(shard, table[0], key, 'expected a new shard to be empty')
     }
     await shard.write(enrol(shard, map.placement, []))
     await readHoldings(shard)

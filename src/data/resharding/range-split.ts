@@ -2,7 +2,7 @@
  * Splits ranges before any row moves, in three steps. The databases get the new buckets beside their parents, the map
  * names them, and the parents are retired. After each step every process can route, with the old map or the new.
  */
-import { addBuckets, type Bucket, nextVersion, readHoldings } from '../sharding/ownership.ts'
+import { addBuckets, type Bucket, incrementVersion, readHoldings } from '../sharding/ownership.ts'
 import type { Shard, Steps } from '../sharding/shard.ts'
 import type { ShardMap } from '../sharding/shard-map.ts'
 import { isRetired, type SplitPlan, saveSplits, splitPeer } from '../sharding/split-ranges.ts'
@@ -26,7 +26,7 @@ export async function addChildBuckets(
       (bucket) => bucket >= first && owners[bucket] === shard.name,
     )
     if (children.length > 0) yield addBuckets(shard, children, 'owned')
-    yield nextVersion(shard)
+    yield incrementVersion(shard)
   }
   for (const shard of shards) await shard.write(add(shard))
   return { ...map, format: 2, splits, owners }
@@ -52,7 +52,7 @@ export async function retireParents(
           `DELETE FROM holdfast_shard_${table} WHERE scope = ? AND bucket IN (${buckets})`,
           shard.scope,
         )
-      yield nextVersion(shard)
+      yield incrementVersion(shard)
     }
     const retired: Bucket = { state: 'left', peer: splitPeer, moveId: '' }
     await transition(shard, { ...retired, from: 'owned', buckets, pauseMaxMs }, forget())

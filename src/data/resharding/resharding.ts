@@ -21,8 +21,8 @@ import { type DecisionKind, requireDueTimes } from '../../primitives/decision/de
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
-import { type Placement, placementOf, type ShardPlacement } from '../sharding/placement.ts'
-import { type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
+import { type Placement, requirePlacement, type ShardPlacement } from '../sharding/placement.ts'
+import { getShard, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../sharding/split-ranges.ts'
 import { controlResharding, type ReshardingState, toEnd } from './controller.ts'
 
@@ -189,7 +189,7 @@ async function initialState(set: ShardSet, input: ReshardingInput): Promise<Resh
     requireOneOf('a database of the resharding', name, [...set.shards.keys()])
   requireInteger('pauseMaxMs', pauseMaxMs, 10, Math.max(10_000, set.timeoutMs >> 1))
   const databases = [...new Set(input.databases)].sort()
-  const placement = placementOf(
+  const placement = requirePlacement(
     'placement of the resharding',
     input.placement === undefined ? set.placement : input.placement,
   )
@@ -201,7 +201,7 @@ async function initialState(set: ShardSet, input: ReshardingInput): Promise<Resh
   ]
   const moves = (name: string, bucket: number): boolean =>
     name !== owners[bucket] && !isRetired(split ?? map.splits, bucket)
-  const needed = [...new Set([...owners, ...goal])].map((name) => shardNamed(set, name).name)
+  const needed = [...new Set([...owners, ...goal])].map((name) => getShard(set, name).name)
   return {
     format: 1,
     databases,

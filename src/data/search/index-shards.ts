@@ -7,8 +7,8 @@ import type { ShardDefinition } from '../../ports/search/search-store.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { jumpBucket } from '../../services/hashing/jump-hash.ts'
-import { type PreparedDocument, type ReplicaSet, replicaSet } from './replica-set.ts'
-import { shardCopy } from './shard-copy.ts'
+import { createReplicaSet, type PreparedDocument, type ReplicaSet } from './replica-set.ts'
+import { createShardReplica } from './shard-copy.ts'
 
 export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'> {
   readonly confirmedBy: number
@@ -47,10 +47,10 @@ export function createIndexShards(
     }
     const managed = (count: number) => (distributes ? 1 : count)
     sets ??= Array.from({ length: managed(shards) }, (_, shard) => {
-      const set = replicaSet(node, {
+      const set = createReplicaSet(node, {
         name: distributes ? index : `${index}/${shard}`,
-        copies: Array.from({ length: managed(copies) }, (_, copy) =>
-          shardCopy(node, store, { ...definition, shard, copy }),
+        replicas: Array.from({ length: managed(copies) }, (_, copy) =>
+          createShardReplica(node, store, { ...definition, shard, copy }),
         ),
         confirmedBy: managed(confirmedBy),
         signal,

@@ -11,7 +11,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { catchUp, type ShardCopy } from './shard-copy.ts'
+import { catchUp, type ShardReplica } from './shard-copy.ts'
 
 export type PreparedDocument = Omit<IndexedDocument, 'id' | 'version'>
 
@@ -21,14 +21,14 @@ export interface ReplicaSet {
   /** Waits until one replica can serve reads. */
   open(): Promise<void>
   write(id: string, document: PreparedDocument): Promise<void>
-  read<Value>(ask: (shard: SearchShard) => Promise<Value>): Promise<Value>
+  read<Value>(query: (shard: SearchShard) => Promise<Value>): Promise<Value>
   /** Makes each replica catch up with the others. Never rejects. */
   repair(): Promise<void>
 }
 
 export interface ReplicaSetOptions {
   readonly name: string
-  readonly copies: readonly ShardCopy[]
+  readonly replicas: readonly ShardReplica[]
   readonly confirmedBy: number
   readonly signal: AbortSignal
 }
@@ -36,20 +36,22 @@ export interface ReplicaSetOptions {
 /** If a replica has not responded within this time, the read is also sent to the next one. */
 const hedgeMs = 200
 
-export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): ReplicaSet {
-  const { name, copies, confirmedBy, signal } = options
-  const read = hedgedReads(node, options)
-  const write = confirmedWrites(node, options)
+export function createReplicaSet(node: HoldfastNode, options: ReplicaSetOptions): ReplicaSet {
+  const { name, replicas, confirmedBy, signal } = options
+  const read = createHedgedReader(node, options)
+  const write = createQuorumWriter(node, options)
 
   async function repair(): Promise<void> {
-    const sourcesMin = copies.length - confirmedBy + 1
-    const others = (copy: ShardCopy) => copies.filter((other) => other !== copy)
-    await Promise.allSettled(copies.map((copy) => catchUp(copy, others(copy), sourcesMin, signal)))
+    const sourcesMin = replicas.length - confirmedBy + 1
+    const others = (replica: ShardReplica) => replicas.filter((other) => other !== replica)
+    await Promise.allSettled(
+      replicas.map((replica) => catchUp(replica, others(replica), sourcesMin, signal)),
+    )
   }
   const probe = () => read(async () => {})
   const opened = openOnce(async () => {
     await probe().catch((error: unknown) => {
-      if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
+      if (replicas.length === 1 || outcomeOf(error) === 'invalid') throw error
       return repair().then(probe) // In a new index, no replica has caught up yet.
     })
     return true
@@ -58,89 +60,91 @@ export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): Repl
     name,
     open: async () => void (await opened()),
     repair,
-    read: (ask) => opened().then(() => read(ask)),
+    read: (query) => opened().then(() => read(query)),
     write: (id, document) =>
       opened.current ? write(id, document) : opened().then(() => write(id, document)),
   }
 }
 
-function hedgedReads(
+function createHedgedReader(
   { runtime }: HoldfastNode,
-  { name, copies }: ReplicaSetOptions,
+  { name, replicas }: ReplicaSetOptions,
 ): ReplicaSet['read'] {
-  let quickest = copies[0] as ShardCopy
-  if (copies.length === 1) return (ask) => quickest.use(({ shard }) => ask(shard))
-  const merit = (copy: ShardCopy) => (copy.isInSync() ? 2 : 0) + (copy === quickest ? 1 : 0)
-  return (ask) =>
+  let quickest = replicas[0] as ShardReplica
+  if (replicas.length === 1) return (query) => quickest.use(({ shard }) => query(shard))
+  const priority = (replica: ShardReplica) =>
+    (replica.isInSync() ? 2 : 0) + (replica === quickest ? 1 : 0)
+  return (query) =>
     new Promise((resolve, reject) => {
-      const untried = copies.toSorted((one, other) => merit(other) - merit(one))
+      const untried = replicas.toSorted((one, other) => priority(other) - priority(one))
       const errors: unknown[] = []
       let timer: Timer | undefined
-      let isAnswered = false
-      async function askNext(): Promise<void> {
+      let isResolved = false
+      async function tryNext(): Promise<void> {
         timer?.cancel()
-        const copy = untried.shift()
-        if (copy === undefined || isAnswered) return
-        timer = runtime.timers.schedule(hedgeMs, askNext, { background: true })
+        const replica = untried.shift()
+        if (replica === undefined || isResolved) return
+        timer = runtime.timers.schedule(hedgeMs, tryNext, { background: true })
         try {
-          const answer = await copy.use(
-            async ({ shard, isFilled }) => isFilled && { value: await ask(shard) },
+          const response = await replica.use(
+            async ({ shard, isFilled }) => isFilled && { value: await query(shard) },
           )
-          if (!answer) throw new UnavailableError(`a replica of shard ${name} is still catching up`)
-          if (!isAnswered) quickest = copy
-          isAnswered = true
+          if (!response)
+            throw new UnavailableError(`a replica of shard ${name} is still catching up`)
+          if (!isResolved) quickest = replica
+          isResolved = true
           timer.cancel()
-          resolve(answer.value)
+          resolve(response.value)
         } catch (error) {
-          if (errors.push(error) === copies.length)
+          if (errors.push(error) === replicas.length)
             reject(errors.find((one) => outcomeOf(one) === 'invalid') ?? errors[0])
-          await askNext()
+          await tryNext()
         }
       }
-      void askNext()
+      void tryNext()
     })
 }
 
-const stands = (result: PromiseSettledResult<number | undefined>): boolean =>
+const wasApplied = (result: PromiseSettledResult<number | undefined>): boolean =>
   result.status === 'fulfilled' && result.value === undefined
 
-function confirmedWrites(
+function createQuorumWriter(
   { runtime }: HoldfastNode,
-  { name, copies, confirmedBy }: ReplicaSetOptions,
+  { name, replicas, confirmedBy }: ReplicaSetOptions,
 ): ReplicaSet['write'] {
-  let versionLast = 0
+  let lastVersion = 0
   return async (id, content) => {
-    let mayStand = false
+    let mayBeApplied = false
     let isAboveEarlier = false
     let cause: unknown
-    let inSync = copies.filter((copy) => copy.isInSync())
+    let inSync = replicas.filter((replica) => replica.isInSync())
     // There are at most three rounds: one retry with all replicas, and one with a higher version.
     for (;;) {
       // Skip a failed replica if the quorum does not need it. It catches up by replay.
-      const targets = inSync.length >= confirmedBy ? inSync : copies
-      versionLast = Math.max(versionLast + 1, Math.floor(runtime.clock.wallMs() * 1_000))
-      const document = { id, version: versionLast, ...content }
+      const targets = inSync.length >= confirmedBy ? inSync : replicas
+      lastVersion = Math.max(lastVersion + 1, Math.floor(runtime.clock.wallMs() * 1_000))
+      const document = { id, version: lastVersion, ...content }
       const results = await Promise.allSettled(
-        targets.map((copy) => copy.use(({ shard }) => shard.apply(document))),
+        targets.map((replica) => replica.use(({ shard }) => shard.apply(document))),
       )
-      if (results.every(stands)) return
-      const answers = results.filter((result) => result.status === 'fulfilled')
-      const newer = answers.flatMap(({ value }) => value ?? [])
+      if (results.every(wasApplied)) return
+      const responses = results.filter((result) => result.status === 'fulfilled')
+      const newer = responses.flatMap(({ value }) => value ?? [])
       // Once this version is above all earlier writes, any newer write is concurrent and may replace it.
-      if (answers.length >= confirmedBy && (newer.length === 0 || isAboveEarlier)) return
+      if (responses.length >= confirmedBy && (newer.length === 0 || isAboveEarlier)) return
       const errors = results.flatMap((result) =>
         result.status === 'rejected' ? [result.reason] : [],
       )
-      mayStand ||=
-        answers.length > newer.length || errors.some((error) => outcomeOf(error) === 'unknown')
-      versionLast = Math.max(versionLast, ...newer)
-      isAboveEarlier ||= answers.length >= confirmedBy
-      if (answers.length >= confirmedBy) continue
+      mayBeApplied ||=
+        responses.length > newer.length || errors.some((error) => outcomeOf(error) === 'unknown')
+      lastVersion = Math.max(lastVersion, ...newer)
+      isAboveEarlier ||= responses.length >= confirmedBy
+      if (responses.length >= confirmedBy) continue
       cause = errors[0]
-      if (targets.length === copies.length) break
+      if (targets.length === replicas.length) break
       inSync = []
     }
-    if (!mayStand) throw cause
+    if (!mayBeApplied) throw cause
     throw new OutcomeUnknownError(
       `"${id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
       { cause },

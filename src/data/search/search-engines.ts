@@ -25,26 +25,26 @@ export function searchEngines(engines: readonly Driver<'search'>[]): Driver<'sea
   return {
     name: [...new Set(engines.map(({ name }) => name))].join(' and '),
     offers: { search: true },
-    open: async (context) => placedShards(engines, { ...context, ports: ['search'] }),
+    open: async (context) => createPlacedStores(engines, { ...context, ports: ['search'] }),
   }
 }
 
-function placedShards(
+function createPlacedStores(
   engines: readonly Driver<'search'>[],
   context: DriverContext,
 ): DriverStores<'search'> {
   const opened = new Map<number, Promise<DriverStores<'search'>>>()
   let isClosed = false
 
-  function storesAt(place: number): Promise<DriverStores<'search'>> {
+  function storesAt(index: number): Promise<DriverStores<'search'>> {
     if (isClosed) throw new ClosedError('the search engines were closed')
     const opening =
-      opened.get(place) ??
-      (engines[place] as Driver<'search'>).open(context).catch((error: unknown) => {
-        opened.delete(place)
+      opened.get(index) ??
+      (engines[index] as Driver<'search'>).open(context).catch((error: unknown) => {
+        opened.delete(index)
         throw error
       })
-    opened.set(place, opening)
+    opened.set(index, opening)
     return opening
   }
 
@@ -52,14 +52,14 @@ function placedShards(
     search: {
       capabilities: { distributes: false, copiesMax: engines.length },
       async open(definition) {
-        const place = (definition.shard + definition.copy) % engines.length
-        const { search } = await storesAt(place)
+        const index = (definition.shard + definition.copy) % engines.length
+        const { search } = await storesAt(index)
         if (search.capabilities.distributes) {
           throw new CapabilityMissingError(
-            `driver "${engines[place]?.name}" places shards by itself; expected it alone under \`search\``,
+            `driver "${engines[index]?.name}" places shards by itself; expected it alone under \`search\``,
           )
         }
-        const layout = `${definition.layout}; engine ${place + 1} of ${engines.length}`
+        const layout = `${definition.layout}; engine ${index + 1} of ${engines.length}`
         return search.open({ ...definition, layout })
       },
     },

@@ -217,7 +217,7 @@ export function searchIndex<Document>(
   const definition = { index: name, layout, shards, copies, confirmedBy }
   const values = versionedValues<Document, Document>(node, `a document of "${name}"`, options)
   return node.part('searchIndex', name, options, () =>
-    indexPart(node, definition, { fields, language }, values),
+    createIndexPart(node, definition, { fields, language }, values),
   )
 }
 
@@ -226,7 +226,7 @@ function requireName(subject: string, name: string, lengthMax: number): void {
   requireStorable(subject, name, lengthMax)
 }
 
-function indexPart<Document>(
+function createIndexPart<Document>(
   node: HoldfastNode,
   definition: IndexDefinition,
   { fields, language }: { readonly fields: Fields; readonly language: SearchLanguage | undefined },
@@ -263,15 +263,15 @@ function indexPart<Document>(
       signal.throwIfAborted()
       checkOptionNames(node, findSubject, options, findNames)
       const analysis = loaded.current ?? (await loaded())
-      const request = requestOf(index, fields, analysis, text, options)
+      const request = buildRequest(index, fields, analysis, text, options)
       const isOnlySymbols = request.conditions.words.length === 0 && text.trim() !== ''
       const page = await queryThenFetch(
         node.runtime,
         isOnlySymbols ? [] : await shards.all(),
         request,
       )
-      const hits = await hitsOf(page, request, fields, analysis, values)
-      return { ...page, hits, facets: facetsOf(page, request, fields) }
+      const hits = await buildHits(page, request, fields, analysis, values)
+      return { ...page, hits, facets: buildFacets(page, request, fields) }
     },
     /** A shard that is down does not keep the node from starting; a wrong definition does. */
     async start() {
@@ -289,7 +289,7 @@ interface FindRequest extends SearchRequest {
   readonly highlight: readonly string[]
 }
 
-function requestOf<Document>(
+function buildRequest<Document>(
   index: string,
   fields: Fields,
   analysis: TextAnalysis,
@@ -309,7 +309,7 @@ function requestOf<Document>(
   return { index, conditions, facets, highlight, limit, cursor, partial, timeoutMs, signal }
 }
 
-async function hitsOf<Document>(
+async function buildHits<Document>(
   page: MergedPage,
   { conditions, highlight }: FindRequest,
   fields: Fields,
@@ -332,7 +332,7 @@ async function hitsOf<Document>(
 }
 
 /** The most frequent keyword first. */
-function facetsOf(
+function buildFacets(
   page: MergedPage,
   { facets }: FindRequest,
   fields: Fields,

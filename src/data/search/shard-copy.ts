@@ -13,7 +13,7 @@ import type {
 } from '../../ports/search/search-store.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
-export interface OpenedCopy {
+export interface OpenedReplica {
   readonly shard: SearchShard
   /**
    * Whether the replica has caught up once since its creation. Until then it serves no searches, because it may be replacing a
@@ -22,34 +22,34 @@ export interface OpenedCopy {
   isFilled: boolean
 }
 
-export interface ShardCopy {
+export interface ShardReplica {
   /** Returns whether the replica has not failed since it last caught up. */
   isInSync(): boolean
   markInSync(): void
   /** Opens the replica if necessary. A failure marks it as out of sync. */
-  use<Value>(work: (opened: OpenedCopy) => Promise<Value>): Promise<Value>
+  use<Value>(work: (opened: OpenedReplica) => Promise<Value>): Promise<Value>
 }
 
 /** The name of a checkpoint that cannot clash with a replica's id. */
-const filled = 'filled'
+const filledMarker = 'filled'
 const pageLength = 100
 
-export function shardCopy(
+export function createShardReplica(
   { observer }: HoldfastNode,
   store: SearchStore,
   definition: ShardDefinition,
-): ShardCopy {
+): ShardReplica {
   const { index, shard, copy, copies } = definition
   const isAlone = copies === 1 || store.capabilities.distributes
   const opened = openOnce(open)
   let isInSync = true
 
-  async function open(): Promise<OpenedCopy> {
+  async function open(): Promise<OpenedReplica> {
     try {
-      const own = await store.open(definition)
+      const handle = await store.open(definition)
       return {
-        shard: own,
-        isFilled: isAlone || filled in (await replicationOf(own).checkpoints()),
+        shard: handle,
+        isFilled: isAlone || filledMarker in (await replicationOf(handle).checkpoints()),
       }
     } catch (cause) {
       if (outcomeOf(cause) !== 'unknown') throw cause
@@ -93,28 +93,28 @@ function replicationOf({ replication }: SearchShard): ShardReplication {
  * @param sourcesMin how many caught-up replicas together hold every confirmed write.
  */
 export async function catchUp(
-  target: ShardCopy,
-  sources: readonly ShardCopy[],
+  target: ShardReplica,
+  sources: readonly ShardReplica[],
   sourcesMin: number,
   signal: AbortSignal,
 ): Promise<void> {
   // All changes go to the replica that is opened here. If another replaces it meanwhile, that one starts over.
   const opened = await target.use(async (opened) => opened)
-  const own = replicationOf(opened.shard)
-  const checkpoints = await target.use(() => own.checkpoints())
+  const targetLog = replicationOf(opened.shard)
+  const checkpoints = await target.use(() => targetLog.checkpoints())
 
-  async function replay(source: ShardCopy): Promise<boolean> {
+  async function replay(source: ShardReplica): Promise<boolean> {
     const { shard, isFilled } = await source.use(async (opened) => opened)
-    const theirs = replicationOf(shard)
-    let position = checkpoints[theirs.id] ?? 0
+    const sourceLog = replicationOf(shard)
+    let position = checkpoints[sourceLog.id] ?? 0
     for (;;) {
       signal.throwIfAborted()
-      const changes = await source.use(() => theirs.changes(position, pageLength))
+      const changes = await source.use(() => sourceLog.changes(position, pageLength))
       if (changes.length === 0) return isFilled
       position = changes.at(-1)?.position ?? position
       await target.use(async () => {
         await Promise.all(changes.map((change) => opened.shard.apply(change)))
-        await own.setCheckpoint(theirs.id, position)
+        await targetLog.setCheckpoint(sourceLog.id, position)
       })
       if (changes.length < pageLength) return isFilled
     }
@@ -122,9 +122,11 @@ export async function catchUp(
 
   const results = await Promise.allSettled(sources.map(replay))
   const replayed = results.filter((result) => result.status === 'fulfilled')
-  const filledCount = replayed.filter(({ value }) => value).length + (filled in checkpoints ? 1 : 0)
+  const filledCount =
+    replayed.filter(({ value }) => value).length + (filledMarker in checkpoints ? 1 : 0)
   if (replayed.length < sources.length && filledCount < sourcesMin) return
-  if (!(filled in checkpoints)) await target.use(() => own.setCheckpoint(filled, 1))
+  if (!(filledMarker in checkpoints))
+    await target.use(() => targetLog.setCheckpoint(filledMarker, 1))
   opened.isFilled = true
   target.markInSync()
 }

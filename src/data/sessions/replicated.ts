@@ -30,8 +30,8 @@ export function replicated(options: ReplicatedOptions): SessionStore {
   requireObject('options of replicated()', options)
   const placement = validatePlacement('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
-  const made = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
-  return deferUnknownOptions('replicated()', options, replicatedNames, made)
+  const store = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
+  return deferUnknownOptions('replicated()', options, replicatedNames, store)
 }
 
 /** This is a method rather than a closure, so that two stores with equal options compare as equal. */
@@ -39,7 +39,7 @@ function storage(this: ReplicatedOptions, node: HoldfastNode, name: string): Ses
   const { members, copies, folder } = this
   const definition = { kind: 'sessions', name, members, copies, folder, timeoutMs: 5_000 }
   const { call } = getReplicatedStore(node, definition)
-  const fresh = (): bigint => BigInt(`0x${node.runtime.random.id('session-version')}`)
+  const newVersion = (): bigint => BigInt(`0x${node.runtime.random.id('session-version')}`)
   const consistency = 'serial'
   return {
     async get(space, key) {
@@ -47,7 +47,7 @@ function storage(this: ReplicatedOptions, node: HoldfastNode, name: string): Ses
       return values[0] === undefined ? undefined : { key, value: values[0], version: BigInt(tag) }
     },
     async put({ space, key, value = null, expected, expiresInMs }) {
-      const version = fresh()
+      const version = newVersion()
       const { status } = await call({
         ...{ key: `${space}/${key}`, consistency, value },
         ...(value !== null && { tag: String(version), retainMs: expiresInMs }),
@@ -55,6 +55,6 @@ function storage(this: ReplicatedOptions, node: HoldfastNode, name: string): Ses
       })
       return status === 'ok' ? version : undefined
     },
-    add: (space, key) => call({ key: `${space}/${key}`, consistency, value: String(fresh()) }),
+    add: (space, key) => call({ key: `${space}/${key}`, consistency, value: String(newVersion()) }),
   }
 }

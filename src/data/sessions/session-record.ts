@@ -29,10 +29,10 @@ export interface SessionRecord extends Ownership {
   readonly data?: StoredValue | undefined
   readonly tokens?: Revisions | undefined
   /** The session as it was before the last `renew`. */
-  readonly previous?: Previous | undefined
+  readonly previous?: PreviousSession | undefined
 }
 
-export interface Previous extends Ownership {
+export interface PreviousSession extends Ownership {
   readonly proof: string
   readonly data: StoredValue
   readonly untilMs: number
@@ -62,7 +62,7 @@ export function firstRevision(
 }
 
 /** Records a request with this revision, and drops what no request can need any more. */
-export function used(record: SessionRecord, revision: number, nowMs: number): SessionRecord {
+export function markUsed(record: SessionRecord, revision: number, nowMs: number): SessionRecord {
   const previous = nowMs < (record.previous?.untilMs ?? 0) ? record.previous : undefined
   const next = { ...record, usedMs: nowMs, previous }
   if (record.tokens === undefined) return next
@@ -89,7 +89,7 @@ export function withAlias(record: SessionRecord, owner: string | undefined): Ses
 }
 
 /** Adds a token revision, and replaces the data if `data` is given. */
-export function revised(record: SessionRecord, data?: StoredValue): SessionRecord {
+export function addRevision(record: SessionRecord, data?: StoredValue): SessionRecord {
   const next = data === undefined ? record : { ...record, data }
   if (record.tokens === undefined) return next
   const newest = record.tokens.newest + 1

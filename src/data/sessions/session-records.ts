@@ -17,7 +17,7 @@ export type RefusalReason =
   | 'renewed'
   | 'replayed'
 
-export interface Found {
+export interface SessionLookup {
   /** `renewed`: the id before the last `renew`, in its grace period. `replayed`: a token that was replaced long ago. */
   readonly status: 'current' | 'renewed' | 'replayed'
   readonly record: SessionRecord
@@ -28,7 +28,7 @@ export interface Found {
 }
 
 export interface SessionRecords {
-  find(claims: Claims): Promise<Found | RefusalReason>
+  find(claims: Claims): Promise<SessionLookup | RefusalReason>
   /** Resolves with `false` on a conflict. */
   put(handle: string, record: SessionRecord, expected: bigint | 'absent'): Promise<boolean>
   delete(handle: string, expected: bigint): Promise<boolean>
@@ -38,11 +38,11 @@ export interface SessionRecords {
    * Whether an owner that was not recorded at the login has been logged out everywhere. Nothing tells whether that was
    * before the login, so every logout counts.
    */
-  isAliasLoggedOut(found: Found, owner: string | undefined): Promise<boolean>
+  isAliasLoggedOut(lookup: SessionLookup, owner: string | undefined): Promise<boolean>
   /** Whether a use must be written: the last one is old, or was written under other timeouts. */
   needsTouch(record: SessionRecord, nowMs: number): boolean
   /** How long the session lives after its last use. */
-  lifeMs(record: SessionRecord): number
+  ttlMs(record: SessionRecord): number
 }
 
 /** 128 bits, as many as the secrets have. The time that comparing digests takes says nothing about a secret. */
@@ -53,7 +53,7 @@ export function digest(secret: string): string {
 /** A use is written only this often, so most requests only read. */
 const touchEveryMs = (idleMs: number): number => Math.min(idleMs / 10, 300_000)
 
-export function sessionRecords(
+export function createSessionRecords(
   node: HoldfastNode,
   name: string,
   storage: () => SessionStorage | Promise<SessionStorage>,
@@ -73,11 +73,11 @@ export function sessionRecords(
     return (await ownership(owner)).epoch !== epoch
   }
 
-  function lifeMs({ loginMs, usedMs }: SessionRecord): number {
+  function ttlMs({ loginMs, usedMs }: SessionRecord): number {
     return Math.max(1, Math.ceil(Math.min(unusedMsMax, loginMs + ageMaxMs - usedMs)))
   }
 
-  const expiresMs = (record: SessionRecord): number => record.usedMs + lifeMs(record)
+  const expiresMs = (record: SessionRecord): number => record.usedMs + ttlMs(record)
 
   /** The engine expires idle records, but too late if they were written under a longer `idleMs`. */
   function isIdle(record: SessionRecord, nowMs: number): boolean {
@@ -87,8 +87,8 @@ export function sessionRecords(
 
   return {
     ownership,
-    lifeMs,
-    isAliasLoggedOut: async (found, owner) => owner !== found.owner && isLoggedOut({ owner }),
+    ttlMs,
+    isAliasLoggedOut: async (lookup, owner) => owner !== lookup.owner && isLoggedOut({ owner }),
     needsTouch: (record, nowMs) =>
       Math.abs(nowMs - record.usedMs) >= touchEveryMs(idleMs) ||
       record.expiresMs !== expiresMs(record),
@@ -117,7 +117,7 @@ export function sessionRecords(
       const records = await storage()
       const value = encodeRecord({ ...record, idleMs, expiresMs: expiresMs(record) })
       const write = { space, key: digest(handle), value, expected }
-      return (await records.put({ ...write, expiresInMs: lifeMs(record) })) !== undefined
+      return (await records.put({ ...write, expiresInMs: ttlMs(record) })) !== undefined
     },
     async delete(handle, expected) {
       const records = await storage()

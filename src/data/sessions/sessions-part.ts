@@ -11,11 +11,22 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Session, Sessions, SessionsOptions } from './contract.ts'
-import { ownerOf, ownerOfStored, ownerText } from './session-owner.ts'
-import { firstRevision, revised, type SessionRecord, used, withAlias } from './session-record.ts'
-import { digest, type Found, type RefusalReason, sessionRecords } from './session-records.ts'
+import { deriveOwner, deriveStoredOwner, normalizeOwner } from './session-owner.ts'
+import {
+  addRevision,
+  firstRevision,
+  markUsed,
+  type SessionRecord,
+  withAlias,
+} from './session-record.ts'
+import {
+  createSessionRecords,
+  digest,
+  type RefusalReason,
+  type SessionLookup,
+} from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
-import { writeQueue } from './write-queue.ts'
+import { createWriteQueue } from './write-queue.ts'
 
 /** For requests that were under way during a `renew`. */
 const graceMs = 10_000
@@ -27,7 +38,7 @@ interface Content<Data> extends Omit<Session<Data>, 'id'> {
   readonly stored: StoredValue
 }
 
-interface Opened<Data> extends Found {
+interface OpenSession<Data> extends SessionLookup {
   readonly value: Data
   /** The owner that this process's `owner` option derives from the data. It takes precedence over the stored one. */
   readonly derivedOwner: string | undefined
@@ -36,11 +47,11 @@ interface Opened<Data> extends Found {
 /** Computes the next secrets and record of a session. */
 type Transition<Data> = (
   claims: Claims,
-  found: Opened<Data>,
+  lookup: OpenSession<Data>,
   content: Content<Data>,
 ) => Promise<readonly [Secrets, SessionRecord]>
 
-export function sessionsPart<Data>(
+export function createSessionsPart<Data>(
   node: HoldfastNode,
   name: string,
   options: SessionsOptions<Data> & { readonly ageMaxMs: number; readonly store: SessionStore },
@@ -49,11 +60,11 @@ export function sessionsPart<Data>(
   const { idleMs, ageMaxMs, store } = options
   const subject = `a session of "${name}"`
   const audience = `${node.namespace}/${name}`
-  const own = store.storage?.(node, name)
-  const storage = () => own ?? node.port('records')
-  const records = sessionRecords(node, name, storage, options)
+  const customStorage = store.storage?.(node, name)
+  const storage = () => customStorage ?? node.port('records')
+  const records = createSessionRecords(node, name, storage, options)
   const values = versionedValues(node, subject, options)
-  const inTurn = writeQueue(runtime, subject)
+  const serialize = createWriteQueue(runtime, subject)
   const lifecycle = createLifecycle(`the sessions "${name}"`)
   const touches = trackOutage(node, {
     task: `extension of sessions "${name}"`,
@@ -62,7 +73,7 @@ export function sessionsPart<Data>(
   const nowMs = (): number => Math.floor(runtime.clock.wallMs())
   const randomId = (): string => runtime.random.id('session-id')
 
-  function refused(reason: RefusalReason): undefined {
+  function reportRefusal(reason: RefusalReason): undefined {
     observer.count('sessionsRefused', { name, reason })
     observer.event('sessionRefused', { name, reason })
   }
@@ -70,7 +81,7 @@ export function sessionsPart<Data>(
   async function decode(id: string): Promise<Claims | undefined> {
     requireId(subject, id)
     const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
-    return typeof claims === 'string' ? refused(claims) : claims
+    return typeof claims === 'string' ? reportRefusal(claims) : claims
   }
 
   function encode(
@@ -80,34 +91,37 @@ export function sessionsPart<Data>(
     owner = record.owner,
   ): Promise<string> {
     const claims = { ...secrets, revision: record.tokens?.newest ?? 0, data, owner }
-    return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.lifeMs(record) })
+    return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.ttlMs(record) })
   }
 
   /** Reads the data back first, so nothing is stored that the next request cannot read. */
-  async function contentOf(given: Data): Promise<Content<Data>> {
-    if (catchRejection(given, () => {})) {
+  async function encodeContent(input: Data): Promise<Content<Data>> {
+    if (catchRejection(input, () => {})) {
       throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
     }
-    return contentFrom(await values.store(given))
+    return decodeContent(await values.store(input))
   }
 
-  async function contentFrom(stored: StoredValue): Promise<Content<Data>> {
+  async function decodeContent(stored: StoredValue): Promise<Content<Data>> {
     requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
     const data = await values.read(stored)
-    return { stored, data, owner: ownerOf(subject, options.owner, data) }
+    return { stored, data, owner: deriveOwner(subject, options.owner, data) }
   }
 
-  async function open(found: Found, stored = found.data): Promise<Opened<Data> | undefined> {
+  async function open(
+    lookup: SessionLookup,
+    stored = lookup.data,
+  ): Promise<OpenSession<Data> | undefined> {
     const value = await values.read(stored)
-    const derivedOwner = ownerOfStored(subject, options.owner, value)
-    if (await records.isAliasLoggedOut(found, derivedOwner)) return refused('logged-out')
-    return { ...found, value, derivedOwner, owner: derivedOwner ?? found.owner }
+    const derivedOwner = deriveStoredOwner(subject, options.owner, value)
+    if (await records.isAliasLoggedOut(lookup, derivedOwner)) return reportRefusal('logged-out')
+    return { ...lookup, value, derivedOwner, owner: derivedOwner ?? lookup.owner }
   }
 
-  async function fresh(
+  async function createRecord(
     secret: string,
     content: Content<Data>,
-    before?: Found,
+    before?: SessionLookup,
   ): Promise<SessionRecord> {
     const usedMs = nowMs()
     // An unchanged owner keeps its epoch and age, so that a renewal cannot survive a concurrent logout.
@@ -115,25 +129,32 @@ export function sessionsPart<Data>(
       before !== undefined && before.owner === content.owner
         ? withAlias(before.record, content.owner)
         : { ...(await records.ownership(content.owner)), aliases: undefined, loginMs: usedMs }
-    const place = firstRevision(content.stored, store.carriesData)
-    return { proof: digest(secret), owner, epoch, aliases, loginMs, usedMs, ...place }
+    const revision = firstRevision(content.stored, store.carriesData)
+    return { proof: digest(secret), owner, epoch, aliases, loginMs, usedMs, ...revision }
   }
 
-  const updated: Transition<Data> = async (claims, { record, derivedOwner }, { stored, owner }) => {
+  const applyUpdate: Transition<Data> = async (
+    claims,
+    { record, derivedOwner },
+    { stored, owner },
+  ) => {
     if (owner === derivedOwner)
-      return [claims, revised(used(withAlias(record, owner), claims.revision, nowMs()), stored)]
+      return [
+        claims,
+        addRevision(markUsed(withAlias(record, owner), claims.revision, nowMs()), stored),
+      ]
     throw new InvalidArgumentError(
       `update gives ${subject} another owner; expected renew(id, change), which also changes the id`,
     )
   }
 
-  const renewed: Transition<Data> = async ({ handle }, found, content) => {
+  const applyRenewal: Transition<Data> = async ({ handle }, lookup, content) => {
     const secret = randomId()
-    const { proof, owner, epoch } = found.record
-    const previous = { proof, owner, epoch, data: found.data, untilMs: nowMs() + graceMs }
+    const { proof, owner, epoch } = lookup.record
+    const previous = { proof, owner, epoch, data: lookup.data, untilMs: nowMs() + graceMs }
     return [
       { handle, secret },
-      { ...(await fresh(secret, content, found)), previous },
+      { ...(await createRecord(secret, content, lookup)), previous },
     ]
   }
 
@@ -142,32 +163,37 @@ export function sessionsPart<Data>(
     change: ((data: Data) => Data) | undefined,
     transition: Transition<Data>,
   ) {
-    if (change !== undefined || transition === updated)
+    if (change !== undefined || transition === applyUpdate)
       requireFunction(`change of ${subject}`, change)
     const claims = await decode(id)
     if (claims === undefined) return undefined
-    return inTurn<Session<Data> | undefined>(claims.handle, async () => {
-      const found = await records.find(claims)
-      if (typeof found === 'string') return refused(found)
-      if (found.status !== 'current') return refused(found.status)
+    return serialize<Session<Data> | undefined>(claims.handle, async () => {
+      const lookup = await records.find(claims)
+      if (typeof lookup === 'string') return reportRefusal(lookup)
+      if (lookup.status !== 'current') return reportRefusal(lookup.status)
       // A copy, because `change` may modify its argument, and the old id goes on reading the earlier data.
-      const opened = await open(found, structuredClone(found.data))
+      const opened = await open(lookup, structuredClone(lookup.data))
       if (opened === undefined) return undefined
       // Without a change the stored form stays, so that no transform is applied twice.
-      const content = await (change ? contentOf(change(opened.value)) : contentFrom(found.data))
+      const content = await (change
+        ? encodeContent(change(opened.value))
+        : decodeContent(lookup.data))
       const [secrets, record] = await transition(claims, opened, content)
       const next = await encode(secrets, record, content.stored, content.owner)
-      if (!(await records.put(claims.handle, record, found.version))) return 'conflict'
+      if (!(await records.put(claims.handle, record, lookup.version))) return 'conflict'
       return { id: next, data: content.data, owner: content.owner }
     })
   }
 
   /** A touch that fails changes nothing about the read, and the next request tries again. */
-  async function touch(claims: Claims, { record, version, owner }: Found): Promise<SessionRecord> {
+  async function touch(
+    claims: Claims,
+    { record, version, owner }: SessionLookup,
+  ): Promise<SessionRecord> {
     const aliased = withAlias(record, owner)
     if (aliased === record && !records.needsTouch(record, nowMs())) return record
-    const touched = used(aliased, claims.revision, nowMs())
-    const next = claims.isAgeing ? revised(touched) : touched
+    const touched = markUsed(aliased, claims.revision, nowMs())
+    const next = claims.isAgeing ? addRevision(touched) : touched
     try {
       return (await touches.track(records.put(claims.handle, next, version))) ? next : record
     } catch (error) {
@@ -177,10 +203,10 @@ export function sessionsPart<Data>(
   }
 
   function remove(claims: Claims): Promise<undefined> {
-    return inTurn<undefined>(claims.handle, async () => {
-      const found = await records.find(claims)
-      if (typeof found === 'string') return undefined
-      return (await records.delete(claims.handle, found.version)) ? undefined : 'conflict'
+    return serialize<undefined>(claims.handle, async () => {
+      const lookup = await records.find(claims)
+      if (typeof lookup === 'string') return undefined
+      return (await records.delete(claims.handle, lookup.version)) ? undefined : 'conflict'
     })
   }
 
@@ -188,10 +214,10 @@ export function sessionsPart<Data>(
     ...lifecycle.running,
     name,
     ageMaxMs,
-    async create(given) {
-      const content = await contentOf(given)
+    async create(input) {
+      const content = await encodeContent(input)
       const secrets = { handle: randomId(), secret: randomId() }
-      const record = await fresh(secrets.secret, content)
+      const record = await createRecord(secrets.secret, content)
       const id = await encode(secrets, record, content.stored)
       await records.put(secrets.handle, record, 'absent')
       observer.count('sessionsCreated', { name })
@@ -200,25 +226,25 @@ export function sessionsPart<Data>(
     async get(id) {
       const claims = await decode(id)
       if (claims === undefined) return undefined
-      const found = await records.find(claims)
-      if (typeof found === 'string') return refused(found)
-      if (found.status === 'replayed') {
+      const lookup = await records.find(claims)
+      if (typeof lookup === 'string') return reportRefusal(lookup)
+      if (lookup.status === 'replayed') {
         // Two clients have this session, and either may be the thief.
         await remove(claims)
-        return refused('replayed')
+        return reportRefusal('replayed')
       }
-      const opened = await open(found)
-      const isCurrent = found.status === 'current'
+      const opened = await open(lookup)
+      const isCurrent = lookup.status === 'current'
       // Removed, because a process with an earlier option `owner` would still accept it.
       if (opened === undefined) return isCurrent ? remove(claims) : undefined
       const { value: data, owner } = opened
       if (!isCurrent) return { id, data, owner }
       const record = await touch(claims, opened)
       const isStale = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
-      return { id: isStale ? await encode(claims, record, found.data, owner) : id, data, owner }
+      return { id: isStale ? await encode(claims, record, lookup.data, owner) : id, data, owner }
     },
-    update: (id, change) => write(id, change, updated),
-    renew: (id, change) => write(id, change, renewed),
+    update: (id, change) => write(id, change, applyUpdate),
+    renew: (id, change) => write(id, change, applyRenewal),
     async identify(id) {
       requireId(subject, id)
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
@@ -228,8 +254,8 @@ export function sessionsPart<Data>(
       const claims = await decode(id)
       if (claims !== undefined) await remove(claims)
     },
-    async deleteAll(given) {
-      const owner = ownerText('owner', given)
+    async deleteAll(input) {
+      const owner = normalizeOwner('owner', input)
       if (options.owner === undefined) {
         throw new ConfigurationError(
           `deleteAll needs the option \`owner\` of the sessions "${name}"`,

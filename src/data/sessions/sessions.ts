@@ -20,13 +20,13 @@ import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.
 import { requireVersioned } from '../../ports/versioned.ts'
 import type { Sessions, SessionsOptions } from './contract.ts'
 import { central } from './session-store.ts'
-import { sessionsPart } from './sessions-part.ts'
+import { createSessionsPart } from './sessions-part.ts'
 
 export type { Session, Sessions, SessionsOptions } from './contract.ts'
 
 const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */
-const lifeMsMax = 400 * dayMs
+const lifetimeMsMax = 400 * dayMs
 
 const sessionsNames = optionNames<SessionsOptions<unknown>>(
   {
@@ -74,9 +74,9 @@ export function sessions<Data>(
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, sessionsNames)
   reportDeferredOptions(node, options.store)
-  requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifeMsMax)
+  requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifetimeMsMax)
   const { ageMaxMs = Math.max(30 * dayMs, options.idleMs), owner, store = central() } = options
-  requireInteger(`ageMaxMs of ${subject}`, ageMaxMs, 1_000, lifeMsMax)
+  requireInteger(`ageMaxMs of ${subject}`, ageMaxMs, 1_000, lifetimeMsMax)
   if (owner !== undefined) requireFunction(`owner of ${subject}`, owner)
   if (typeof store?.decode !== 'function') {
     throw new InvalidArgumentError(
@@ -85,6 +85,6 @@ export function sessions<Data>(
   }
   requireVersioned(subject, options)
   return node.part('sessions', name, options, () =>
-    sessionsPart(node, name, { ...options, ageMaxMs, store }),
+    createSessionsPart(node, name, { ...options, ageMaxMs, store }),
   )
 }

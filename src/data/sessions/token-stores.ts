@@ -37,7 +37,7 @@ const sealedNames = optionNames<SealedCookieOptions>(
 
 const jwtNames = optionNames<JwtOptions>({ secrets: true, issuer: true }, { secret: 'secrets' })
 
-function jose(): Promise<typeof import('jose')> {
+function loadJose(): Promise<typeof import('jose')> {
   loaded ??= import('jose')
   return loaded
 }
@@ -47,8 +47,8 @@ function jose(): Promise<typeof import('jose')> {
  */
 export function sealedCookie(options: SealedCookieOptions): SessionStore {
   requireObject('options of sealedCookie', options)
-  const keys = keyRing(options.secrets, (secret) => {
-    const key = derived(secret, 'sealed cookie', 32)
+  const keys = createKeyRing(options.secrets, (secret) => {
+    const key = deriveKey(secret, 'sealed cookie', 32)
     return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt'])
   })
   const header = { alg: 'dir', enc: 'A256GCM', kid: keys.newest } as const
@@ -60,16 +60,16 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
     store: 'sealedCookie',
     carriesData: true,
     async encode(claims, { audience }) {
-      const { EncryptJWT } = await jose()
-      const token = new EncryptJWT(payloadOf(claims, audience)).setProtectedHeader(header)
-      return fitting(await token.encrypt(await keys.find(header)))
+      const { EncryptJWT } = await loadJose()
+      const token = new EncryptJWT(toPayload(claims, audience)).setProtectedHeader(header)
+      return requireTokenLength(await token.encrypt(await keys.find(header)))
     },
     async decode(id, { audience }) {
       if (id.length > tokenLengthMax) return 'not-authentic'
-      const { jwtDecrypt } = await jose()
+      const { jwtDecrypt } = await loadJose()
       return jwtDecrypt(id, keys.find, { ...accepted, audience }).then(
-        ({ payload, protectedHeader }) => claimsOf(payload, protectedHeader.kid !== keys.newest),
-        refusalOf,
+        ({ payload, protectedHeader }) => toClaims(payload, protectedHeader.kid !== keys.newest),
+        toRefusalReason,
       )
     },
   } satisfies SessionStore)
@@ -84,7 +84,7 @@ export function jwt(options: JwtOptions): SessionStore {
   requireObject('options of jwt', options)
   const { issuer } = options
   requireText('issuer', issuer, 200)
-  const keys = keyRing(options.secrets, (secret) => {
+  const keys = createKeyRing(options.secrets, (secret) => {
     const algorithm = { name: 'HMAC', hash: 'SHA-256' }
     return crypto.subtle.importKey('raw', secret, algorithm, false, ['sign', 'verify'])
   })
@@ -94,18 +94,20 @@ export function jwt(options: JwtOptions): SessionStore {
     store: 'jwt',
     carriesData: true,
     async encode(claims, { audience, nowMs, lifeMs }) {
-      const { SignJWT } = await jose()
+      const { SignJWT } = await loadJose()
       const times = { nbf: Math.floor(nowMs / 1_000), exp: Math.ceil((nowMs + lifeMs) / 1_000) }
-      const token = new SignJWT({ ...payloadOf(claims, audience), iss: issuer, ...times })
-      return fitting(await token.setProtectedHeader(header).sign(await keys.find(header)))
+      const token = new SignJWT({ ...toPayload(claims, audience), iss: issuer, ...times })
+      return requireTokenLength(
+        await token.setProtectedHeader(header).sign(await keys.find(header)),
+      )
     },
     async decode(id, { audience, nowMs }) {
       if (id.length > tokenLengthMax) return 'not-authentic'
-      const { jwtVerify } = await jose()
+      const { jwtVerify } = await loadJose()
       const time = { currentDate: new Date(nowMs), clockTolerance: clockToleranceSeconds }
       return jwtVerify(id, keys.find, { ...accepted, ...time, audience }).then(
-        ({ payload, protectedHeader }) => claimsOf(payload, protectedHeader.kid !== keys.newest),
-        refusalOf,
+        ({ payload, protectedHeader }) => toClaims(payload, protectedHeader.kid !== keys.newest),
+        toRefusalReason,
       )
     },
   } satisfies SessionStore)
@@ -118,7 +120,10 @@ interface KeyRing {
   find(header: { readonly kid?: string | undefined }): Promise<CryptoKey>
 }
 
-function keyRing(secrets: readonly string[], load: (secret: Bytes) => Promise<CryptoKey>): KeyRing {
+function createKeyRing(
+  secrets: readonly string[],
+  load: (secret: Bytes) => Promise<CryptoKey>,
+): KeyRing {
   // The usual messages show the value, which must not happen to a secret.
   if (typeof secrets === 'string')
     throw new InvalidArgumentError('secrets is a string; expected a list')
@@ -126,40 +131,49 @@ function keyRing(secrets: readonly string[], load: (secret: Bytes) => Promise<Cr
   const keys = secrets.map(
     (secret, index): { id: string; bytes: Bytes; key?: Promise<CryptoKey> } => {
       if (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_024) {
-        const is = typeof secret === 'string' ? `${secret.length} characters long` : 'not a string'
-        throw new InvalidArgumentError(`secrets[${index}] is ${is}; expected 32 to 1024 characters`)
+        const actual =
+          typeof secret === 'string' ? `${secret.length} characters long` : 'not a string'
+        throw new InvalidArgumentError(
+          `secrets[${index}] is ${actual}; expected 32 to 1024 characters`,
+        )
       }
       const bytes = Uint8Array.from(utf8ToBytes(secret))
-      return { id: bytesToHex(derived(bytes, 'key id', 6)), bytes }
+      return { id: bytesToHex(deriveKey(bytes, 'key id', 6)), bytes }
     },
   )
   return {
     newest: keys[0]?.id ?? '',
     async find({ kid }) {
-      const found = keys.find(({ id }) => id === kid)
-      if (found === undefined) throw new InvalidArgumentError('the token names an unknown key')
-      found.key ??= load(found.bytes)
-      return found.key
+      const entry = keys.find(({ id }) => id === kid)
+      if (entry === undefined) throw new InvalidArgumentError('the token names an unknown key')
+      entry.key ??= load(entry.bytes)
+      return entry.key
     },
   }
 }
 
-function derived(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
+function deriveKey(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
   const info = utf8ToBytes(`holdfast sessions: ${purpose}`)
   return Uint8Array.from(hkdf(sha256, secret, undefined, info, sizeBytes))
 }
 
-function payloadOf({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {
-  const own = { sid: handle, sec: secret, rev: revision, ver: data?.version, data: data?.value }
+function toPayload({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {
+  const privateClaims = {
+    sid: handle,
+    sec: secret,
+    rev: revision,
+    ver: data?.version,
+    data: data?.value,
+  }
   return {
     aud,
     ...(owner !== undefined && { sub: owner }),
-    ...own,
+    ...privateClaims,
     ...(data?.codec && { cdc: true }),
   }
 }
 
-function claimsOf(payload: JWTPayload, hasOldKey: boolean): Claims | 'not-authentic' {
+function toClaims(payload: JWTPayload, hasOldKey: boolean): Claims | 'not-authentic' {
   const { sid: handle, sec: secret, rev: revision, ver: version } = payload
   if (typeof handle !== 'string' || typeof secret !== 'string') return 'not-authentic'
   if (typeof revision !== 'number' || typeof version !== 'number') return 'not-authentic'
@@ -178,11 +192,11 @@ function claimsOf(payload: JWTPayload, hasOldKey: boolean): Claims | 'not-authen
   }
 }
 
-function refusalOf(error: { readonly code?: string }): 'not-authentic' | 'expired' {
+function toRefusalReason(error: { readonly code?: string }): 'not-authentic' | 'expired' {
   return error.code === 'ERR_JWT_EXPIRED' ? 'expired' : 'not-authentic'
 }
 
-function fitting(token: string): string {
+function requireTokenLength(token: string): string {
   if (token.length <= tokenLengthMax) return token
   throw new InvalidArgumentError(
     `the session's token is ${token.length} characters long; expected at most ${tokenLengthMax}: store less data, or use central()`,

@@ -17,10 +17,12 @@ const waitersMax = 1_000
 const attemptsMax = 100
 const backoff = { baseMs: 2, capMs: 200 }
 
-export function writeQueue({ timers, random }: Runtime, subject: string): WriteQueue {
+export function createWriteQueue({ timers, random }: Runtime, subject: string): WriteQueue {
   const queues = new Map<string, { last: Promise<unknown>; waiters: number }>()
 
-  async function retried<Result>(attempt: () => Promise<Result | 'conflict'>): Promise<Result> {
+  async function retryOnConflict<Result>(
+    attempt: () => Promise<Result | 'conflict'>,
+  ): Promise<Result> {
     for (let failures = 1; failures <= attemptsMax; failures += 1) {
       const result = await attempt()
       if (result !== 'conflict') return result
@@ -40,7 +42,7 @@ export function writeQueue({ timers, random }: Runtime, subject: string): WriteQ
       queue.waiters -= 1
       if (queue.waiters === 0) queues.delete(key)
     }
-    const result = queue.last.then(() => retried(attempt))
+    const result = queue.last.then(() => retryOnConflict(attempt))
     queue.last = result.then(leave, leave)
     queue.waiters += 1
     queues.set(key, queue)

@@ -20,7 +20,7 @@ export interface Column {
   readonly collation: string
 }
 
-const columnsOf = {
+const columnsSql = {
   postgres: `SELECT attname AS name, format_type(atttypid, atttypmod) AS type, attgenerated <> '' AS made,
       NOT collisdeterministic AS loose, collname::text AS collated
     FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation
@@ -33,7 +33,7 @@ const columnsOf = {
 
 /** Returns no columns if the table does not exist. */
 export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
-  const { rows } = yield shard.sql(columnsOf[shard.dialect.name], table)
+  const { rows } = yield shard.sql(columnsSql[shard.dialect.name], table)
   return rows.map(({ name, type, made, loose, collated }) => ({
     name: String(name),
     type: String(type).toLowerCase(),
@@ -45,7 +45,7 @@ export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
 
 /** The names of the columns that all of these tables have. */
 export function* readCommonColumns(shard: Shard, tables: readonly string[]): Steps<string[]> {
-  const each = tables.map(() => `SELECT name FROM (${columnsOf[shard.dialect.name]}) AS own`)
+  const each = tables.map(() => `SELECT name FROM (${columnsSql[shard.dialect.name]}) AS own`)
   const text = `SELECT name FROM (${each.join(' UNION ALL ')}) AS listed GROUP BY name HAVING count(*) = ${tables.length}`
   return (yield shard.sql(text, ...tables)).rows.map(({ name }) => String(name))
 }
@@ -64,7 +64,7 @@ export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
   return catalog
 }
 
-const primaryKeyOf = {
+const primaryKeySql = {
   postgres: `SELECT attname AS name FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
     WHERE indrelid = to_regclass(quote_ident(?)) AND indisprimary`,
   mysql: `SELECT column_name AS name FROM information_schema.statistics
@@ -74,7 +74,7 @@ const primaryKeyOf = {
 
 /** Returns the columns in alphabetical order, or none if the table has no primary key. */
 export function* readPrimaryKey(shard: Shard, table: string): Steps<string[]> {
-  const { rows } = yield shard.sql(primaryKeyOf[shard.dialect.name], table)
+  const { rows } = yield shard.sql(primaryKeySql[shard.dialect.name], table)
   return rows.map(({ name }) => String(name)).sort()
 }
 
@@ -92,11 +92,11 @@ const kindsOfTypes: readonly (readonly [RegExp, KeyKind])[] = [
 export function* readKeyKinds(
   shard: Shard,
   tables: Tables,
-  known: readonly KeyKind[],
+  expectedKinds: readonly KeyKind[],
   role = 'shard key',
 ): Steps<readonly KeyKind[]> {
   const catalog = yield* readCatalog(shard, tables)
-  const kinds = [...known]
+  const kinds = [...expectedKinds]
   for (const [table, keys] of tables) {
     for (const [at, key] of keys.entries()) {
       const subject = `${role} ${table}.${key} in "${shard.name}"`
@@ -126,7 +126,7 @@ function* isLooseOnSqlite({ sql }: Shard, table: string, key: string): Steps<boo
 }
 
 /** `column < part` and the like. Integers are written out, because MariaDB may compare a text with them as floats. */
-export function compared(
+export function comparisonSql(
   column: string,
   sign: string,
   part: string | bigint,
@@ -146,18 +146,18 @@ export async function readKeys(
   kinds: readonly KeyKind[],
   after?: CanonicalKey,
 ): Promise<readonly CanonicalKey[]> {
-  const { quoted, keyText, name: dialect } = shard.dialect
-  const columns = keys.map(quoted)
+  const { quote, keyText, name: dialect } = shard.dialect
+  const columns = keys.map(quote)
   const values: unknown[] = []
-  const from = after && compared(columns[0] ?? '', '>=', after[0] ?? '', values)
+  const from = after && comparisonSql(columns[0] ?? '', '>=', after[0] ?? '', values)
   const later = after?.map((_, last) =>
     after
       .slice(0, last + 1)
-      .map((part, at) => compared(columns[at] ?? '', at === last ? '>' : '=', part, values))
+      .map((part, at) => comparisonSql(columns[at] ?? '', at === last ? '>' : '=', part, values))
       .join(' AND '),
   )
   const select = (where: string): string =>
-    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)} FROM ${quoted(table)}
+    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)} FROM ${quote(table)}
      WHERE ${where} GROUP BY ${columns} ORDER BY ${columns} LIMIT ${keysPerPage}`
   // Postgres sorts nulls last, where no comparison reaches them.
   const nulls = `(${select(columns.map((column) => `${column} IS NULL`).join(' OR '))}) UNION ALL`

@@ -47,10 +47,17 @@ const tableShardsNames = optionNames<TableShardsOptions>({
   name: true,
 })
 
-export function requireName(subject: string, name: string, form: RegExp, lengthMax: number): void {
+export function requireName(
+  subject: string,
+  name: string,
+  pattern: RegExp,
+  lengthMax: number,
+): void {
   requireText(subject, name, lengthMax)
-  if (form.test(name)) return
-  throw new InvalidArgumentError(`${subject} is ${shownValue(name)}; expected it to match ${form}`)
+  if (pattern.test(name)) return
+  throw new InvalidArgumentError(
+    `${subject} is ${shownValue(name)}; expected it to match ${pattern}`,
+  )
 }
 
 const requireIdentifier = (subject: string, name: string): void =>
@@ -60,18 +67,18 @@ const isOptions = (value: TablesOption[string]): value is ShardedTableOptions =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** @param keyColumns how many the placement needs. @throws {InvalidArgumentError} */
-export function definitionOf(
+export function parseDefinition(
   node: HoldfastNode,
   subject: string,
-  given: { readonly tables: TablesOption; readonly broadcast?: readonly string[] },
+  input: { readonly tables: TablesOption; readonly broadcast?: readonly string[] },
   keyColumns: number | undefined,
 ): Definition {
-  requireObject(`tables ${subject}`, given.tables)
-  requireList(`tables ${subject}`, Object.keys(given.tables), 100)
+  requireObject(`tables ${subject}`, input.tables)
+  requireList(`tables ${subject}`, Object.keys(input.tables), 100)
   const logicalTables = new Map<string, readonly string[]>()
   const tableShards = new Map<string, TableShards>()
   let columns = keyColumns
-  for (const [table, value] of Object.entries(given.tables)) {
+  for (const [table, value] of Object.entries(input.tables)) {
     requireIdentifier(`name of a table ${subject}`, table)
     if (isOptions(value)) checkOptionNames(node, `the table ${table} ${subject}`, value, tableNames)
     const options: ShardedTableOptions = isOptions(value) ? value : { key: value }
@@ -81,9 +88,9 @@ export function definitionOf(
     columns = keys.length
     logicalTables.set(table, keys)
     if (options.tableShards !== undefined)
-      tableShards.set(table, tableShardsOf(node, table, keys, options.tableShards))
+      tableShards.set(table, parseTableShards(node, table, keys, options.tableShards))
   }
-  const { broadcast = [] } = given
+  const { broadcast = [] } = input
   if (!Array.isArray(broadcast) || broadcast.length > 0)
     requireList(`broadcast ${subject}`, broadcast, 100)
   for (const table of broadcast) requireIdentifier(`name of a broadcast table ${subject}`, table)
@@ -97,12 +104,12 @@ export function definitionOf(
 }
 
 function requireDistinct(subject: string, names: readonly string[]): void {
-  const twice = names.find((name, at) => names.indexOf(name) !== at)
-  if (twice === undefined) return
-  throw new InvalidArgumentError(`the tables ${subject} have ${twice} twice; expected once`)
+  const duplicate = names.find((name, at) => names.indexOf(name) !== at)
+  if (duplicate === undefined) return
+  throw new InvalidArgumentError(`the tables ${subject} have ${duplicate} twice; expected once`)
 }
 
-function tableShardsOf(
+function parseTableShards(
   node: HoldfastNode,
   table: string,
   shardKey: readonly string[],
@@ -119,7 +126,7 @@ function tableShardsOf(
   requireInteger(`number of key columns in ${subject}`, keys.length, 1, by === 'modulo' ? 1 : 3)
   for (const column of keys) requireIdentifier(`key in ${subject}`, column)
   const names = Array.from({ length: count }, (_, index) => name(index))
-  for (const one of names) requireIdentifier(`a name in ${subject}`, one)
+  for (const tableName of names) requireIdentifier(`a name in ${subject}`, tableName)
   const positions = keys.map((column) => shardKey.indexOf(column))
   const inShardKey = positions.includes(-1) ? undefined : positions
   return { table, names, nextName: nameBeyond(name, count), keys, by, inShardKey }

@@ -11,8 +11,8 @@ import {
   type MergeColumns,
   type MergeRows,
   type Mysql2Client,
-  mariadbLiterals,
-  mariadbMergeRows,
+  queryLiterals,
+  queryMergeRows,
 } from './mariadb-literals.ts'
 import { keySeparator } from './shard-key.ts'
 
@@ -28,7 +28,7 @@ export interface Statement {
   readonly merge?: MergeColumns
 }
 
-export interface Answer {
+export interface QueryResult {
   readonly rows: readonly Row[]
   readonly changed: number
   /** Beside the literals, if the statement had `merge`. */
@@ -37,8 +37,8 @@ export interface Answer {
 
 export interface Dialect {
   readonly name: SqlDialect
-  run(tx: unknown, statement: Statement): Answer | Promise<Answer>
-  quoted(identifier: string): string
+  run(tx: unknown, statement: Statement): QueryResult | Promise<QueryResult>
+  quote(identifier: string): string
   /** An expression for the stored text of a key. */
   keyText(columns: readonly string[]): string
   /** An INSERT that skips rows which are there. */
@@ -49,15 +49,18 @@ interface PgClient {
   query(text: string, values: readonly unknown[]): Promise<{ rows: Row[]; rowCount: number | null }>
 }
 
-const quoted = (identifier: string): string => `"${identifier.replaceAll('"', '""')}"`
+const quote = (identifier: string): string => `"${identifier.replaceAll('"', '""')}"`
 const standard = {
-  quoted,
+  quoted: quote,
   keyText: (columns: readonly string[]) =>
     columns.map((column) => `CAST(${column} AS TEXT)`).join(` || '${keySeparator}' || `),
   insertMissing: (into: string) => `INSERT INTO ${into} ON CONFLICT DO NOTHING`,
 }
 
-function textOf({ text, literals }: Statement, literal: (column: string) => string): string {
+function selectAsLiterals(
+  { text, literals }: Statement,
+  literal: (column: string) => string,
+): string {
   if (literals === undefined) return text
   return `SELECT ${literals.map((column) => `${literal(column)} AS ${column}`)} FROM (${text}) AS found`
 }
@@ -76,14 +79,14 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     name: 'postgres',
     run: (tx, statement) =>
       (tx as PgClient)
-        .query(textOf(statement, postgresLiteral), statement.values)
+        .query(selectAsLiterals(statement, postgresLiteral), statement.values)
         .then(({ rows, rowCount }) => ({ rows, changed: rowCount ?? 0 })),
   },
   sqlite: {
     ...standard,
     name: 'sqlite',
     run(tx, statement) {
-      const text = textOf(statement, sqliteLiteral)
+      const text = selectAsLiterals(statement, sqliteLiteral)
       const values = statement.values as SqlValue[]
       if (values.length > 0 || !text.startsWith('INSERT'))
         return runSync(tx as SyncSqlite, { text, values })
@@ -93,23 +96,23 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
   },
   mysql: {
     name: 'mysql',
-    quoted: (identifier) => `\`${identifier.replaceAll('`', '``')}\``,
+    quote: (identifier) => `\`${identifier.replaceAll('`', '``')}\``,
     keyText: (columns) =>
       `CONVERT(CONCAT_WS('${keySeparator}', ${columns}) USING utf8mb4) COLLATE utf8mb4_bin`,
     insertMissing: (into) => `INSERT IGNORE INTO ${into}`,
     async run(tx, { text: sql, values, literals, merge }) {
       if (merge !== undefined) {
-        const { rows, ...rest } = await mariadbMergeRows(tx as Mysql2Client, sql, values, merge)
+        const { rows, ...rest } = await queryMergeRows(tx as Mysql2Client, sql, values, merge)
         return { rows, changed: 0, merge: rest }
       }
       if (literals !== undefined)
-        return { rows: await mariadbLiterals(tx as Mysql2Client, sql, values), changed: 0 }
-      const [found] = await (tx as Mysql2Client).query({ sql, values, rowsAsArray: false })
-      if (Array.isArray(found)) return { rows: found, changed: 0 }
-      return { rows: [], changed: (found as { affectedRows: number }).affectedRows }
+        return { rows: await queryLiterals(tx as Mysql2Client, sql, values), changed: 0 }
+      const [result] = await (tx as Mysql2Client).query({ sql, values, rowsAsArray: false })
+      if (Array.isArray(result)) return { rows: result, changed: 0 }
+      return { rows: [], changed: (result as { affectedRows: number }).affectedRows }
     },
   },
 }
 
 /** A row of literals, for `VALUES`. */
-export const tupleOf = (row: Row): string => `(${Object.values(row)})`
+export const formatTuple = (row: Row): string => `(${Object.values(row)})`

@@ -6,11 +6,11 @@ import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Bucket, noteWrite, thaw } from './ownership.ts'
+import { type Bucket, logWrite, unfreeze } from './ownership.ts'
 import type { Router } from './router.ts'
 import { isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
-import { shardNamed } from './shard-map.ts'
+import { getShard } from './shard-map.ts'
 
 const bucketRow = 'holdfast_shard_bucket b WHERE scope = ? AND bucket = ?'
 const polling = { baseMs: 2, capMs: 20 }
@@ -42,7 +42,7 @@ function* readFence(shard: Shard, bucket: number): Steps<void> {
 function* fence(shard: Shard, bucket: number, key: CanonicalKey, wallMs: number): Steps<void> {
   const { rows } = yield shard.sql(fences[shard.dialect.name](bucket), shard.scope, bucket)
   const state = rows[0]?.state as Bucket['state'] | undefined
-  if (state === 'leaving') yield noteWrite(shard, bucket, keyText(key), wallMs)
+  if (state === 'leaving') yield logWrite(shard, bucket, keyText(key), wallMs)
   else if (state !== 'owned') throw new Refused()
 }
 
@@ -74,13 +74,13 @@ export async function fencedTransaction<Result>(
     await sleep(timers, Math.min(leftMs, exponentialMs(polling, ++waits)), { signal })
   }
 
-  async function outwait(shard: Shard): Promise<void> {
-    const look = shard.sql(`SELECT state, pause_ms FROM ${bucketRow}`, shard.scope, bucket)
+  async function waitWhileFrozen(shard: Shard): Promise<void> {
+    const readState = shard.sql(`SELECT state, pause_ms FROM ${bucketRow}`, shard.scope, bucket)
     for (;;) {
-      const [row] = (await shard.run(look, signal)).rows
+      const [row] = (await shard.run(readState, signal)).rows
       if (row?.state !== 'frozen') return void (await router.locate([bucket], signal))
       const leftMs = startMs + Number(row.pause_ms) - clock.monotonicMs()
-      if (leftMs <= 0) return shard.write(thaw(shard, [bucket]), signal)
+      if (leftMs <= 0) return shard.write(unfreeze(shard, [bucket]), signal)
       await wait(Math.ceil(leftMs))
     }
   }
@@ -89,7 +89,7 @@ export async function fencedTransaction<Result>(
     bucket = router.bucketOf(key)
     const name = router.owners[bucket] ?? ''
     try {
-      const shard = shardNamed(set, name)
+      const shard = getShard(set, name)
       try {
         return await shard.database.transaction((tx) => {
           // SQLite ignores the option, so the work may write there.
@@ -102,7 +102,7 @@ export async function fencedTransaction<Result>(
         }, options)
       } catch (error) {
         if (hasBegun || !(error instanceof Refused)) throw error
-        await outwait(shard)
+        await waitWhileFrozen(shard)
       }
     } catch (error) {
       if (hasBegun) throw error

@@ -33,7 +33,7 @@ export interface MergeRows {
   readonly integers: Readonly<Record<string, string | undefined>>
 }
 
-export const rankOf = (column: string): string => `${column}_rank`
+export const rankColumn = (column: string): string => `${column}_rank`
 
 interface Field {
   readonly name: string
@@ -63,18 +63,18 @@ const timeTypes: Readonly<Record<number, string>> = { 7: 'DATETIME', 11: 'TIME',
 
 const typeCast = (field: { buffer(): Bytes | null }): Bytes | null => field.buffer()
 
-export async function mariadbLiterals(
+export async function queryLiterals(
   client: Mysql2Client,
   sql: string,
   values: readonly unknown[],
 ): Promise<Record<string, string>[]> {
-  const [found, fields] = await client.query({ sql, values, typeCast, rowsAsArray: true })
-  return (found as (Bytes | null)[][]).map((row) =>
+  const [rawRows, fields] = await client.query({ sql, values, typeCast, rowsAsArray: true })
+  return (rawRows as (Bytes | null)[][]).map((row) =>
     Object.fromEntries(fields.map((field, at) => [field.name, literal(field, row[at])])),
   )
 }
 
-export async function mariadbMergeRows(
+export async function queryMergeRows(
   client: Mysql2Client,
   select: string,
   values: readonly unknown[],
@@ -90,12 +90,12 @@ export async function mariadbMergeRows(
     '0 AS holdfast_0_number', // the list must not be empty
   ]
   const sql = `SELECT ${selected} FROM (${select}) AS found`
-  const own = client.config?.typeCast
+  const userCast = client.config?.typeCast
   const cast: TypeCast = (field, next) => {
-    if (own === false || /^holdfast_\d+_[a-z]+$/.test(field.name)) return field.buffer()
-    return typeof own === 'function' ? own(field, next) : next()
+    if (userCast === false || /^holdfast_\d+_[a-z]+$/.test(field.name)) return field.buffer()
+    return typeof userCast === 'function' ? userCast(field, next) : next()
   }
-  const [found, fields] = await client.query({ sql, values, typeCast: cast, rowsAsArray: true })
+  const [rawRows, fields] = await client.query({ sql, values, typeCast: cast, rowsAsArray: true })
   const columns = literals.map((name, index) => {
     const at = parsed.length + index * 3
     const field = fields[at] as Field
@@ -104,21 +104,21 @@ export async function mariadbMergeRows(
   const ranked = columns.filter(
     ({ name, field }) => field.flags & enumOrSetFlags && inexact.includes(name),
   )
-  const rows = (found as (Bytes | null)[][]).map((row) => {
-    const made: Record<string, string> = {}
+  const rows = (rawRows as (Bytes | null)[][]).map((row) => {
+    const result: Record<string, string> = {}
     for (const { name, at, field, integer } of columns) {
       const bytes = (field.columnType === floatType && row[at + 2]) || row[at]
-      made[name] = integer
+      result[name] = integer
         ? `CAST(${digitsOf(field, bytes)} AS ${integer})`
         : inCollation(literal(field, bytes), row[at + 1])
     }
     for (const { name, at } of ranked)
-      made[rankOf(name)] = row[at + 2]?.toString('latin1') ?? 'NULL'
-    return made
+      result[rankColumn(name)] = row[at + 2]?.toString('latin1') ?? 'NULL'
+    return result
   })
   return {
     rows,
-    parsed: (found as unknown[][]).map((row) => row.slice(0, parsed.length)),
+    parsed: (rawRows as unknown[][]).map((row) => row.slice(0, parsed.length)),
     ranked: ranked.map(({ name }) => name),
     integers: Object.fromEntries(columns.map(({ name, integer }) => [name, integer])),
   }

@@ -77,10 +77,10 @@ export async function ensureShardTables(
 export const isHeld = (bucket: Pick<Bucket, 'state'> | undefined): boolean =>
   bucket !== undefined && bucket.state !== 'left' && bucket.state !== 'arriving'
 
-export const headOf = ({ sql, scope }: Shard): Statement =>
+export const selectHead = ({ sql, scope }: Shard): Statement =>
   sql('SELECT version, token, scanned FROM holdfast_shard WHERE scope = ?', scope)
 
-export const nextVersion = ({ sql, scope }: Shard): Statement =>
+export const incrementVersion = ({ sql, scope }: Shard): Statement =>
   sql('UPDATE holdfast_shard SET version = version + 1 WHERE scope = ?', scope)
 
 /** Returns `undefined` if the database has never been one of these shards. */
@@ -88,7 +88,7 @@ export async function findHoldings(shard: Shard): Promise<Holdings | undefined> 
   const text = `SELECT name, placement, version, moving, bucket, state, peer, move_id
     FROM holdfast_shard LEFT JOIN holdfast_shard_bucket USING (scope) WHERE scope = ? ORDER BY bucket`
   const { rows } = await shard.run(shard.sql(text, shard.scope)).catch((cause: unknown) => {
-    throw outcomeOf(cause) === 'invalid' ? notAShard(shard, cause) : cause
+    throw outcomeOf(cause) === 'invalid' ? notAShardError(shard, cause) : cause
   })
   const [head] = rows
   if (head === undefined) return undefined
@@ -109,11 +109,11 @@ export async function findHoldings(shard: Shard): Promise<Holdings | undefined> 
 
 export async function readHoldings(shard: Shard): Promise<Holdings> {
   const holdings = await findHoldings(shard)
-  if (holdings === undefined) throw notAShard(shard)
+  if (holdings === undefined) throw notAShardError(shard)
   return holdings
 }
 
-export function notAShard({ name, scope }: Shard, cause?: unknown): ConfigurationError {
+export function notAShardError({ name, scope }: Shard, cause?: unknown): ConfigurationError {
   return new ConfigurationError(
     `the database given as "${name}" has no bucket assignments for ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}`,
     { cause },
@@ -149,10 +149,10 @@ export function* completeMove(
   const text = `UPDATE holdfast_shard_bucket SET state = 'owned'
     WHERE scope = ? AND bucket IN (${buckets}) AND state = 'arriving' AND move_id = ?`
   const { changed } = yield target.sql(text, target.scope, moveId)
-  if (changed > 0) yield nextVersion(target)
+  if (changed > 0) yield incrementVersion(target)
 }
 
-export function* thaw({ sql, scope }: Shard, buckets: readonly number[]): Steps<void> {
+export function* unfreeze({ sql, scope }: Shard, buckets: readonly number[]): Steps<void> {
   yield sql(
     `UPDATE holdfast_shard_bucket SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`,
     scope,
@@ -160,7 +160,7 @@ export function* thaw({ sql, scope }: Shard, buckets: readonly number[]): Steps<
 }
 
 /** Adds keys to the change log, or to the list of those that are in two databases. */
-export function noteKeys(
+export function logKeys(
   { sql, scope, dialect }: Shard,
   table: 'change' | 'copied',
   bucketsOfKeys: ReadonlyMap<string, number>,
@@ -175,7 +175,7 @@ export function noteKeys(
  * Logs a transaction on a leaving bucket: its key, and under the bucket `~bucket` its start time on the writer's clock. That
  * time tells the mover how old the deduplication markers that the transaction writes can be.
  */
-export function noteWrite(
+export function logWrite(
   { sql, scope }: Shard,
   bucket: number,
   key: string,
@@ -193,7 +193,7 @@ export interface Move {
   readonly buckets: number[]
 }
 
-export function movesIn({ buckets }: Holdings, wanted: Bucket['state']): readonly Move[] {
+export function listMoves({ buckets }: Holdings, wanted: Bucket['state']): readonly Move[] {
   const moves = new Map<string, Move>()
   for (const [bucket, { state, peer, moveId }] of buckets) {
     if (state !== wanted) continue
@@ -205,9 +205,9 @@ export function movesIn({ buckets }: Holdings, wanted: Bucket['state']): readonl
 }
 
 /** Those buckets of a move that the target still waits for. */
-export function arriving(target: Holdings | undefined, { buckets, moveId }: Move): number[] {
+export function arrivingBuckets(target: Holdings | undefined, { buckets, moveId }: Move): number[] {
   return buckets.filter((bucket) => {
-    const found = target?.buckets.get(bucket)
-    return found?.state === 'arriving' && found.moveId === moveId
+    const held = target?.buckets.get(bucket)
+    return held?.state === 'arriving' && held.moveId === moveId
   })
 }

@@ -6,13 +6,13 @@ import {
   byRange,
   byRing,
   composite,
-  placementOf,
+  requirePlacement,
   type ShardPlacement,
 } from './placement.ts'
 import { type CanonicalKey, canonicalKey } from './shard-key.ts'
 
 function placed(given: ShardPlacement, databases: string[]) {
-  const { assign, bucketOf } = placementOf('placement', given)
+  const { assign, bucketOf } = requirePlacement('placement', given)
   return (...key: CanonicalKey) => assign(databases, [])[bucketOf(key)]
 }
 
@@ -37,7 +37,7 @@ it('SH-1: keys that a column takes for equal have one form, and unclear ones are
 })
 
 it('SH-1: the bucket of a key is a stored format', () => {
-  const { bucketOf } = placementOf('placement', byHash({ buckets: 1_024 }))
+  const { bucketOf } = requirePlacement('placement', byHash({ buckets: 1_024 }))
   expect([['ann'], [7n], ['DE', 7n]].map(bucketOf)).toMatchInlineSnapshot(`
     [
       924,
@@ -51,7 +51,7 @@ it.each([
   ['byHash', byHash({ buckets: 1_024 }), 0],
   ['byRing', byRing(), 64],
 ])('OR-1: %s moves buckets only to a new database', (_, placement, tolerance) => {
-  const { assign } = placementOf('placement', placement)
+  const { assign } = requirePlacement('placement', placement)
   const before = assign(['b', 'c', 'd'], [])
   const moved = assign(['d', 'c', 'b', 'a'], before).filter((name, at) => name !== before[at])
   expect(new Set(moved)).toEqual(new Set('a'))

@@ -51,7 +51,7 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
   requireObject('options of byHash()', options)
   const { buckets } = options
   requireInteger('buckets of byHash()', buckets, 1, bucketsMax)
-  const made = hashed(buckets, (databases, present) => {
+  const placement = hashPlacement(buckets, (databases, present) => {
     const held = (name: string): number => present.filter((owner) => owner === name).length
     const fullestFirst = databases.toSorted().sort((one, other) => held(other) - held(one))
     const room = new Map(
@@ -65,7 +65,7 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
     const kept = Array.from({ length: buckets }, (_, bucket) => take(present[bucket]))
     return kept.map((owner) => owner ?? fullestFirst.find(take) ?? '')
   })
-  return deferUnknownOptions('byHash()', options, hashNames, made)
+  return deferUnknownOptions('byHash()', options, hashNames, placement)
 }
 
 /**
@@ -73,13 +73,13 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
  */
 export function byRing(): ShardPlacement {
   const buckets = 1_024
-  return hashed(buckets, (nodes) => {
+  return hashPlacement(buckets, (nodes) => {
     const ring = hashRing({ nodes })
     return Array.from({ length: buckets }, (_, bucket) => ring.pick(String(bucket)))
   })
 }
 
-function hashed(buckets: number, assign: Placement['assign']): Placement {
+function hashPlacement(buckets: number, assign: Placement['assign']): Placement {
   const hash = textHash()
   const bucketOf = (key: CanonicalKey): number => hash(keyText(key)).high % buckets
   return { placement: `hash of ${buckets} buckets`, buckets, isHashed: true, bucketOf, assign }
@@ -92,7 +92,7 @@ export type Range = readonly [from: string, before: string]
  * numbers, others by UTF-16 code units. To split a range, pass the new `byRange` to `resharding.run`.
  */
 export function byRange(ranges: Readonly<Record<string, Range>>): ShardPlacement {
-  const entries = listsOf('byRange()', ranges).map(([database, range]) => {
+  const entries = validateLists('byRange()', ranges).map(([database, range]) => {
     requireInteger(`number of bounds of "${database}" in byRange()`, range.length, 2, 2)
     return { database, label: JSON.stringify(range) }
   })
@@ -111,7 +111,7 @@ export function byRange(ranges: Readonly<Record<string, Range>>): ShardPlacement
   }
   if (!fits.string) rangesFor('bigint')
   const placement: Placement = {
-    ...listed('range', entries, (key) =>
+    ...listPlacement('range', entries, (key) =>
       rangeBucket(rangesFor(typeof key as keyof typeof fits), key),
     ),
     rangesFor,
@@ -124,11 +124,11 @@ export function rangeBucket(ranges: readonly (Range | null)[], key: string | big
   const bucket = ranges.findIndex(
     (range) => range !== null && (!range[0] || key >= range[0]) && (!range[1] || key < range[1]),
   )
-  if (bucket < 0) throw uncovered('range', key)
+  if (bucket < 0) throw uncoveredError('range', key)
   return bucket
 }
 
-const uncovered = (kind: string, key: string | bigint): Error =>
+const uncoveredError = (kind: string, key: string | bigint): Error =>
   new InvalidArgumentError(
     `shard key is ${shownValue(key)}; expected one that a ${kind} of the placement covers`,
   )
@@ -145,19 +145,21 @@ type Lists = Readonly<Record<string, readonly string[]>>
 
 /** List sharding: names the keys of each database. Each key is one bucket, and any other key is rejected. */
 export function byList(lists: Lists): ShardPlacement {
-  return listed('list', entriesOf('byList()', lists), (key, buckets) => buckets.get(String(key)))
+  return listPlacement('list', entriesOf('byList()', lists), (key, buckets) =>
+    buckets.get(String(key)),
+  )
 }
 
 /** Prefix sharding: the longest matching prefix wins, and `''` matches all other keys. Each prefix is one bucket. */
 export function byPrefix(prefixes: Lists): ShardPlacement {
-  return listed('prefix', entriesOf('byPrefix()', prefixes), (key, buckets) => {
+  return listPlacement('prefix', entriesOf('byPrefix()', prefixes), (key, buckets) => {
     let prefix = String(key)
     while (prefix !== '' && !buckets.has(prefix)) prefix = prefix.slice(0, -1)
     return buckets.get(prefix)
   })
 }
 
-function listsOf(subject: string, lists: Lists): [string, readonly string[]][] {
+function validateLists(subject: string, lists: Lists): [string, readonly string[]][] {
   requireObject(`databases of ${subject}`, lists)
   const entries = Object.entries(lists)
   requireList(`databases of ${subject}`, entries, 64)
@@ -169,19 +171,23 @@ function listsOf(subject: string, lists: Lists): [string, readonly string[]][] {
 }
 
 const entriesOf = (subject: string, lists: Lists) =>
-  listsOf(subject, lists).flatMap(([database, list]) => list.map((label) => ({ database, label })))
+  validateLists(subject, lists).flatMap(([database, list]) =>
+    list.map((label) => ({ database, label })),
+  )
 
-function listed(
+function listPlacement(
   kind: string,
-  given: readonly { readonly database: string; readonly label: string }[],
+  unsorted: readonly { readonly database: string; readonly label: string }[],
   find: (key: string | bigint, buckets: ReadonlyMap<string, number>) => number | undefined,
 ): Placement {
-  requireList(`placement by ${kind}`, given, bucketsMax)
-  const entries = given.toSorted((one, other) => (one.label < other.label ? -1 : 1))
+  requireList(`placement by ${kind}`, unsorted, bucketsMax)
+  const entries = unsorted.toSorted((one, other) => (one.label < other.label ? -1 : 1))
   const buckets = new Map(entries.map(({ label }, bucket) => [label, bucket]))
-  const twice = entries.find(({ label }, bucket) => buckets.get(label) !== bucket)
-  if (twice !== undefined) {
-    throw new InvalidArgumentError(`placement by ${kind} has "${twice.label}" twice; expected once`)
+  const duplicate = entries.find(({ label }, bucket) => buckets.get(label) !== bucket)
+  if (duplicate !== undefined) {
+    throw new InvalidArgumentError(
+      `placement by ${kind} has "${duplicate.label}" twice; expected once`,
+    )
   }
   const { high, low } = textHash()(JSON.stringify([...buckets.keys()]))
   return {
@@ -191,7 +197,7 @@ function listed(
     bucketOf([key = '']) {
       const bucket = find(key, buckets)
       if (bucket !== undefined) return bucket
-      throw uncovered(kind, key)
+      throw uncoveredError(kind, key)
     },
     assign: (databases) =>
       entries.map(({ database }) => {
@@ -207,13 +213,15 @@ function listed(
  */
 export function composite(placements: readonly ShardPlacement[]): ShardPlacement {
   requireList('placements of composite()', placements, 3)
-  const parts = Array.from(placements, (one) => placementOf('a placement of composite()', one))
+  const parts = Array.from(placements, (part) =>
+    requirePlacement('a placement of composite()', part),
+  )
   for (const { columns = 1 } of parts)
     requireInteger('columns of a part of composite()', columns, 1, 1)
-  return parts.reduceRight((inner, outer) => nested(outer, inner))
+  return parts.reduceRight((inner, outer) => nestPlacements(outer, inner))
 }
 
-function nested(outer: Placement, inner: Placement): Placement {
+function nestPlacements(outer: Placement, inner: Placement): Placement {
   const buckets = outer.buckets * inner.buckets
   requireInteger('product of the buckets in composite()', buckets, 1, bucketsMax)
   function groupOf(name: string): string {
@@ -233,8 +241,8 @@ function nested(outer: Placement, inner: Placement): Placement {
       return outer.assign([...new Set(databases.map(groupOf))], groups).flatMap((group, at) => {
         const inside = (name: string): string =>
           name.startsWith(`${group}/`) ? name.slice(group.length + 1) : ''
-        const own = present.slice(at * inner.buckets, (at + 1) * inner.buckets).map(inside)
-        const names = inner.assign(databases.map(inside).filter(Boolean), own)
+        const current = present.slice(at * inner.buckets, (at + 1) * inner.buckets).map(inside)
+        const names = inner.assign(databases.map(inside).filter(Boolean), current)
         return names.map((name) => `${group}/${name}`)
       })
     },
@@ -242,7 +250,7 @@ function nested(outer: Placement, inner: Placement): Placement {
 }
 
 /** @throws {InvalidArgumentError} */
-export function placementOf(subject: string, value: ShardPlacement): Placement {
+export function requirePlacement(subject: string, value: ShardPlacement): Placement {
   if (typeof (value as Partial<Placement> | null)?.bucketOf === 'function')
     return value as Placement
   throw new InvalidArgumentError(

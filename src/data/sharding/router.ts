@@ -5,22 +5,22 @@
 import { UnavailableError } from '../../errors.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import {
-  arriving,
+  arrivingBuckets,
   completeMove,
   type Holdings,
-  headOf,
   isHeld,
-  movesIn,
-  notAShard,
+  listMoves,
+  notAShardError,
   readHoldings,
   readLeaseMs,
+  selectHead,
 } from './ownership.ts'
 import type { Shard } from './shard.ts'
 import type { CanonicalKey, KeyKind } from './shard-key.ts'
-import { openMap, type ShardSet, type StoredMap, shardNamed } from './shard-map.ts'
+import { getShard, openMap, type ShardSet, type StoredMap } from './shard-map.ts'
 import { bucketFinder, isRetired, RangeSplitError, splitPeer } from './split-ranges.ts'
 
-export interface View extends Holdings {
+export interface ShardView extends Holdings {
   readonly shard: Shard
   /** Monotonic time before which no row can have come or gone by a move. */
   validUntilMs: number
@@ -36,28 +36,28 @@ export interface Router {
   bucketOf(key: CanonicalKey): number
   allBuckets(): readonly number[]
   /** The shards that hold these buckets, if that is known. It may be out of date. */
-  known(buckets: readonly number[]): readonly View[] | undefined
+  cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined
   /** Queries the databases until it finds the shards that hold these buckets. */
-  locate(buckets: readonly number[], signal?: AbortSignal): Promise<readonly View[]>
+  locate(buckets: readonly number[], signal?: AbortSignal): Promise<readonly ShardView[]>
   /** Returns whether the view has been accurate from its creation until now. */
-  confirm(view: View): boolean | Promise<boolean>
+  confirm(view: ShardView): boolean | Promise<boolean>
   /** Reads the map again, as a database that fails may have been retired. @returns whether to try again. */
   reload(error?: unknown): Promise<boolean>
 }
 
 const hopsMax = 100
 
-export function router(set: ShardSet, { map, version }: StoredMap): Router {
+export function createRouter(set: ShardSet, { map, version }: StoredMap): Router {
   const owners = [...map.owners]
-  const { views, refresh, confirm } = shardViews(set)
+  const { views, refresh, confirm } = createViewCache(set)
   const holds = (bucket: number): boolean =>
     isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
   function namesOf(buckets: readonly number[]): string[] {
     const names = buckets.map((bucket) => owners[bucket] ?? '')
     return names.length === 1 ? names : [...new Set(names)]
   }
-  const known: Router['known'] = (buckets) =>
-    buckets.every(holds) ? namesOf(buckets).map((name) => views.get(name) as View) : undefined
+  const cachedViews: Router['cachedViews'] = (buckets) =>
+    buckets.every(holds) ? namesOf(buckets).map((name) => views.get(name) as ShardView) : undefined
   let { splits } = map
   const liveBuckets = () => [...owners.keys()].filter((bucket) => !isRetired(splits, bucket))
   let [bucketOf, allBuckets] = [bucketFinder(set.placement, splits), liveBuckets()]
@@ -78,14 +78,14 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
       if (peer === splitPeer) throw new UnavailableError(`${subject}, and the map cannot be read`)
       // The view may come from a request that was sent before the bucket arrived.
       const next = peer ?? (await readHoldings(view.shard)).buckets.get(bucket)?.peer
-      if (next === undefined) throw notAShard(view.shard)
-      owners[bucket] = shardNamed(set, next).name
+      if (next === undefined) throw notAShardError(view.shard)
+      owners[bucket] = getShard(set, next).name
       peers.add(next)
     }
     if (peers.size === 0) return
-    for (const move of movesIn(view, 'left').filter(({ peer }) => peers.has(peer))) {
+    for (const move of listMoves(view, 'left').filter(({ peer }) => peers.has(peer))) {
       const target = await refresh(move.peer)
-      const waiting = arriving(target, move)
+      const waiting = arrivingBuckets(target, move)
       if (waiting.length > 0)
         await target.shard.write(completeMove(target.shard, waiting, move.moveId))
     }
@@ -109,7 +109,7 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
   }
 
   return {
-    ...{ set, kinds: map.kinds, owners, known, confirm },
+    ...{ set, kinds: map.kinds, owners, cachedViews, confirm },
     tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
     bucketOf: (key) => bucketOf(key),
     allBuckets: () => allBuckets,
@@ -121,8 +121,8 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
           Promise.all(namesOf(missing).map((name) => follow(name, missing))),
           signal,
         )
-        const found = known(buckets)
-        if (found !== undefined) return found
+        const located = cachedViews(buckets)
+        if (located !== undefined) return located
         missing = buckets.filter((bucket) => !holds(bucket))
       }
       throw new UnavailableError(`no database of "${set.name}" holds bucket ${missing[0]}`)
@@ -131,36 +131,36 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
   }
 }
 
-function shardViews(set: ShardSet) {
+function createViewCache(set: ShardSet) {
   const { clock } = set.node.runtime
-  const views = new Map<string, View>()
-  const asking = new Map<string, Promise<View>>()
+  const views = new Map<string, ShardView>()
+  const inFlight = new Map<string, Promise<ShardView>>()
 
-  async function ask(name: string): Promise<View> {
-    const shard = shardNamed(set, name)
-    const askedMs = clock.monotonicMs()
+  async function fetchView(name: string): Promise<ShardView> {
+    const shard = getShard(set, name)
+    const requestedMs = clock.monotonicMs()
     let view = views.get(name)
-    if (!view || view.version !== Number((await shard.run(headOf(shard))).rows[0]?.version)) {
+    if (!view || view.version !== Number((await shard.run(selectHead(shard))).rows[0]?.version)) {
       view = { ...(await readHoldings(shard)), shard, validUntilMs: Number.NEGATIVE_INFINITY }
       views.set(name, view)
     }
-    if (!view.isMoving) view.validUntilMs = askedMs + readLeaseMs
+    if (!view.isMoving) view.validUntilMs = requestedMs + readLeaseMs
     return view
   }
 
-  function refresh(name: string): Promise<View> {
-    const answer = asking.get(name) ?? ask(name).finally(() => asking.delete(name))
-    asking.set(name, answer)
-    return answer
+  function refresh(name: string): Promise<ShardView> {
+    const request = inFlight.get(name) ?? fetchView(name).finally(() => inFlight.delete(name))
+    inFlight.set(name, request)
+    return request
   }
 
-  async function confirmLate(view: View, nowMs: number): Promise<boolean> {
+  async function confirmLate(view: ShardView, nowMs: number): Promise<boolean> {
     // A request in flight was sent too early to confirm the view, but it may extend the lease.
-    await asking.get(view.shard.name)
+    await inFlight.get(view.shard.name)
     return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
   }
 
-  function confirm(view: View): boolean | Promise<boolean> {
+  function confirm(view: ShardView): boolean | Promise<boolean> {
     const nowMs = clock.monotonicMs()
     return nowMs < view.validUntilMs || confirmLate(view, nowMs)
   }

@@ -38,10 +38,10 @@ export function canonicalKey(
     const isPlain =
       typeof part === 'string' || typeof part === 'bigint' || Number.isSafeInteger(part)
     const text = isPlain ? String(part) : ''
-    const [form, described] = forms[kind]
+    const [form, description] = forms[kind]
     length += text.length + 1
     if (length > lengthMax || !form.test(text) || !text.isWellFormed()) {
-      const expected = length > lengthMax ? `at most ${lengthMax} characters` : described
+      const expected = length > lengthMax ? `at most ${lengthMax} characters` : description
       throw new InvalidArgumentError(`${subject} is ${shownValue(part)}; expected ${expected}`)
     }
     if (kind === 'integer') return BigInt(text)

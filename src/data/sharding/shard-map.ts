@@ -12,7 +12,7 @@ import type { Shard } from './shard.ts'
 import { type CanonicalKey, type KeyKind, keyText } from './shard-key.ts'
 import { findSplits, isRetired, type Splits } from './split-ranges.ts'
 import { anyExists, checkTableShards } from './table-checks.ts'
-import { ruleOf, type StoredTableShards } from './table-shards.ts'
+import { describeRule, type StoredTableShards } from './table-shards.ts'
 
 export interface ShardSet extends Definition {
   readonly node: HoldfastNode
@@ -50,7 +50,7 @@ export interface StoredMap {
 const space = 'shards'
 const noKey = 'none (a broadcast table)'
 
-export function shardNamed({ shards, name: set }: ShardSet, name = ''): Shard {
+export function getShard({ shards, name: set }: ShardSet, name = ''): Shard {
   const shard = shards.get(name)
   if (shard !== undefined) return shard
   throw new ConfigurationError(
@@ -62,10 +62,10 @@ export const bucketsAt = (owners: readonly string[], name: string): number[] =>
   owners.flatMap((owner, bucket) => (owner === name ? [bucket] : []))
 
 async function findMap({ node, name }: ShardSet): Promise<StoredMap | undefined> {
-  const found = await (await node.port('records')).get(space, name)
-  if (found === undefined) return undefined
-  const map: ShardMap = JSON.parse(found.value)
-  if (map.format === 1 || map.format === 2) return { map, version: found.version }
+  const record = await (await node.port('records')).get(space, name)
+  if (record === undefined) return undefined
+  const map: ShardMap = JSON.parse(record.value)
+  if (map.format === 1 || map.format === 2) return { map, version: record.version }
   throw new FormatTooNewError(
     `the map of the shards "${name}" has format ${map.format}; expected 1 or 2`,
   )
@@ -86,7 +86,7 @@ export async function openMap(set: ShardSet): Promise<StoredMap> {
   try {
     for (let attempt = 0; attempt < 20; attempt++) {
       const stored = await findMap(set)
-      const next = stored ? await completed(set, stored.map) : await firstMap(set)
+      const next = stored ? await completeMap(set, stored.map) : await createMap(set)
       if (next !== undefined) await writeMap(set, next, stored?.version ?? 'absent')
       else if (stored !== undefined) return stored
     }
@@ -100,10 +100,10 @@ export async function openMap(set: ShardSet): Promise<StoredMap> {
   throw new UnavailableError(`the map of the shards "${set.name}" keeps changing`)
 }
 
-function requireSame(set: ShardSet, subject: string, given: string, stored: string): void {
-  if (given === stored) return
+function requireSame(set: ShardSet, subject: string, configured: string, stored: string): void {
+  if (configured === stored) return
   throw new ConfigurationError(
-    `${subject} of the shards "${set.name}" is ${given}; expected ${stored}, by which the rows were placed`,
+    `${subject} of the shards "${set.name}" is ${configured}; expected ${stored}, by which the rows were placed`,
   )
 }
 
@@ -117,58 +117,59 @@ function requirePlacement(set: ShardSet, first: string, splits: Splits | undefin
 }
 
 /** Returns `undefined` if the map is already complete. */
-async function completed(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
+async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
   requirePlacement(set, map.placement, map.splits)
   for (const [table, keys] of map.tables) {
-    const given = set.broadcast.includes(table) ? [] : (set.tables.get(table) ?? keys)
-    requireSame(set, `key of ${table}`, String(given) || noKey, String(keys) || noKey)
+    const configured = set.broadcast.includes(table) ? [] : (set.tables.get(table) ?? keys)
+    requireSame(set, `key of ${table}`, String(configured) || noKey, String(keys) || noKey)
   }
   const tables = [...new Map([...map.tables, ...set.tables])]
-  const changed = await changedTables(set, map)
+  const changed = await findChangedTables(set, map)
   if (map.isEnrolled && tables.length === map.tables.length && changed.length === 0)
     return undefined
   if (map.resharding !== undefined) {
     throw new UnavailableError(`the shards "${set.name}" cannot add a table during a resharding`)
   }
   for (const name of new Set(map.owners)) {
-    const shard = shardNamed(set, name)
+    const shard = getShard(set, name)
     await shard.read(readKeyKinds(shard, set.tables, map.kinds))
     if (!map.isEnrolled) await shard.write(enrol(shard, map.placement, bucketsAt(map.owners, name)))
     await readHoldings(shard)
   }
   const kept = map.tableShards?.filter(({ table }) => !changed.includes(table)) ?? []
-  const tableShards = [...kept, ...(await checkedTableShards(set, ownersOf(set, map), changed))]
+  const tableShards = [...kept, ...(await checkAllTableShards(set, ownerShards(set, map), changed))]
   // The name of a table that has been split is free again.
   const physical = tables.filter(([table]) => set.tables.has(table) || !changed.includes(table))
   return { ...map, tables: physical, tableShards, isEnrolled: true }
 }
 
-export const ownersOf = (set: ShardSet, { owners }: Pick<ShardMap, 'owners'>): Shard[] =>
-  [...new Set(owners)].sort().map((name) => shardNamed(set, name))
+export const ownerShards = (set: ShardSet, { owners }: Pick<ShardMap, 'owners'>): Shard[] =>
+  [...new Set(owners)].sort().map((name) => getShard(set, name))
 
 /**
  * The logical tables whose table shards the map does not have yet. A definition may replace another only when the tables
  * of that one are gone, so no process can still use them. @throws {ConfigurationError}
  */
-async function changedTables(set: ShardSet, map: ShardMap): Promise<string[]> {
+async function findChangedTables(set: ShardSet, map: ShardMap): Promise<string[]> {
   const changed: string[] = []
   for (const table of set.logicalTables.keys()) {
-    const given = set.tableShards.get(table)
-    const stored = map.tableShards?.find((one) => one.table === table)
-    const rule = given && ruleOf(given, stored?.kinds ?? given.keys.map(() => 'text'))
-    if (rule === stored?.rule && String(given?.names) === String(stored?.names)) continue
+    const configured = set.tableShards.get(table)
+    const stored = map.tableShards?.find((entry) => entry.table === table)
+    const rule =
+      configured && describeRule(configured, stored?.kinds ?? configured.keys.map(() => 'text'))
+    if (rule === stored?.rule && String(configured?.names) === String(stored?.names)) continue
     const before = stored?.names ?? map.tables.flatMap(([name]) => (name === table ? [name] : []))
-    if (before.length > 0 && (await anyExists(ownersOf(set, map), before))) {
+    if (before.length > 0 && (await anyExists(ownerShards(set, map), before))) {
       const subject = `layout of ${table}`
       requireSame(set, subject, rule ?? 'one table', stored?.rule ?? 'one table')
-      requireSame(set, subject, String(given?.names), String(stored?.names))
+      requireSame(set, subject, String(configured?.names), String(stored?.names))
     }
     changed.push(table)
   }
   return changed
 }
 
-async function checkedTableShards(
+async function checkAllTableShards(
   set: ShardSet,
   shards: readonly Shard[],
   tables: readonly string[],
@@ -180,8 +181,8 @@ async function checkedTableShards(
 }
 
 /** Returns `undefined` if another process created the map first. */
-async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
-  const found = new Map<number, string>()
+async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
+  const ownerByBucket = new Map<number, string>()
   const placements: string[] = []
   let splits: Splits | undefined
   let kinds: readonly KeyKind[] = []
@@ -192,16 +193,17 @@ async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
     const holdings = await findHoldings(shard)
     if (holdings === undefined) continue
     placements.push(holdings.placement)
-    const own = set.placement.rangesFor && (await findSplits(shard))
-    if (own && own.placements.length > (splits?.placements.length ?? 0)) splits = own
+    const storedSplits = set.placement.rangesFor && (await findSplits(shard))
+    if (storedSplits && storedSplits.placements.length > (splits?.placements.length ?? 0))
+      splits = storedSplits
     for (const [number, bucket] of holdings.buckets) {
-      if (isHeld(bucket) || !found.has(number)) found.set(number, shard.name)
+      if (isHeld(bucket) || !ownerByBucket.has(number)) ownerByBucket.set(number, shard.name)
     }
   }
   for (const first of placements) requirePlacement(set, first, splits)
   const [placement = set.placement.placement] = placements
   const isEnrolled = placements.length > 0
-  const tableShards = await checkedTableShards(
+  const tableShards = await checkAllTableShards(
     set,
     [...set.shards.values()],
     [...set.tableShards.keys()],
@@ -215,10 +217,10 @@ async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
   }
   if (await findMap(set)) return undefined
   const length = splits?.ranges.length ?? set.placement.buckets
-  const [anyOwner] = found.values()
+  const [anyOwner] = ownerByBucket.values()
   const owners = Array.from(
     { length },
-    (_, at) => found.get(at) ?? (isRetired(splits, at) ? anyOwner : undefined),
+    (_, at) => ownerByBucket.get(at) ?? (isRetired(splits, at) ? anyOwner : undefined),
   ).filter((name) => name !== undefined)
   if (owners.length < length) {
     throw new ConfigurationError(
@@ -248,13 +250,23 @@ async function requirePlacedRows(
         keys = await readKeys(shard, table, kinds, keys.at(-1))
         const stray = keys.find((key) => owners[set.placement.bucketOf(key)] !== shard.name)
         if (stray !== undefined)
-          throw misplaced(shard, table[0], stray, 'start with this database alone, then reshard')
+          throw misplacedError(
+            shard,
+            table[0],
+            stray,
+            'start with this database alone, then reshard',
+          )
       } while (!isPageEnough && keys.length === keysPerPage)
     }
   }
 }
 
-export function misplaced(shard: Shard, table: string, key: CanonicalKey, advice: string): Error {
+export function misplacedError(
+  shard: Shard,
+  table: string,
+  key: CanonicalKey,
+  advice: string,
+): Error {
   return new ConfigurationError(
     `${table} in "${shard.name}" has rows of the key "${keyText(key)}", which belongs to another shard; ${advice}`,
   )

@@ -14,9 +14,9 @@ import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
-import { type Answer, type Dialect, dialects, type Statement } from './dialects.ts'
+import { type Dialect, dialects, type QueryResult, type Statement } from './dialects.ts'
 
-export type Steps<Result> = Generator<Statement, Result, Answer>
+export type Steps<Result> = Generator<Statement, Result, QueryResult>
 
 export interface Shard {
   /** The namespace and the name of the `shards`, as their tables store it. */
@@ -26,7 +26,7 @@ export interface Shard {
   readonly dialect: Dialect
   /** A statement with `?` for each value. */
   sql(text: string, ...values: readonly unknown[]): Statement
-  run(statement: Statement, signal?: AbortSignal): Promise<Answer>
+  run(statement: Statement, signal?: AbortSignal): Promise<QueryResult>
   /** Reads from one snapshot. */
   read<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
   /** Runs one transaction at READ COMMITTED. It may have committed despite an error, so read the state before continuing. */
@@ -56,7 +56,7 @@ const envelopes = {
   }),
 }
 
-export function shardOf(
+export function createShard(
   identity: Pick<Shard, 'scope' | 'name' | 'database'>,
   timers: Timers,
   timeoutMs: number,
@@ -72,16 +72,16 @@ export function shardOf(
   })
 
   /** A failure closes the connection, which rolls back. */
-  function connected<Result>(
+  function withConnection<Result>(
     work: (tx: unknown) => Result | Promise<Result>,
     signal?: AbortSignal,
   ) {
     return new Promise<Result>((resolve, reject) => {
       let session: DatabaseSession<unknown> | undefined
-      let isOver = false
+      let isDone = false
       function end(isClean: boolean): void {
-        if (isOver) return
-        isOver = true
+        if (isDone) return
+        isDone = true
         timer.cancel()
         signal?.removeEventListener('abort', abort)
         session?.release(isClean)
@@ -95,7 +95,7 @@ export function shardOf(
       if (signal?.aborted) return abort()
       signal?.addEventListener('abort', abort)
       database.session().then(async (opened) => {
-        if (isOver) return opened.release(true)
+        if (isDone) return opened.release(true)
         session = opened
         try {
           resolve(await work(opened.tx))
@@ -110,9 +110,9 @@ export function shardOf(
   const transaction =
     (isolation: string): Shard['read'] =>
     (steps, signal) =>
-      connected(async (tx) => {
+      withConnection(async (tx) => {
         if (dialect.name === 'sqlite')
-          return database.transaction((own) => runSteps(dialect, own, steps))
+          return database.transaction((inner) => runSteps(dialect, inner, steps))
         const { before, after } = envelopes[dialect.name](isolation)
         for (const text of before) await dialect.run(tx, sql(text))
         const result = await runSteps(dialect, tx, steps)
@@ -124,7 +124,7 @@ export function shardOf(
     ...identity,
     dialect,
     sql,
-    run: (statement, signal) => connected((tx) => dialect.run(tx, statement), signal),
+    run: (statement, signal) => withConnection((tx) => dialect.run(tx, statement), signal),
     read: transaction('REPEATABLE READ'),
     write: transaction('READ COMMITTED'),
   }
@@ -139,20 +139,20 @@ export function runSteps<Result>(
 ): Result | Promise<Result> {
   let step = first
   while (!step.done) {
-    let answer: Answer | Promise<Answer>
+    let response: QueryResult | Promise<QueryResult>
     try {
-      answer = dialect.run(tx, step.value)
+      response = dialect.run(tx, step.value)
     } catch (error) {
       step = steps.throw(error)
       continue
     }
-    if (answer instanceof Promise) {
-      return answer.then(
-        (found) => runSteps(dialect, tx, steps, steps.next(found)),
+    if (response instanceof Promise) {
+      return response.then(
+        (result) => runSteps(dialect, tx, steps, steps.next(result)),
         (error: unknown) => runSteps(dialect, tx, steps, steps.throw(error)),
       )
     }
-    step = steps.next(answer)
+    step = steps.next(response)
   }
   return step.value
 }
@@ -165,9 +165,9 @@ interface ClientError {
 }
 
 /** The SQLSTATE classes of errors that a retry cannot fix, and the numbers of such MariaDB errors that have no class. */
-const lastingStates = /^(0A|21|22|23|42|44|45|54|P0)...$/
-const lastingNumbers = [1111, 1153, 1265, 1267, 1271, 1364]
-const passingOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
+const permanentStates = /^(0A|21|22|23|42|44|45|54|P0)...$/
+const permanentNumbers = [1111, 1153, 1265, 1267, 1271, 1364]
+const transientOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
 
 /** Translates the error of a statement that changed none of the user's data. */
 export function shardError(shard: string, cause: unknown): Error {
@@ -175,10 +175,10 @@ export function shardError(shard: string, cause: unknown): Error {
   const { code = '', sqlState = code, errno = 0 } = (cause ?? {}) as ClientError
   const message = errorMessage(cause)
   const options = { cause, details: { shard } }
-  const isLasting = /SQLITE|^ERR_INVALID_ARG/.test(code)
-    ? !passingOnSqlite.test(message)
-    : lastingStates.test(sqlState) || lastingNumbers.includes(errno)
-  return isLasting
+  const isPermanent = /SQLITE|^ERR_INVALID_ARG/.test(code)
+    ? !transientOnSqlite.test(message)
+    : permanentStates.test(sqlState) || permanentNumbers.includes(errno)
+  return isPermanent
     ? new InvalidArgumentError(`shard "${shard}" refused the statement: ${message}`, options)
     : new UnavailableError(`shard "${shard}" is unavailable: ${message || code}`, options)
 }

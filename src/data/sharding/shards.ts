@@ -24,16 +24,16 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
-import { broadcastPart } from './broadcast/broadcast.ts'
+import { createBroadcastPart } from './broadcast/broadcast.ts'
 import { adoptBroadcast } from './broadcast/membership.ts'
-import { definitionOf, requireName, type TablesOption } from './definition.ts'
+import { parseDefinition, requireName, type TablesOption } from './definition.ts'
 import { dialects } from './dialects.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
-import { placementOf, type ShardPlacement } from './placement.ts'
+import { requirePlacement, type ShardPlacement } from './placement.ts'
 import { loadBuilder } from './query/builder.ts'
-import { type Query, scatterGather } from './query/scatter-gather.ts'
-import { type Router, router } from './router.ts'
-import { type Shard, shardOf } from './shard.ts'
+import { createScatterGather, type Query } from './query/scatter-gather.ts'
+import { createRouter, type Router } from './router.ts'
+import { createShard, type Shard } from './shard.ts'
 import { canonicalKey, type ShardKey } from './shard-key.ts'
 import { bucketsAt, type ShardSet } from './shard-map.ts'
 import { tableName } from './table-shards.ts'
@@ -163,24 +163,24 @@ export function shards<Tx>(
   const { databases, moverDatabases, rowsMax = 10_000, timeoutMs = 30_000 } = options
   requireDatabases(subject, databases)
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
-  const placement = placementOf(`placement ${subject}`, options.placement)
-  const definition = definitionOf(node, subject, options, placement.columns)
+  const placement = requirePlacement(`placement ${subject}`, options.placement)
+  const definition = parseDefinition(node, subject, options, placement.columns)
   requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
   const owners = placement.assign(Object.keys(databases), [])
 
   return node.part('shards', name, { ...options, placement: [placement.placement, owners] }, () => {
     const scope = `${node.namespace}/${name}`
-    const shardsOf = (given: ShardsOptions<unknown>['databases']) =>
+    const createShards = (byName: ShardsOptions<unknown>['databases']) =>
       new Map(
-        Object.entries(given).map(([name, database]) => [
+        Object.entries(byName).map(([name, database]) => [
           name,
-          shardOf({ scope, name, database }, node.runtime.timers, timeoutMs),
+          createShard({ scope, name, database }, node.runtime.timers, timeoutMs),
         ]),
       )
-    const shards = shardsOf(databases)
-    const mover = moverDatabases && { moverShards: shardsOf(moverDatabases) }
-    return shardsPart<Tx>({
+    const shards = createShards(databases)
+    const mover = moverDatabases && { moverShards: createShards(moverDatabases) }
+    return createShardsPart<Tx>({
       node,
       name,
       shards,
@@ -193,15 +193,15 @@ export function shards<Tx>(
   }).methods
 }
 
-function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } {
+function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } {
   const { node, name } = set
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => createReshardingPart(set))
-  const open = openOnce<Router>(async () => router(set, await adoptBroadcast(set)))
-  const copies =
+  const open = openOnce<Router>(async () => createRouter(set, await adoptBroadcast(set)))
+  const broadcaster =
     set.broadcast.length > 0
-      ? node.part('broadcast tables', name, {}, () => broadcastPart(set, open))
+      ? node.part('broadcast tables', name, {}, () => createBroadcastPart(set, open))
       : undefined
   const callSubject = `a call of the shards "${name}"`
   let query: Query | undefined
@@ -213,13 +213,13 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
       return {
         dialect,
         table(table, tableKey) {
-          const [first = '', ...others] = tablesOf(set, open.current, table, key, tableKey)
+          const [first = '', ...others] = physicalTables(set, open.current, table, key, tableKey)
           if (others.length === 0) return first
           throw new InvalidArgumentError(
             `table key of ${table} is missing; expected the row's ${set.tableShards.get(table)?.keys}`,
           )
         },
-        tables: (table) => tablesOf(set, open.current, table, key),
+        tables: (table) => physicalTables(set, open.current, table, key),
         async transaction(work, options) {
           requireFunction('work', work)
           requireOptions('options', options)
@@ -241,7 +241,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
       requireOpen()
-      if (copies) return copies.run((tx) => work(tx as Tx), options?.signal)
+      if (broadcaster) return broadcaster.run((tx) => work(tx as Tx), options?.signal)
       throw new InvalidArgumentError(
         `the shards "${name}" have no broadcast tables; name them in the option broadcast`,
       )
@@ -251,7 +251,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
       requireOpen()
-      query ??= scatterGather(await open(), await loadBuilder(dialect))
+      query ??= createScatterGather(await open(), await loadBuilder(dialect))
       return (await query(build, options?.signal)) as never
     },
   })
@@ -261,18 +261,18 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
     (requireOpen) => ({ methods: methods(requireOpen) }),
     open,
   )
-  const withdraw = node.observer.snapshot(`shards/${name}`, async () => {
+  const unpublish = node.observer.snapshot(`shards/${name}`, async () => {
     const opened = await open.attempt
     const owners = opened?.allBuckets().map((bucket) => opened.owners[bucket] ?? '') ?? []
     const buckets = [...set.shards.keys()].map((shard) => [shard, bucketsAt(owners, shard).length])
     return { name, placement: set.placement.placement, buckets: Object.fromEntries(buckets) }
   })
-  part.signal.addEventListener('abort', withdraw)
+  part.signal.addEventListener('abort', unpublish)
   return part
 }
 
 /** The physical tables that may have rows of the shard key, and of the table key if there is one. */
-function tablesOf(
+function physicalTables(
   set: ShardSet,
   opened: Router | undefined,
   table: string,
@@ -285,8 +285,8 @@ function tablesOf(
   const parts = [key].flat()
   const implied = shards.inShardKey?.map((at) => parts[at])
   const [name, other = name] = [implied, tableKey]
-    .filter((one) => one !== undefined)
-    .map((one) => tableName(shards, opened?.tableKinds.get(table), one))
+    .filter((candidate) => candidate !== undefined)
+    .map((candidate) => tableName(shards, opened?.tableKinds.get(table), candidate))
   if (name === other) return name === undefined ? [...shards.names] : [name]
   throw new InvalidArgumentError(
     `table key of ${table} is ${shownValue(tableKey)}; expected none, because the shard key has ${shards.keys}`,
@@ -312,10 +312,10 @@ function requireDatabases(subject: string, databases: ShardsOptions<unknown>['da
 function requireMoverDatabases(
   subject: string,
   databases: ShardsOptions<unknown>['databases'],
-  given: ShardsOptions<unknown>['databases'],
+  moverDatabases: ShardsOptions<unknown>['databases'],
 ): void {
-  requireDatabases(`for the mover ${subject}`, given)
-  for (const [name, { dialect }] of Object.entries(given)) {
+  requireDatabases(`for the mover ${subject}`, moverDatabases)
+  for (const [name, { dialect }] of Object.entries(moverDatabases)) {
     requireOneOf(`a name in moverDatabases ${subject}`, name, Object.keys(databases))
     const allowed = [databases[name]?.dialect ?? dialect]
     requireOneOf(`dialect of "${name}" in moverDatabases ${subject}`, dialect, allowed)

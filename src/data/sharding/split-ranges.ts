@@ -36,7 +36,7 @@ export function bucketFinder(placement: Placement, splits?: Splits): Placement['
   return splits === undefined ? placement.bucketOf : ([key = '']) => rangeBucket(splits.ranges, key)
 }
 
-function orderOf([kind]: readonly KeyKind[]) {
+function keyOrder([kind]: readonly KeyKind[]) {
   const read = kind === 'integer' ? BigInt : String
   const isBelow = (one: string, other: string): boolean => read(one) < read(other)
   return {
@@ -53,19 +53,19 @@ export function planSplit(
   wanted: Placement,
   kinds: readonly KeyKind[],
 ): SplitPlan {
-  const { isBelow, has } = orderOf(kinds)
-  const given = wanted.rangesFor?.(kinds[0] === 'integer' ? 'bigint' : 'string') ?? []
+  const { isBelow, has } = keyOrder(kinds)
+  const requested = wanted.rangesFor?.(kinds[0] === 'integer' ? 'bigint' : 'string') ?? []
   const live = present.ranges.filter((range) => range !== null)
   const covers = (all: readonly Range[], bound: string) => all.some((range) => has(range, bound))
-  const odd = ['', ...live.flat(), ...given.flat()].find(
-    (bound) => covers(live, bound) !== covers(given, bound),
+  const mismatch = ['', ...live.flat(), ...requested.flat()].find(
+    (bound) => covers(live, bound) !== covers(requested, bound),
   )
-  if (odd !== undefined) {
+  if (mismatch !== undefined) {
     throw new InvalidArgumentError(
-      `the new ranges differ from the present ones in whether they cover ${odd ? `"${odd}"` : 'the lowest keys'}; expected ranges that cover the same keys`,
+      `the new ranges differ from the present ones in whether they cover ${mismatch ? `"${mismatch}"` : 'the lowest keys'}; expected ranges that cover the same keys`,
     )
   }
-  const cuts = given.map(([from]) => from).filter(Boolean)
+  const cuts = requested.map(([from]) => from).filter(Boolean)
   cuts.sort((one, other) => (isBelow(one, other) ? -1 : 1))
   const ranges = [...present.ranges]
   const parents: number[] = []
@@ -94,7 +94,7 @@ export function assignRanges(
   databases: readonly string[],
   kinds: readonly KeyKind[],
 ): readonly string[] {
-  const { has } = orderOf(kinds)
+  const { has } = keyOrder(kinds)
   const wide = placement.rangesFor?.(kinds[0] === 'integer' ? 'bigint' : 'string') ?? []
   const names = placement.assign(databases, [])
   return ranges.map((range) => names[range ? wide.findIndex((one) => has(one, range[0])) : 0] ?? '')

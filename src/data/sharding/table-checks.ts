@@ -13,7 +13,12 @@ import {
 } from './catalog.ts'
 import type { Shard, Steps } from './shard.ts'
 import { type CanonicalKey, type KeyKind, keyText } from './shard-key.ts'
-import { ruleOf, type StoredTableShards, type TableShards, tableIndex } from './table-shards.ts'
+import {
+  describeRule,
+  type StoredTableShards,
+  type TableShards,
+  tableIndex,
+} from './table-shards.ts'
 
 /** @param known all physical tables of the shards. @throws {ConfigurationError} */
 export async function checkTableShards(
@@ -26,49 +31,52 @@ export async function checkTableShards(
   let kinds: readonly KeyKind[] = []
   for (const shard of shards) {
     kinds = await shard.read(readKeyKinds(shard, tables, kinds, 'table key'))
-    await shard.read(requireAlike(shard, names))
+    await shard.read(requireSameColumns(shard, names))
     for (const index of names.keys()) await requirePlaced(shard, definition, kinds, index)
     if (nextName !== undefined && !known.has(nextName))
       await shard.read(requireUnused(shard, nextName, definition))
   }
-  return { table, names, kinds, rule: ruleOf(definition, kinds) }
+  return { table, names, kinds, rule: describeRule(definition, kinds) }
 }
 
 /** The first half of the tables by `% 16` also obeys `% 8`, so only the next table shows a count that is too low. */
 function* requireUnused(shard: Shard, next: string, { table, names }: TableShards): Steps<void> {
   if ((yield* findColumns(shard, next)).length === 0) return
-  const { rows } = yield shard.sql(`SELECT 1 FROM ${shard.dialect.quoted(next)} LIMIT 1`)
+  const { rows } = yield shard.sql(`SELECT 1 FROM ${shard.dialect.quote(next)} LIMIT 1`)
   if (rows.length === 0) return
   throw new ConfigurationError(
     `${next} in "${shard.name}" has rows, which the ${names.length} table shards of ${table} would leave out; raise "count", or rename that table`,
   )
 }
 
-function* describedColumns(shard: Shard, table: string): Steps<string[]> {
-  const { quoted, name: dialect } = shard.dialect
+function* describeColumns(shard: Shard, table: string): Steps<string[]> {
+  const { quote, name: dialect } = shard.dialect
   const columns = (yield* readCatalog(shard, new Map([[table, []]]))).get(table) ?? []
-  const described: string[] = []
+  const descriptions: string[] = []
   for (const { name, type, collation } of columns) {
-    let own = collation
+    let effective = collation
     if (dialect === 'sqlite') {
       // No pragma shows the collation of a column.
-      const { rows } = yield shard.sql(`SELECT ${quoted(name)} FROM ${quoted(table)} WHERE 0
+      const { rows } = yield shard.sql(`SELECT ${quote(name)} FROM ${quote(table)} WHERE 0
         UNION VALUES ('a'), ('A'), ('b'), ('b '), ('b  ')`)
-      own = { 3: 'RTRIM', 4: 'NOCASE' }[rows.length] ?? ''
+      effective = { 3: 'RTRIM', 4: 'NOCASE' }[rows.length] ?? ''
     }
-    described.push(`${name} ${type}${own && ` COLLATE ${own}`}`)
+    descriptions.push(`${name} ${type}${effective && ` COLLATE ${effective}`}`)
   }
-  return described
+  return descriptions
 }
 
-function* requireAlike(shard: Shard, [first = '', ...others]: readonly string[]): Steps<void> {
-  const expected = yield* describedColumns(shard, first)
+function* requireSameColumns(
+  shard: Shard,
+  [first = '', ...others]: readonly string[],
+): Steps<void> {
+  const expected = yield* describeColumns(shard, first)
   for (const table of others) {
-    const found = yield* describedColumns(shard, table)
-    const at = [...expected, undefined].findIndex((column, index) => column !== found[index])
+    const actual = yield* describeColumns(shard, table)
+    const at = [...expected, undefined].findIndex((column, index) => column !== actual[index])
     if (at < 0) continue
     throw new ConfigurationError(
-      `in "${shard.name}", column ${at + 1} of ${table} is ${found[at] ?? 'missing'}, and that of ${first} is ${expected[at] ?? 'missing'}; expected the same columns in the same order`,
+      `in "${shard.name}", column ${at + 1} of ${table} is ${actual[at] ?? 'missing'}, and that of ${first} is ${expected[at] ?? 'missing'}; expected the same columns in the same order`,
     )
   }
 }

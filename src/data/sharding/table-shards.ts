@@ -77,8 +77,8 @@ export function tableIndex({ table, names, by }: TableShards, key: CanonicalKey)
   } catch (cause) {
     throw new InvalidArgumentError(`${subject} failed for the key "${keyText(key)}"`, { cause })
   }
-  const found = typeof index === 'bigint' ? Number(index) : index
-  if (typeof found === 'number' && names[found] !== undefined) return found
+  const position = typeof index === 'bigint' ? Number(index) : index
+  if (typeof position === 'number' && names[position] !== undefined) return position
   throw new InvalidArgumentError(
     `${subject} gave ${shownValue(index)} for the key "${keyText(key)}"; expected 0 to ${names.length - 1}`,
   )
@@ -111,7 +111,7 @@ function sampleKey(kind: KeyKind, at: number): string | bigint {
 }
 
 /** A function is known by its results for fixed keys, because a bundler or a formatter changes its text. */
-export function ruleOf(shards: TableShards, kinds: readonly KeyKind[]): string {
+export function describeRule(shards: TableShards, kinds: readonly KeyKind[]): string {
   const { names, keys, by } = shards
   const head = `${names.length} tables (${names[0]} to ${names.at(-1)}) by`
   if (typeof by === 'string') return `${head} ${by} of ${keys}`

@@ -55,7 +55,7 @@ function* readDefinition(source: Shard, target: Shard, table: FeatureTable): Ste
   return [
     `CREATE TABLE ${to} (${parts.map(({ part }) => part)})`,
     ...indexes.map(
-      ({ name, rest }) => `CREATE INDEX ${source.dialect.quoted(String(name))} ON ${to}${rest}`,
+      ({ name, rest }) => `CREATE INDEX ${source.dialect.quote(String(name))} ON ${to}${rest}`,
     ),
   ]
 }

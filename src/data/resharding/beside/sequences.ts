@@ -12,18 +12,18 @@ const spareIds = 1_000n
 
 /** It skips a sequence that the role may not use. A resharding rejects those beforehand. */
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {
-  const { quoted } = shard.dialect
+  const { quote } = shard.dialect
   for (const { name, table, column, increment, max, maySet, mayDraw } of schema.sequences) {
     if (!mayDraw) continue
-    if ((yield* query(`SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue
+    if ((yield* query(`SELECT 1 FROM ${quote(table)} LIMIT 1`)).length === 0) continue
     const sequence = `'${name.replaceAll("'", "''")}'`
     const [drawn] = yield* query(`SELECT nextval(${sequence})::text AS id`)
     const position = BigInt(String(drawn?.id))
     let highest = position
     for (;;) {
       const limit = highest + gapMin < max ? highest + gapMin : max
-      const [row] = yield* query(`SELECT max(${quoted(column)})::text AS id FROM ${quoted(table)}
-        WHERE ${quoted(column)} > ${highest} AND ${quoted(column)} <= ${limit}`)
+      const [row] = yield* query(`SELECT max(${quote(column)})::text AS id FROM ${quote(table)}
+        WHERE ${quote(column)} > ${highest} AND ${quote(column)} <= ${limit}`)
       if (!row?.id) break
       highest = BigInt(String(row.id))
     }

@@ -2,7 +2,7 @@
  * One copy between two databases, and the transactions that it runs in them.
  */
 import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
-import type { Answer, Statement } from '../../sharding/dialects.ts'
+import type { QueryResult, Statement } from '../../sharding/dialects.ts'
 import { isContention, type Shard, type Steps } from '../../sharding/shard.ts'
 import { engines, type Side } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
@@ -26,7 +26,7 @@ export const read = <Result>({ shard }: Side, steps: Steps<Result>): Promise<Res
 /** Returns a shard whose single statements fail if row-level security would hide rows from them. */
 export function withAllRowsVisible(side: Side): Shard {
   if (side.shard.dialect.name !== 'postgres') return side.shard
-  function* single(statement: Statement): Steps<Answer> {
+  function* single(statement: Statement): Steps<QueryResult> {
     return yield statement
   }
   return { ...side.shard, run: (statement) => read(side, single(statement)) }
@@ -58,7 +58,7 @@ export function selectKeys(
 ): Selection {
   const { dialect } = shard
   return {
-    table: dialect.quoted(table),
+    table: dialect.quote(table),
     fields: (schema.catalog.get(table) ?? []).filter(({ isGenerated }) => !isGenerated),
     where: keysCondition(dialect, layout, keyColumns(dialect, layout, table), keys),
   }

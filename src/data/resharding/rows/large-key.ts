@@ -60,7 +60,7 @@ function* chooseCursor({ copy, table, whole }: Pass): Steps<readonly Field[] | u
   // MySQL compares an ENUM in another order than it sorts it.
   if (fields.length === 0 || fields.some(({ type }) => /^(enum|set)\(/.test(type))) return undefined
   if (shard.dialect.name !== 'sqlite') return fields
-  const isNull = names.map((name) => `${shard.dialect.quoted(name)} IS NULL`).join(' OR ')
+  const isNull = names.map((name) => `${shard.dialect.quote(name)} IS NULL`).join(' OR ')
   const nulls = yield* query(
     `SELECT 1 FROM ${whole.table} WHERE ${whole.where} AND (${isNull}) LIMIT 1`,
   )
@@ -82,7 +82,7 @@ function* fingerprint(
 ): Steps<string> {
   if (dialect.name !== 'sqlite') return Object.values(yield* checksum(dialect, chunk)).join()
   if (!isMeasured && (yield* isOversized(dialect, chunk))) return 'more than a page'
-  const columns = cursor.map(({ name }) => dialect.quoted(name))
+  const columns = cursor.map(({ name }) => dialect.quote(name))
   const [row] =
     yield* query(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
     FROM (SELECT ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where} ORDER BY ${columns} LIMIT -1))`)
@@ -139,7 +139,7 @@ async function repairChunk(
       yield* query(deleteSql(chunk))
       kept = []
     } else if (stale.length > 0) {
-      const columns = cursor.map(({ name }) => dialect.quoted(name))
+      const columns = cursor.map(({ name }) => dialect.quote(name))
       const ids = stale.map(({ id }) => `(${columns}) = (${escapeForCondition(dialect, id)})`)
       yield* query(`${deleteSql(chunk)} AND ${joinBalanced(ids, 'OR')}`)
     }
@@ -194,7 +194,7 @@ async function walkPhysically<Result>(
     for (; ; walk.rows = Math.ceil(walk.rows / 4)) {
       const columns = side.schema.catalog
         .get(whole.table.slice(1, -1))
-        ?.map(({ name }) => dialect.quoted(name))
+        ?.map(({ name }) => dialect.quote(name))
       const table = `(SELECT ${columns} FROM ${whole.table} WHERE ${whole.where} LIMIT ${walk.rows} OFFSET ${offset}) AS chunk`
       const filled = yield* measure(dialect, [{ ...whole, table }])
       if (filled > 1 && walk.rows > 1) continue

@@ -33,7 +33,7 @@ const joinCondition = ({ shard: { dialect } }: Side, key: ForeignKey, child: str
   key.columns
     .map(
       (column, at) =>
-        `referred.${dialect.quoted(key.parentColumns[at] ?? '')} = ${child}.${dialect.quoted(column)}`,
+        `referred.${dialect.quote(key.parentColumns[at] ?? '')} = ${child}.${dialect.quote(column)}`,
     )
     .join(' AND ')
 
@@ -69,7 +69,7 @@ export function* countOrphans(
   for (const key of side.schema.foreignKeys) {
     if (key.child !== table || shardedName(tables, key.parent) !== undefined) continue
     const isSet = key.columns
-      .map((column) => `${side.shard.dialect.quoted(column)} IS NOT NULL`)
+      .map((column) => `${side.shard.dialect.quote(column)} IS NOT NULL`)
       .join(' AND ')
     const [row] = yield* query(`SELECT count(*) AS count FROM ${table} WHERE ${where} AND ${isSet}
       AND NOT EXISTS (SELECT 1 FROM ${key.parent} referred WHERE ${joinCondition(side, key, table)})`)

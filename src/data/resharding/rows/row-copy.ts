@@ -3,7 +3,7 @@
  * place of those that it had. The first copy goes through the same log, so it cannot overwrite a newer change.
  */
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
-import { noteKeys } from '../../sharding/ownership.ts'
+import { logKeys } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { query } from '../schema/engine.ts'
 import {
@@ -118,7 +118,7 @@ function* acknowledge(
   source: Shard,
   { keys, changeIds }: Pick<Page, 'keys' | 'changeIds'>,
 ): Steps<void> {
-  yield noteKeys(source, 'copied', keys)
+  yield logKeys(source, 'copied', keys)
   if (changeIds.length > 0)
     yield source.sql(`DELETE FROM holdfast_shard_change WHERE id IN (${changeIds})`)
 }
@@ -132,7 +132,7 @@ function* replaceRows(
 ): Steps<void> {
   const { target } = copy
   const { dialect } = target.shard
-  yield noteKeys(target.shard, 'copied', keys)
+  yield logKeys(target.shard, 'copied', keys)
   if (isEnforced) {
     yield* requireNoCascade(target, copy, [...keys.keys()])
     yield* runTogether(target.shard, all.map(({ selection }) => deleteSql(selection)).reverse())
@@ -195,7 +195,7 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
   // One entry replaces all committed ones, so that one pass covers any number of writes.
   function* compact(): Steps<unknown> {
     yield keyStatement('DELETE')
-    yield noteKeys(source, 'change', keys)
+    yield logKeys(source, 'change', keys)
     return (yield keyStatement('SELECT id', 'LIMIT 1')).rows[0]?.id
   }
   const id = await source.write(compact())

@@ -54,8 +54,8 @@ const literals: Readonly<Record<SqlDialect, (column: string, type: string) => st
 }
 
 /** An expression for the literals of these columns, separated by commas. */
-export function tupleSql({ name, quoted }: Dialect, fields: readonly Field[]): string {
-  const parts = fields.map((field) => literals[name](quoted(field.name), field.type))
+export function tupleSql({ name, quote }: Dialect, fields: readonly Field[]): string {
+  const parts = fields.map((field) => literals[name](quote(field.name), field.type))
   // CONCAT_WS would skip a value that has outgrown max_allowed_packet.
   return name === 'mysql' ? `CONCAT(${parts.join(", ',', ")})` : joinBalanced(parts, "|| ',' ||")
 }
@@ -64,9 +64,9 @@ const smallType =
   /^((small|big|tiny|medium)?int(eger)?|boolean|date|time\w*|uuid|real|double)\b[^[]*$/
 
 /** An expression for the approximate length of that tuple, which costs far less than the tuple. */
-export function sizeSql({ name, quoted }: Dialect, fields: readonly Field[]): string {
+export function sizeSql({ name, quote }: Dialect, fields: readonly Field[]): string {
   const sizes = fields.flatMap(({ name: field, type }) => {
-    const column = quoted(field)
+    const column = quote(field)
     if (name === 'sqlite') return [`ifnull(length(CAST(${column} AS BLOB)), 0)`]
     if (smallType.test(type)) return []
     if (name === 'mysql') return [`2 * IFNULL(LENGTH(${column}), 0)`]
@@ -102,7 +102,7 @@ export const keyColumns = (
   table: string,
   alias?: string,
 ): string[] =>
-  (tables.get(table) ?? []).map((name) => `${alias ? `${alias}.` : ''}${dialect.quoted(name)}`)
+  (tables.get(table) ?? []).map((name) => `${alias ? `${alias}.` : ''}${dialect.quote(name)}`)
 
 /** The condition that the key columns have one of these keys. */
 export function keysCondition(
@@ -129,7 +129,7 @@ export function boundCondition(
   bound: readonly string[],
   sign: '>' | '<=',
 ): string {
-  const columns = fields.map(({ name }) => dialect.quoted(name))
+  const columns = fields.map(({ name }) => dialect.quote(name))
   if (dialect.name !== 'mysql') return `(${columns}) ${sign} (${bound})`
   // MySQL uses no index for a comparison of rows.
   const terms = columns.map((column, last) => {
@@ -150,6 +150,6 @@ export function insertSql(
   // OR ABORT overrides the table's ON CONFLICT REPLACE, which would delete a row of another key.
   const verb = dialect.name === 'sqlite' ? 'INSERT OR ABORT' : 'INSERT'
   const overriding = dialect.name === 'postgres' ? ' OVERRIDING SYSTEM VALUE' : ''
-  const columns = fields.map(({ name }) => dialect.quoted(name))
+  const columns = fields.map(({ name }) => dialect.quote(name))
   return `${verb} INTO ${table} (${columns})${overriding} VALUES (${tuples.join('),(')})`
 }

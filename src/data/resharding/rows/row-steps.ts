@@ -102,7 +102,7 @@ export function* checksums(
   const { table, fields, where } = selection
   const sum =
     dialect.name === 'postgres'
-      ? `sum(hashtextextended(ROW(${fields.map(({ name }) => dialect.quoted(name))})::text COLLATE "C", 0))::text`
+      ? `sum(hashtextextended(ROW(${fields.map(({ name }) => dialect.quote(name))})::text COLLATE "C", 0))::text`
       : `CONCAT(SUM(CAST(CONV(LEFT(SHA2(${tupleSql(dialect, fields)}, 256), 15), 16, 10) AS UNSIGNED)))`
   const rows = yield* query(
     `SELECT ${label} AS label, count(*) AS count, ${sum} AS sum FROM ${table} WHERE ${where} GROUP BY 1`,
@@ -143,7 +143,7 @@ export function* deletePage(
   id: readonly Field[],
 ): Steps<boolean> {
   const some = `FROM ${table} WHERE ${where} LIMIT ${pageRowsMax}`
-  const columns = id.map(({ name }) => dialect.quoted(name))
+  const columns = id.map(({ name }) => dialect.quote(name))
   const text = {
     // Partitions repeat a ctid, so the condition is repeated too.
     postgres: `DELETE FROM ${table} WHERE ${where} AND ctid = ANY (ARRAY(SELECT ctid ${some}))`,
@@ -174,7 +174,7 @@ export const startWalk = (whole: Selection, cursor: readonly Field[]): Walk => (
 /** Advances the walk by at most a page. The last chunk has no upper bound, and may be empty. */
 export function* nextChunk(dialect: Dialect, walk: Walk): Steps<Selection> {
   const { whole, cursor, after } = walk
-  const columns = cursor.map(({ name }) => dialect.quoted(name))
+  const columns = cursor.map(({ name }) => dialect.quote(name))
   const rest = after
     ? `${whole.where} AND ${boundCondition(dialect, cursor, after, '>')}`
     : whole.where

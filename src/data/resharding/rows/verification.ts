@@ -4,7 +4,7 @@
  * bypassed `shard(key)`, or from a trigger at the target. It is repaired, and everything is compared once more.
  */
 import { CorruptDataError } from '../../../errors.ts'
-import { noteKeys } from '../../sharding/ownership.ts'
+import { logKeys } from '../../sharding/ownership.ts'
 import type { Steps } from '../../sharding/shard.ts'
 import type { Side } from '../schema/schema.ts'
 import { type CopyContext, pageKeysMax, read, selectKeys } from './copy.ts'
@@ -117,7 +117,7 @@ async function compareAll(copy: CopyContext): Promise<string | undefined> {
 }
 
 function* log({ source }: CopyContext, keys: ReadonlyMap<string, number>): Steps<void> {
-  yield noteKeys(source.shard, 'change', keys)
+  yield logKeys(source.shard, 'change', keys)
 }
 
 /** @param catchUp copies what the log names. @throws {CorruptDataError} differences keep appearing. */

@@ -45,7 +45,7 @@ function findUnsafeEffect({ body = '', event }: Texts, tables: Tables): string |
 function* readChecks(shard: Shard, tables: Tables, catalog: Catalog): Steps<string[]> {
   const checks: string[] = []
   for (const table of tables.keys()) {
-    const [shown = {}] = yield* queryTexts(`SHOW CREATE TABLE ${shard.dialect.quoted(table)}`)
+    const [shown = {}] = yield* queryTexts(`SHOW CREATE TABLE ${shard.dialect.quote(table)}`)
     for (const [, check = ''] of (shown['Create Table'] ?? '').matchAll(/ CHECK (\(.*\)),?$/gm)) {
       if (!isAboutKeyOnly(check, table, tables, catalog)) checks.push(`${table} CHECK ${check}`)
     }
@@ -62,7 +62,7 @@ function* readForeignKeys({ dialect }: Shard, names: string): Steps<EngineSchema
       AND (table_schema = DATABASE() AND table_name IN (${names})
         OR referenced_table_schema = DATABASE() AND referenced_table_name IN (${names})) ORDER BY ordinal_position`)
   const qualify = (...parts: (string | undefined)[]): string =>
-    parts.flatMap((part) => (part ? [dialect.quoted(part)] : [])).join('.')
+    parts.flatMap((part) => (part ? [dialect.quote(part)] : [])).join('.')
   return groupBy(rows, (row) => String([row.child_schema, row.child, row.name])).map((parts) => ({
     child: qualify(parts[0]?.child_schema, parts[0]?.child),
     parent: qualify(parts[0]?.parent_schema, parts[0]?.parent),

@@ -117,7 +117,7 @@ function* largeObjects({ dialect }: Shard, catalog: Catalog): Steps<string[]> {
   for (const [table, columns] of catalog) {
     for (const { name } of columns.filter(({ type }) => /^(oid|(.*\.)?lo)$/.test(type))) {
       const rows = yield* query(`SELECT 1 FROM pg_largeobject_metadata
-        WHERE oid IN (SELECT ${dialect.quoted(name)} FROM "${table}") LIMIT 1`)
+        WHERE oid IN (SELECT ${dialect.quote(name)} FROM "${table}") LIMIT 1`)
       if (rows.length > 0)
         problems.push(`${table}.${name} refers to large objects; store them as bytea`)
     }

@@ -52,7 +52,7 @@ function* readForeignKeys(shard: Shard, tables: Tables): Steps<ForeignKey[]> {
     FROM sqlite_master m, pragma_foreign_key_list(m.name) f WHERE m.type = 'table'
       AND (m.name COLLATE NOCASE IN (${names}) OR f."table" COLLATE NOCASE IN (${names})) ORDER BY f.seq`)
   const quoteTable = (name: unknown): string =>
-    shard.dialect.quoted(
+    shard.dialect.quote(
       [...tables.keys()].find((table) => normalizeSql(table) === normalizeSql(name)) ??
         String(name),
     )
@@ -90,7 +90,7 @@ function* readTraits(shard: Shard, table: string, catalog: Catalog): Steps<strin
     )
   // No pragma shows the collation of a column.
   for (const { name } of catalog.get(table) ?? []) {
-    const rows = yield* query(`SELECT ${shard.dialect.quoted(name)} AS value FROM "${table}" WHERE 0
+    const rows = yield* query(`SELECT ${shard.dialect.quote(name)} AS value FROM "${table}" WHERE 0
       UNION VALUES ('a'), ('A'), ('b'), ('b '), ('b  ')`)
     if (rows.length < 5)
       traits.push(`${table}.${name} COLLATE ${rows.length === 4 ? 'NOCASE' : 'RTRIM'}`)
@@ -145,7 +145,7 @@ export const sqliteEngine: Engine = {
   reading: (steps) => steps,
   *writing(shard, { order }, work) {
     const triggers = (yield* readTriggers(order)).filter(({ stays }) => !stays)
-    for (const { name } of triggers) yield* query(`DROP TRIGGER ${shard.dialect.quoted(name)}`)
+    for (const { name } of triggers) yield* query(`DROP TRIGGER ${shard.dialect.quote(name)}`)
     const [setting] = yield* query('SELECT foreign_keys AS enforced FROM pragma_foreign_keys')
     const isEnforced = Number(setting?.enforced) === 1
     if (isEnforced) yield* query('PRAGMA defer_foreign_keys = ON')

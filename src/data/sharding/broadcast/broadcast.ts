@@ -9,18 +9,18 @@ import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { query } from '../../resharding/schema/engine.ts'
-import { notAShard } from '../ownership.ts'
+import { notAShardError } from '../ownership.ts'
 import { runSteps, type Shard, type Steps, shardError } from '../shard.ts'
-import { type ShardSet, shardNamed } from '../shard-map.ts'
+import { getShard, type ShardSet } from '../shard-map.ts'
 import {
+  applySnapshot,
   catchUp,
   findSource,
   hopsMax,
   readCopies,
-  receive,
   replicate,
   type Snapshot,
-  sourceKeepsChanging,
+  unstableSourceError,
 } from './replication.ts'
 import { requireStableKeys, withSettings } from './rows.ts'
 import { readState, writeState } from './state.ts'
@@ -46,7 +46,7 @@ class DryRunFailed extends Error {
   }
 }
 
-export function broadcastPart(set: ShardSet, open: () => Promise<unknown>): BroadcastPart {
+export function createBroadcastPart(set: ShardSet, open: () => Promise<unknown>): BroadcastPart {
   const { node, name } = set
   const task = `broadcast tables of the shards "${name}"`
   let loop: Promise<void> | undefined
@@ -86,7 +86,7 @@ async function commitAtSource<Result>(
 ): Promise<{ source: Shard; result: Result }> {
   for (let hop = 0; hop < hopsMax; hop++) {
     const source = (await findSource(set, signal))?.shard
-    if (source === undefined) throw notAShard([...set.shards.values()][0] as Shard)
+    if (source === undefined) throw notAShardError([...set.shards.values()][0] as Shard)
     let hasBegun = false
     const begin: Work<Result> = (tx) => {
       hasBegun = true
@@ -95,7 +95,7 @@ async function commitAtSource<Result>(
     try {
       const options = { isolation: 'read committed', ...(signal && { signal }) } as const
       const result = await source.database.transaction(
-        (tx) => atSource(set, source, tx, begin, signal),
+        (tx) => runAtSource(set, source, tx, begin, signal),
         options,
       )
       return { source, result }
@@ -105,11 +105,11 @@ async function commitAtSource<Result>(
       if (!(error instanceof NotTheSource)) throw shardError(source.name, error)
     }
   }
-  throw sourceKeepsChanging(set)
+  throw unstableSourceError(set)
 }
 
 /** Like `then`, but stays synchronous if the value is not a promise. */
-function chained<Value, Next>(
+function andThen<Value, Next>(
   value: Value | Promise<Value>,
   next: (value: Value) => Next | Promise<Next>,
 ): Next | Promise<Next> {
@@ -117,7 +117,7 @@ function chained<Value, Next>(
   return isPending ? Promise.resolve(value).then(next) : next(value as Value)
 }
 
-function atSource<Result>(
+function runAtSource<Result>(
   set: ShardSet,
   source: Shard,
   tx: unknown,
@@ -127,16 +127,16 @@ function atSource<Result>(
   const { dialect, database } = source
 
   function* begin(): Steps<Snapshot> {
-    const found = yield* readState(source, true)
-    if (found?.source !== source.name) throw new NotTheSource()
-    const state = { ...found, version: found.version + 1 }
+    const stored = yield* readState(source, true)
+    if (stored?.source !== source.name) throw new NotTheSource()
+    const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
-    return { state, copies: yield* inWork(source, readCopies(set, source, state)) }
+    return { state, copies: yield* readInUserTx(source, readCopies(set, source, state)) }
   }
 
   function* end({ state, copies: before }: Snapshot): Steps<Snapshot> {
     try {
-      const copies = yield* inWork(source, readCopies(set, source, state, set.rowsMax))
+      const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
       for (const [at, copy] of copies.entries())
         yield* requireStableKeys(source, before[at] ?? copy, copy)
       return { state, copies }
@@ -145,18 +145,18 @@ function atSource<Result>(
     }
   }
 
-  function tryEverywhere(snapshot: Snapshot): unknown {
+  function dryRunOnOthers(snapshot: Snapshot): unknown {
     const others = snapshot.state.members.filter((name) => name !== source.name)
-    const targets = others.map((name) => shardNamed(set, name))
+    const targets = others.map((name) => getShard(set, name))
     if (dialect.name === 'sqlite' && !database.allowsAsyncWork)
-      return targets.map((target) => tryAtOnce(target, snapshot))
+      return targets.map((target) => dryRunSync(target, snapshot))
     return Promise.all(targets.map((target) => target.write(dryRun(target, snapshot), signal)))
   }
 
-  return chained(runSteps(dialect, tx, begin()), (before) =>
-    chained(work(tx), (result) => {
+  return andThen(runSteps(dialect, tx, begin()), (before) =>
+    andThen(work(tx), (result) => {
       if (isRefusal(result)) return result
-      return chained(chained(runSteps(dialect, tx, end(before)), tryEverywhere), () => result)
+      return andThen(andThen(runSteps(dialect, tx, end(before)), dryRunOnOthers), () => result)
     }),
   )
 }
@@ -165,7 +165,7 @@ function atSource<Result>(
  * Reads inside the user's transaction, whose settings must not change. On MySQL a failure would leave ours in the session,
  * so it reads without them: a TIMESTAMP in another time zone serves a dry run as well.
  */
-function* inWork<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
+function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
   if (source.dialect.name !== 'postgres') return yield* steps
   yield* query('SAVEPOINT broadcast_read')
   const result = yield* withSettings(source, steps)
@@ -176,7 +176,7 @@ function* inWork<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
 function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
   function* steps(): Steps<void> {
     yield* query('SAVEPOINT broadcast_dry_run')
-    yield* receive(target, snapshot)
+    yield* applySnapshot(target, snapshot)
     if (target.dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
     yield* query('ROLLBACK TO SAVEPOINT broadcast_dry_run')
   }
@@ -184,7 +184,7 @@ function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
 }
 
 /** The SQLite driver runs a whole transaction before it returns its promise. */
-function tryAtOnce(target: Shard, snapshot: Snapshot): void {
+function dryRunSync(target: Shard, snapshot: Snapshot): void {
   let hasPassed = false
   const ended = target.database.transaction((tx) => {
     runSteps(target.dialect, tx, dryRun(target, snapshot))

@@ -7,19 +7,19 @@ import { openMoverShard } from '../../resharding/mover-shards.ts'
 import { readSide, type Side } from '../../resharding/schema/schema.ts'
 import type { Shard, Steps } from '../shard.ts'
 import {
+  getShard,
   openMap,
-  ownersOf,
+  ownerShards,
   type ShardSet,
   type StoredMap,
-  shardNamed,
   writeMap,
 } from '../shard-map.ts'
-import { findSource, type Holder, hopsMax, replicate, sourceKeepsChanging } from './replication.ts'
+import { findSource, type Holder, hopsMax, replicate, unstableSourceError } from './replication.ts'
 import {
+  formatShape,
   hasSameRows,
   readCopy,
   readShape,
-  shapeText,
   type TableCopy,
   withSettings,
   writeCopies,
@@ -75,17 +75,17 @@ export async function requireSuccessor(set: ShardSet, names: readonly string[]):
 export async function requireSameShapes(set: ShardSet, shards: readonly Shard[]): Promise<void> {
   for (const table of set.broadcast) {
     const shapes = await Promise.all(shards.map((shard) => shard.read(readShape(shard, table))))
-    const texts = shapes.map(shapeText)
-    const odd = texts.findIndex((text) => text !== texts[0])
-    if (odd < 0) continue
+    const texts = shapes.map(formatShape)
+    const mismatch = texts.findIndex((text) => text !== texts[0])
+    if (mismatch < 0) continue
     throw new ConfigurationError(
-      `the broadcast table ${table} is ${texts[odd]} in "${shards[odd]?.name}", and ${texts[0]} in "${shards[0]?.name}"; expected the same in all shards`,
+      `the broadcast table ${table} is ${texts[mismatch]} in "${shards[mismatch]?.name}", and ${texts[0]} in "${shards[0]?.name}"; expected the same in all shards`,
     )
   }
 }
 
 /** Returns the rows that all non-empty copies share, or `undefined` if they differ. */
-async function agreedCopy(
+async function findAgreedCopy(
   set: ShardSet,
   members: readonly Shard[],
   table: string,
@@ -102,11 +102,11 @@ async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   const { shard, state } = source
   const added = set.broadcast.filter((table) => !state.tables.includes(table))
   if (added.length === 0) return true
-  const members = state.members.map((name) => shardNamed(set, name))
+  const members = state.members.map((name) => getShard(set, name))
   await requireSameShapes(set, members)
   const copies: TableCopy[] = []
   for (const table of added) {
-    const copy = await agreedCopy(set, members, table)
+    const copy = await findAgreedCopy(set, members, table)
     if (copy !== undefined) copies.push(copy)
     else if ((await shard.read(readState(shard)))?.version !== state.version) return false
     else {
@@ -129,8 +129,8 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
       throw new StoreBusyError(`the shards "${set.name}" cannot add a table during a resharding`)
     const source = await findSource(set)
     if (source === undefined) {
-      const members = ownersOf(set, map).map(({ name }) => name)
-      const shard = shardNamed(set, members[0])
+      const members = ownerShards(set, map).map(({ name }) => name)
+      const shard = getShard(set, members[0])
       await shard.write(lockState(shard, { version: 0, source: shard.name, members, tables: [] }))
     } else if (await adoptTables(set, source)) {
       await prepareSource(await readSequences(set, source.shard))
@@ -139,7 +139,7 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
       await writeMap(set, { ...map, tables }, version)
     }
   }
-  throw sourceKeepsChanging(set)
+  throw unstableSourceError(set)
 }
 
 /**
@@ -165,5 +165,5 @@ export async function setMembers(
     await proveOwnership()
     if (await changeState(holder, { members, source })) return shard
   }
-  throw sourceKeepsChanging(set)
+  throw unstableSourceError(set)
 }

@@ -5,7 +5,7 @@
 import { UnavailableError } from '../../../errors.ts'
 import { findColumns } from '../catalog.ts'
 import type { Shard, Steps } from '../shard.ts'
-import { openMap, ownersOf, type ShardSet, shardNamed } from '../shard-map.ts'
+import { getShard, openMap, ownerShards, type ShardSet } from '../shard-map.ts'
 import { readCopy, type TableCopy, withSettings, writeCopies } from './rows.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
 
@@ -37,9 +37,9 @@ export function* readCopies(
 }
 
 /** Does nothing if the database already has this version. */
-export function* receive(target: Shard, { state, copies }: Snapshot): Steps<void> {
-  const own = yield* lockState(target, { ...state, tables: [] })
-  if (own.version >= state.version) return
+export function* applySnapshot(target: Shard, { state, copies }: Snapshot): Steps<void> {
+  const current = yield* lockState(target, { ...state, tables: [] })
+  if (current.version >= state.version) return
   yield* writeCopies(target, copies)
   yield writeState(target, state)
 }
@@ -50,59 +50,59 @@ export async function replicate(set: ShardSet, from: Shard, signal?: AbortSignal
     const state = yield* readState(from)
     return state && { state, copies: yield* readCopies(set, from, state) }
   }
-  const found = await from.read(withSettings(from, snapshot()), signal)
-  if (found === undefined) return
-  const others = found.state.members.filter((name) => name !== from.name)
+  const latest = await from.read(withSettings(from, snapshot()), signal)
+  if (latest === undefined) return
+  const others = latest.state.members.filter((name) => name !== from.name)
   const results = await Promise.allSettled(
     others.map(async (name) => {
-      const target = shardNamed(set, name)
-      await target.write(withSettings(target, receive(target, found)), signal)
+      const target = getShard(set, name)
+      await target.write(withSettings(target, applySnapshot(target, latest)), signal)
     }),
   )
   for (const result of results) if (result.status === 'rejected') throw result.reason
 }
 
 /** The newest state among the databases that answer. */
-export async function survey(
+export async function pollStates(
   shards: readonly Shard[],
   signal?: AbortSignal,
 ): Promise<{ newest: Holder | undefined; isLevel: boolean; failures: readonly unknown[] }> {
   const results = await Promise.allSettled(
     shards.map(async (shard) => ({ shard, state: await shard.read(readState(shard), signal) })),
   )
-  const answers = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
-  const versionOf = ({ state }: (typeof answers)[number]): number => state?.version ?? -1
-  const [first] = answers.sort((one, other) => versionOf(other) - versionOf(one))
+  const responses = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
+  const versionOf = ({ state }: (typeof responses)[number]): number => state?.version ?? -1
+  const [first] = responses.sort((one, other) => versionOf(other) - versionOf(one))
   return {
     newest: first?.state && { shard: first.shard, state: first.state },
-    isLevel: new Set(answers.map(versionOf)).size <= 1,
+    isLevel: new Set(responses.map(versionOf)).size <= 1,
     failures: results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : [])),
   }
 }
 
 /** Also completes an unfinished handover. Returns `undefined` if no database has a state yet. */
 export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
-  const { newest, failures } = await survey(ownersOf(set, (await openMap(set)).map), signal)
+  const { newest, failures } = await pollStates(ownerShards(set, (await openMap(set)).map), signal)
   if (newest === undefined && failures.length > 0) throw failures[0]
   let holder = newest
   for (let hop = 0; hop < hopsMax; hop++) {
     if (holder === undefined || holder.state.source === holder.shard.name) return holder
-    const shard = shardNamed(set, holder.state.source)
+    const shard = getShard(set, holder.state.source)
     const state = await shard.read(readState(shard), signal)
     if (state !== undefined && state.version >= holder.state.version) holder = { shard, state }
     else await replicate(set, holder.shard, signal)
   }
-  throw sourceKeepsChanging(set)
+  throw unstableSourceError(set)
 }
 
-export const sourceKeepsChanging = ({ name }: ShardSet): Error =>
+export const unstableSourceError = ({ name }: ShardSet): Error =>
   new UnavailableError(`the source of the broadcast tables of "${name}" keeps changing`)
 
 /** Completes a copy that was interrupted. */
 export async function catchUp(set: ShardSet, signal: AbortSignal): Promise<void> {
   const source = await findSource(set, signal)
-  const members = source?.state.members.map((name) => shardNamed(set, name)) ?? []
-  const { newest, isLevel, failures } = await survey(members, signal)
+  const members = source?.state.members.map((name) => getShard(set, name)) ?? []
+  const { newest, isLevel, failures } = await pollStates(members, signal)
   if (newest !== undefined && !isLevel) await replicate(set, newest.shard, signal)
   if (failures.length > 0) throw failures[0]
 }

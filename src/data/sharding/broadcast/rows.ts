@@ -46,7 +46,7 @@ export function* readShape(shard: Shard, table: string): Steps<Omit<TableCopy, '
   )
 }
 
-export const shapeText = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): string =>
+export const formatShape = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): string =>
   `(${fields.map(({ name, type }) => `${name} ${type}`).join(', ')}, PRIMARY KEY (${primaryKey}))`
 
 /** @throws {LimitExceededError} */
@@ -56,17 +56,17 @@ export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<
   const { fields, primaryKey } = shape
   const literals = fields.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)
   const limit = rowsMax === undefined ? '' : ` LIMIT ${rowsMax + 1}`
-  const found = yield* query(`SELECT ${literals} FROM ${dialect.quoted(table)}${limit}`)
-  if (rowsMax !== undefined && found.length > rowsMax) {
+  const selected = yield* query(`SELECT ${literals} FROM ${dialect.quote(table)}${limit}`)
+  if (rowsMax !== undefined && selected.length > rowsMax) {
     throw new LimitExceededError(
       `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
     )
   }
   const rows = new Map<string, readonly string[]>()
-  for (const row of found) {
+  for (const row of selected) {
     const parts = fields.map((_, at) => textOf(row[`part_${at}`]))
     const equal = fields.flatMap(({ name }, at) =>
-      primaryKey.includes(name) ? [`${dialect.quoted(name)} = ${parts[at]}`] : [],
+      primaryKey.includes(name) ? [`${dialect.quote(name)} = ${parts[at]}`] : [],
     )
     rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts)
   }
@@ -86,9 +86,9 @@ export function withSettings<Result>({ dialect }: Shard, steps: Steps<Result>): 
   return engines[dialect.name].reading(enforced())
 }
 
-function changesOf({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
+function diffRows({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
   const { fields, primaryKey } = wanted
-  const table = dialect.quoted(wanted.table)
+  const table = dialect.quote(wanted.table)
   const insert = (tuples: readonly string[]) => insertSql(dialect, { table, fields }, tuples)
   const added = [...wanted.rows].flatMap(([id, row]) => (present.rows.has(id) ? [] : [row.join()]))
   const inserts: Change[] = []
@@ -107,7 +107,7 @@ function changesOf({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
     // MySQL fills a column with ON UPDATE that the statement does not set.
     const assigned = fields.flatMap(({ name }, at) =>
       after[at] !== before[at] || (dialect.name === 'mysql' && !primaryKey.includes(name))
-        ? [`${dialect.quoted(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`]
+        ? [`${dialect.quote(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`]
         : [],
     )
     const verb = dialect.name === 'sqlite' ? 'UPDATE OR ABORT' : 'UPDATE'
@@ -163,24 +163,24 @@ export function* requireStableKeys(
   const hasMore = (one: TableCopy, other: TableCopy): boolean =>
     [...one.rows.keys()].some((id) => !other.rows.has(id))
   if (!hasMore(before, after) || !hasMore(after, before)) return
-  const [found] = (yield source.sql(cascadesTo[source.dialect.name], after.table)).rows
-  if (found === undefined) return
+  const [cascade] = (yield source.sql(cascadesTo[source.dialect.name], after.table)).rows
+  if (cascade === undefined) return
   throw new InvalidArgumentError(
-    `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(found.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
+    `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(cascade.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
   )
 }
 
 /** @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written. */
 export function* writeCopies(shard: Shard, copies: readonly TableCopy[]): Steps<void> {
-  const changed: ({ wanted: TableCopy } & ReturnType<typeof changesOf>)[] = []
+  const changed: ({ wanted: TableCopy } & ReturnType<typeof diffRows>)[] = []
   for (const wanted of copies) {
     const present = yield* readCopy(shard, wanted.table)
-    if (shapeText(present) !== shapeText(wanted)) {
+    if (formatShape(present) !== formatShape(wanted)) {
       throw new ConfigurationError(
-        `the broadcast table ${wanted.table} in "${shard.name}" is ${shapeText(present)}; expected ${shapeText(wanted)}`,
+        `the broadcast table ${wanted.table} in "${shard.name}" is ${formatShape(present)}; expected ${formatShape(wanted)}`,
       )
     }
-    changed.push({ wanted, ...changesOf(shard, present, wanted) })
+    changed.push({ wanted, ...diffRows(shard, present, wanted) })
   }
   // Deletions come last, so that they do not cascade to rows that are about to refer to something else.
   const changes = (['inserts', 'updates', 'deletes'] as const).flatMap((kind) =>

@@ -16,7 +16,8 @@ export interface BroadcastState {
 }
 
 const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
-const listsOf = ({ members, tables }: BroadcastState): string => JSON.stringify({ members, tables })
+const encodeLists = ({ members, tables }: BroadcastState): string =>
+  JSON.stringify({ members, tables })
 
 export function* readState(shard: Shard, isLocking = false): Steps<BroadcastState | undefined> {
   const lock = isLocking && shard.dialect.name !== 'sqlite' ? ' FOR UPDATE' : ''
@@ -31,23 +32,23 @@ export function* readState(shard: Shard, isLocking = false): Steps<BroadcastStat
  * Locks the state of this database.
  * @param initial is stored if it has none.
  */
-export function* lockState(shard: Shard, first: BroadcastState): Steps<BroadcastState> {
-  const found = yield* readState(shard, true)
-  if (found !== undefined) return found
+export function* lockState(shard: Shard, initial: BroadcastState): Steps<BroadcastState> {
+  const existing = yield* readState(shard, true)
+  if (existing !== undefined) return existing
   const into = "holdfast_shard (scope, name, placement, version, scanned) VALUES (?, ?, '', 0, ?)"
   // INSERT IGNORE takes a shared lock on an existing row, and two holders of it would deadlock in the read below.
   const insert =
     shard.dialect.name === 'mysql'
       ? `INSERT INTO ${into} ON DUPLICATE KEY UPDATE version = version`
       : shard.dialect.insertMissing(into)
-  yield shard.sql(insert, scopeOf(shard), first.source, listsOf(first))
-  return (yield* readState(shard, true)) ?? first
+  yield shard.sql(insert, scopeOf(shard), initial.source, encodeLists(initial))
+  return (yield* readState(shard, true)) ?? initial
 }
 
 export const writeState = (shard: Shard, state: BroadcastState): Statement =>
   shard.sql(
     `UPDATE holdfast_shard SET version = ${state.version}, name = ?, scanned = ? WHERE scope = ?`,
     state.source,
-    listsOf(state),
+    encodeLists(state),
     scopeOf(shard),
   )

@@ -11,7 +11,7 @@ export interface Builder {
   /** Builds the user's query, executes it, and passes the rows through the query's plugins. */
   run(
     build: (tables: never) => unknown,
-    answer: (tree: K.OperationNode) => Promise<readonly Row[]>,
+    execute: (tree: K.OperationNode) => Promise<readonly Row[]>,
   ): Promise<readonly Row[]>
   compile(query: K.SelectQueryNode): Statement
 }
@@ -36,24 +36,24 @@ export async function loadBuilder(dialect: SqlDialect): Promise<Builder> {
   const kysely = await loading
   const family = ({ postgres: 'Postgres', mysql: 'Mysql', sqlite: 'Sqlite' } as const)[dialect]
   const compiler = new kysely[`${family}QueryCompiler`]()
-  const refused = (what: string): Error =>
+  const buildError = (what: string): Error =>
     new InvalidArgumentError(
       `build ${what}; expected it to return a query of Kysely, without execute()`,
     )
   /** Set while a query is compiled only for its tree, or for these rows to go through its plugins. */
-  let handed: { readonly rows: readonly Row[] } | undefined
-  const handedFor = new WeakMap<object, typeof handed>()
+  let injected: { readonly rows: readonly Row[] } | undefined
+  const injectedFor = new WeakMap<object, typeof injected>()
   const compileQuery: K.QueryCompiler['compileQuery'] = (query, queryId) => {
-    if (handed === undefined) return compiler.compileQuery(query, queryId)
+    if (injected === undefined) return compiler.compileQuery(query, queryId)
     const compiled = { query, queryId, sql: '', parameters: [] }
-    handedFor.set(compiled, handed)
+    injectedFor.set(compiled, injected)
     return compiled
   }
   const connection = {
     executeQuery: async (compiled: object) =>
-      handedFor.get(compiled) ?? Promise.reject(refused('ran its query')),
+      injectedFor.get(compiled) ?? Promise.reject(buildError('ran its query')),
     streamQuery() {
-      throw refused('ran its query')
+      throw buildError('ran its query')
     },
   }
   const acquireConnection = async () => connection
@@ -67,28 +67,28 @@ export async function loadBuilder(dialect: SqlDialect): Promise<Builder> {
   })
 
   /** Kysely compiles before its first `await`. */
-  function handing<Result>(rows: readonly Row[], call: () => Result): Result {
-    handed = { rows }
+  function withInjectedRows<Result>(rows: readonly Row[], call: () => Result): Result {
+    injected = { rows }
     try {
       return call()
     } finally {
-      handed = undefined
+      injected = undefined
     }
   }
 
   return {
-    async run(build, answer) {
+    async run(build, execute) {
       const built = build(tables as never)
       if (!kysely.isOperationNodeSource(built)) {
         // It is refused below, whatever becomes of it.
         if (built instanceof Promise) built.catch(() => {})
-        throw refused(`returned ${shownValue(built)}`)
+        throw buildError(`returned ${shownValue(built)}`)
       }
-      if (!isSelect(built)) return answer(built.toOperationNode())
-      const compiled = handing([], () => built.compile())
-      const rows = await answer(compiled.query)
+      if (!isSelect(built)) return execute(built.toOperationNode())
+      const compiled = withInjectedRows([], () => built.compile())
+      const rows = await execute(compiled.query)
       // A query of another Kysely would run on that one's connection.
-      return handedFor.has(compiled) ? handing(rows, () => built.execute()) : rows
+      return injectedFor.has(compiled) ? withInjectedRows(rows, () => built.execute()) : rows
     },
     compile(query) {
       const { sql, parameters } = compiler.compileQuery(query, { queryId: '' })

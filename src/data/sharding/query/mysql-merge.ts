@@ -4,16 +4,16 @@
  * and the value is taken as the user's client parsed it from the shard.
  */
 import type { SelectQueryNode } from 'kysely'
-import { type Answer, type Row, tupleOf } from '../dialects.ts'
-import { type MergeColumns, rankOf } from '../mariadb-literals.ts'
-import type { Resolved, ResolvedQuery } from './names.ts'
-import { type Final, type OtherClauses, select } from './select.ts'
-import { contains, fingerprint, is, isAggregate, type Node, raw, rewritten } from './tree.ts'
+import { formatTuple, type QueryResult, type Row } from '../dialects.ts'
+import { type MergeColumns, rankColumn } from '../mariadb-literals.ts'
+import type { ResolvedClauses, ResolvedQuery } from './names.ts'
+import { type FinalQuery, type OtherClauses, select } from './select.ts'
+import { contains, fingerprint, is, isAggregate, type Node, raw, rewrite } from './tree.ts'
 
 export interface MergePlan {
   readonly resolved: ResolvedQuery
   /** The clauses of the final query, over the names of the partial columns. */
-  readonly final: Resolved
+  readonly final: ResolvedClauses
   readonly regroups: boolean
   readonly isDistinct: boolean
   readonly isJoined: boolean
@@ -21,7 +21,7 @@ export interface MergePlan {
 
 export interface MysqlMerge {
   readonly columns: MergeColumns
-  final(answers: readonly Answer[], shape: SelectQueryNode, page: OtherClauses): Final
+  final(results: readonly QueryResult[], shape: SelectQueryNode, page: OtherClauses): FinalQuery
 }
 
 interface PartialColumns {
@@ -40,7 +40,7 @@ const inexactTypes = /^(float|enum|set)\b/
 /** Adding 0 to one of these is an error. */
 const notNumbers = /^(uuid|inet|geom|point|linestring|polygon|multi|vector)/
 
-function sourceOf(node: Node, plan: MergePlan, columns: PartialColumns): Source | undefined {
+function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Source | undefined {
   const { regroups, resolved, isDistinct } = plan
   if (!regroups) {
     // A server runs DISTINCT over one table as a GROUP BY, and then sends a BIT as a number.
@@ -64,9 +64,9 @@ function sourceOf(node: Node, plan: MergePlan, columns: PartialColumns): Source 
 }
 
 /** May add partial columns. */
-export function mysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge {
+export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge {
   const { resolved, final, isDistinct } = plan
-  const sources = resolved.outputs.map(({ node }) => sourceOf(node, plan, columns))
+  const sources = resolved.outputs.map(({ node }) => findSource(node, plan, columns))
   const outputs = final.outputs.map(({ name, node }, at) => ({
     name,
     node: sources[at]?.row ?? node,
@@ -84,7 +84,7 @@ export function mysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge
   )
   // Of two outputs with one name, the last one counts.
   const parsed = picked.filter(
-    ({ name, at }) => outputs.findLastIndex((one) => one.name === name) === at,
+    ({ name, at }) => outputs.findLastIndex((output) => output.name === name) === at,
   )
   const names = literals.map(columns.name)
   return {
@@ -93,17 +93,17 @@ export function mysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge
       inexact: inexact.map(columns.name),
       parsed,
     },
-    final(answers, shape, page) {
-      const from = gathered(answers, shape, names)
-      const order = rankedOrder(plan, answers[0]?.merge?.ranked ?? [])
+    final(results, shape, page) {
+      const from = gatherRows(results, shape, names)
+      const order = rankedOrder(plan, results[0]?.merge?.ranked ?? [])
       const clauses = { ...final, outputs, order, having: aggregatedHaving(final) }
-      const values = answers.flatMap(({ merge }) => merge?.parsed ?? [])
+      const values = results.flatMap(({ merge }) => merge?.parsed ?? [])
       function withValues(row: Row): Row {
-        const own = parsed.map(({ name }, at) => [
+        const entries = parsed.map(({ name }, at) => [
           name,
           row[name] === null ? null : values[Number(String(row[name]))]?.[at],
         ])
-        return { ...row, ...Object.fromEntries(own) }
+        return { ...row, ...Object.fromEntries(entries) }
       }
       return {
         query: isDistinct
@@ -115,30 +115,30 @@ export function mysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge
   }
 }
 
-function gathered(
-  answers: readonly Answer[],
+function gatherRows(
+  results: readonly QueryResult[],
   shape: SelectQueryNode,
   names: readonly string[],
 ): SelectQueryNode['from'] {
-  const { ranked = [], integers = {} } = answers[0]?.merge ?? {}
+  const { ranked = [], integers = {} } = results[0]?.merge ?? {}
   const columns = [
     `0 as ${rowNumber}`,
     ...names.map((name) =>
       integers[name] ? `cast(${name} as ${integers[name]}) as ${name}` : name,
     ),
-    ...ranked.map((name) => `0 as ${rankOf(name)}`),
+    ...ranked.map((name) => `0 as ${rankColumn(name)}`),
   ]
   // MySQL needs the keyword, and MariaDB, which rejects it, skips the comment.
-  const tuples = answers
+  const tuples = results
     .flatMap(({ rows }) => rows)
-    .map((row, at) => `/*!80000 row */${tupleOf({ [rowNumber]: at, ...row })}`)
+    .map((row, at) => `/*!80000 row */${formatTuple({ [rowNumber]: at, ...row })}`)
   const values = tuples.length > 0 ? `union all values ${tuples}` : ''
   const union = raw`(select ${columns.join()} from ${shape} as shape ${values}) as gathered`
   return { kind: 'FromNode', froms: [union] }
 }
 
 /** MySQL does not always find a grouped column in HAVING that is not selected. */
-function aggregatedHaving({ groups, having }: Resolved): Node | undefined {
+function aggregatedHaving({ groups, having }: ResolvedClauses): Node | undefined {
   const grouped = new Set(groups.map(fingerprint))
   const replace = (node: Node): Node | undefined => {
     if (!is(node, 'RawNode')) return undefined
@@ -146,22 +146,28 @@ function aggregatedHaving({ groups, having }: Resolved): Node | undefined {
     // Parentheses around what an alias stands for. All other raw SQL here is an aggregate.
     return node.sqlFragments.join('') === '()' ? undefined : node
   }
-  return having && rewritten(having, replace)
+  return having && rewrite(having, replace)
 }
 
 /** An ENUM or a SET sorts by its position in the definition. */
-function rankedOrder({ final, regroups }: MergePlan, ranked: readonly string[]): Resolved['order'] {
+function rankedOrder(
+  { final, regroups }: MergePlan,
+  ranked: readonly string[],
+): ResolvedClauses['order'] {
   return final.order.map((item) => {
     const column = ranked.find((name) => fingerprint(raw`${name}`) === fingerprint(item.orderBy))
     if (column === undefined || item.collation) return item
-    return { ...item, orderBy: regroups ? raw`min(${rankOf(column)})` : raw`${rankOf(column)}` }
+    return {
+      ...item,
+      orderBy: regroups ? raw`min(${rankColumn(column)})` : raw`${rankColumn(column)}`,
+    }
   })
 }
 
 /** Row numbers differ where values are equal, so this groups by the values. */
 function distinctRows(
-  clauses: Resolved,
-  values: Resolved['outputs'],
+  clauses: ResolvedClauses,
+  values: ResolvedClauses['outputs'],
   sources: readonly (Source | undefined)[],
   { from, ...page }: OtherClauses,
 ): SelectQueryNode {

@@ -11,11 +11,11 @@ import type { Router } from '../router.ts'
 import { canonicalKey } from '../shard-key.ts'
 import { type TableShards, tableIndex } from '../table-shards.ts'
 import type { QueryCatalog } from './names.ts'
-import { equates, keysOf, type Route, type Source } from './route.ts'
+import { equates, findKeys, type Route, type Source } from './route.ts'
 import { identifier, type Node, raw, reference } from './tree.ts'
 
 /** A source with table shards. Its `keys` are the table key. */
-interface Pruned extends Source {
+interface PrunedSource extends Source {
   /** Its position among the sources. */
   readonly at: number
   readonly shardKey: readonly string[]
@@ -45,34 +45,34 @@ const unchanged: PhysicalPlan = {
   keepsKeysTogether: true,
 }
 
-export function physicalPlan(route: Route, router: Router, isPostgres: boolean): PhysicalPlan {
+export function planPhysical(route: Route, router: Router, isPostgres: boolean): PhysicalPlan {
   const pruned = route.sources.flatMap((source, at) => {
     const shards = router.set.tableShards.get(source.table)
     if (shards === undefined) return []
-    const own = { ...source, keys: shards.keys, shardKey: source.keys }
-    return [{ ...own, at, shards, indexes: indexesOf(route, own, shards, router) }]
+    const keyed = { ...source, keys: shards.keys, shardKey: source.keys }
+    return [{ ...keyed, at, shards, indexes: pruneTables(route, keyed, shards, router) }]
   })
   if (pruned.length === 0) return unchanged
   const union: PhysicalPlan['union'] = (catalog) => (query) =>
-    pruned.reduce((made, source) => withTable(made, source, unionOf(source, catalog)), query)
+    pruned.reduce((result, source) => withTable(result, source, unionOf(source, catalog)), query)
   const hasUnion = pruned.some(({ indexes }) => indexes.length > 1)
   return {
     hasUnion,
     union,
-    branches: isPostgres || !hasUnion ? undefined : branchesOf(route, pruned),
+    branches: isPostgres || !hasUnion ? undefined : planBranches(route, pruned),
     keepsKeysTogether: pruned.every(
       (source) =>
         source.shards.inShardKey !== undefined &&
-        (!isOuter(route.query, source) || boundTo(route, source, pruned) !== undefined),
+        (!isOuter(route.query, source) || findBoundSource(route, source, pruned) !== undefined),
     ),
   }
 }
 
-function indexesOf(route: Route, source: Source, shards: TableShards, router: Router): number[] {
+function pruneTables(route: Route, source: Source, shards: TableShards, router: Router): number[] {
   const { inShardKey, names, table } = shards
   const keys =
     (inShardKey && route.keys?.map((key) => inShardKey.map((at) => key[at]))) ??
-    keysOf(route.query, [source])
+    findKeys(route.query, [source])
   if (keys === undefined) return [...names.keys()]
   const kinds = router.tableKinds.get(table) ?? []
   try {
@@ -85,13 +85,17 @@ function indexesOf(route: Route, source: Source, shards: TableShards, router: Ro
   }
 }
 
-const joinOf = (query: SelectQueryNode, { at }: Pruned): JoinNode | undefined =>
+const joinOf = (query: SelectQueryNode, { at }: PrunedSource): JoinNode | undefined =>
   query.joins?.[at - 1]
-const isOuter = (query: SelectQueryNode, source: Pruned): boolean =>
+const isOuter = (query: SelectQueryNode, source: PrunedSource): boolean =>
   joinOf(query, source)?.joinType === 'LeftJoin'
 
 /** An earlier source whose rows join only those in the table of the same index. */
-function boundTo({ query }: Route, source: Pruned, all: readonly Pruned[]): Pruned | undefined {
+function findBoundSource(
+  { query }: Route,
+  source: PrunedSource,
+  all: readonly PrunedSource[],
+): PrunedSource | undefined {
   const { by, names, keys, inShardKey } = source.shards
   const on = joinOf(query, source)?.on?.on
   return all.find(
@@ -105,11 +109,11 @@ function boundTo({ query }: Route, source: Pruned, all: readonly Pruned[]): Prun
   )
 }
 
-function branchesOf(route: Route, pruned: readonly Pruned[]): Rewrite[] | undefined {
-  let choices: ReadonlyMap<Pruned, number>[] = [new Map()]
-  const free = new Set<Pruned>()
+function planBranches(route: Route, pruned: readonly PrunedSource[]): Rewrite[] | undefined {
+  let choices: ReadonlyMap<PrunedSource, number>[] = [new Map()]
+  const free = new Set<PrunedSource>()
   for (const source of pruned) {
-    const bound = boundTo(route, source, pruned)
+    const bound = findBoundSource(route, source, pruned)
     if (bound === undefined) free.add(source)
     choices = choices.flatMap((choice) =>
       source.indexes
@@ -119,26 +123,30 @@ function branchesOf(route: Route, pruned: readonly Pruned[]): Rewrite[] | undefi
     if (choices.length === 0 || choices.length > branchesMax) return undefined
   }
   return choices.map((choice) => (query) => {
-    let made = query
+    let result = query
     for (const [source, index] of choice) {
-      made = withTable(made, source, aliased(source, index))
-      if (free.has(source) && isOuter(query, source)) made = unmatchedOnce(made, source, index)
+      result = withTable(result, source, aliasTable(source, index))
+      if (free.has(source) && isOuter(query, source)) result = unmatchedOnce(result, source, index)
     }
-    return made
+    return result
   })
 }
 
 /** In a left join, only the first branch keeps rows without a match, and only those that match in no other table. */
-function unmatchedOnce(query: SelectQueryNode, source: Pruned, index: number): SelectQueryNode {
+function unmatchedOnce(
+  query: SelectQueryNode,
+  source: PrunedSource,
+  index: number,
+): SelectQueryNode {
   const [first, ...others] = source.indexes
   if (others.length === 0) return query
   const isMatched = raw`${reference(source.alias, source.shardKey[0] ?? '')} is not null`
   if (index !== first) return andWhere(query, isMatched)
   const on = joinOf(query, source)?.on?.on ?? '1 = 1'
   const absent = others.map(
-    (other) => raw`not exists (select 1 from ${aliased(source, other)} where ${on})`,
+    (other) => raw`not exists (select 1 from ${aliasTable(source, other)} where ${on})`,
   )
-  return andWhere(query, raw`${isMatched} or ${separated(absent, ' and ')}`)
+  return andWhere(query, raw`${isMatched} or ${joinNodes(absent, ' and ')}`)
 }
 
 export function andWhere(query: SelectQueryNode, condition: Node): SelectQueryNode {
@@ -146,25 +154,25 @@ export function andWhere(query: SelectQueryNode, condition: Node): SelectQueryNo
   return { ...query, where: { kind: 'WhereNode', where } }
 }
 
-export const separated = (nodes: readonly Node[], separator: string): Node =>
+export const joinNodes = (nodes: readonly Node[], separator: string): Node =>
   raw(['', ...nodes.slice(1).map(() => separator), ''], ...nodes)
 
-const aliased = ({ alias, shards }: Pruned, index: number): Node =>
+const aliasTable = ({ alias, shards }: PrunedSource, index: number): Node =>
   raw`${identifier(shards.names[index] ?? '')} as ${identifier(alias)}`
 
 /** A union matches columns by position, and tables that were altered one by one can differ in that. So it names them. */
-function unionOf(source: Pruned, catalog: QueryCatalog | undefined): Node {
+function unionOf(source: PrunedSource, catalog: QueryCatalog | undefined): Node {
   const { table, alias, indexes } = source
-  if (indexes.length === 1) return aliased(source, indexes[0] as number)
+  if (indexes.length === 1) return aliasTable(source, indexes[0] as number)
   const columns = (catalog?.tables.get(table) ?? [])
     .filter(({ name }) => !catalog?.invisible.has(`${table}.${name}`))
     .map(({ name }) => reference(alias, name))
-  const list = separated(columns, ', ')
-  const selects = indexes.map((index) => raw`select ${list} from ${aliased(source, index)}`)
-  return raw`(${separated(selects, ' union all ')}) as ${identifier(alias)}`
+  const list = joinNodes(columns, ', ')
+  const selects = indexes.map((index) => raw`select ${list} from ${aliasTable(source, index)}`)
+  return raw`(${joinNodes(selects, ' union all ')}) as ${identifier(alias)}`
 }
 
-function withTable(query: SelectQueryNode, source: Pruned, table: Node): SelectQueryNode {
+function withTable(query: SelectQueryNode, source: PrunedSource, table: Node): SelectQueryNode {
   if (source.at === 0) return { ...query, from: { kind: 'FromNode', froms: [table] } }
   const joins = (query.joins ?? []).map((join, at) =>
     at === source.at - 1 ? { ...join, table } : join,

@@ -9,7 +9,7 @@ import type { QueryCatalog } from './names.ts'
 import type { Route } from './route.ts'
 
 /** The catalog without the columns that a table of the route lacks in one of these shards. */
-export async function commonCatalog(
+export async function readCommonCatalog(
   shards: readonly Shard[],
   definition: Definition,
   { sources }: Route,
@@ -20,10 +20,12 @@ export async function commonCatalog(
   const tables = new Map(catalog.tables)
   for (const { table } of sources) {
     const names = definition.tableShards.get(table)?.names ?? [table]
-    const found = await Promise.all(
+    const perShard = await Promise.all(
       shards.map((shard) => shard.read(readCommonColumns(shard, names), signal)),
     )
-    const common = tables.get(table)?.filter(({ name }) => found.every((all) => all.includes(name)))
+    const common = tables
+      .get(table)
+      ?.filter(({ name }) => perShard.every((all) => all.includes(name)))
     // No common column means that a table is missing, which the database reports best.
     if (common?.length) tables.set(table, common)
   }

@@ -43,16 +43,16 @@ function isUnroutable(node: Node, parent: object): boolean {
 }
 
 /** @throws {InvalidArgumentError} */
-export function routeOf(query: Node, tables: Tables): Route {
+export function routeQuery(query: Node, tables: Tables): Route {
   if (!is(query, 'SelectQueryNode')) throw unsupported('a write', elsewhere)
-  const found = findBelow(query, isUnroutable)
-  if (found !== undefined) throw unsupported(`${unroutable.get(found.kind)}`, elsewhere)
+  const offending = findBelow(query, isUnroutable)
+  if (offending !== undefined) throw unsupported(`${unroutable.get(offending.kind)}`, elsewhere)
   if (query.endModifiers?.length) throw unsupported('a locking clause', elsewhere)
   const froms = query.from?.froms ?? []
   if (froms.length !== 1) throw unsupported(`${froms.length} tables after FROM`, 'one, and joins')
-  const sources: [Source, ...Source[]] = [sourceOf(froms[0] as Node, tables)]
+  const sources: [Source, ...Source[]] = [resolveSource(froms[0] as Node, tables)]
   for (const { joinType, table, on } of query.joins ?? []) {
-    const joined = sourceOf(table, tables)
+    const joined = resolveSource(table, tables)
     const sharded = sources.filter(isSharded)
     const isColocated =
       sharded.length === 0 || joined.keys.every((_, at) => equates(on?.on, [joined], sharded, at))
@@ -65,16 +65,16 @@ export function routeOf(query: Node, tables: Tables): Route {
     sources.push(joined)
   }
   const sharded = sources.filter(isSharded)
-  return { query, sources, anchor: sharded[0], keys: keysOf(query, sharded) }
+  return { query, sources, anchor: sharded[0], keys: findKeys(query, sharded) }
 }
 
 const isSharded = ({ keys }: Source): boolean => keys.length > 0
 
 /** Returns a superset of the keys that these sources have in the query's rows, or `undefined` if any key is possible. */
-export function keysOf(query: SelectQueryNode, sources: Source[]): Route['keys'] {
+export function findKeys(query: SelectQueryNode, sources: Source[]): Route['keys'] {
   let keys: (readonly unknown[])[] = [[]]
   for (const at of sources[0]?.keys.keys() ?? []) {
-    const values = valuesOf(query.where?.where, sources, at)
+    const values = findValues(query.where?.where, sources, at)
     if (!values || values.length * keys.length > keysMax) return undefined
     const shorter = keys
     keys = []
@@ -83,7 +83,7 @@ export function keysOf(query: SelectQueryNode, sources: Source[]): Route['keys']
   return keys
 }
 
-function sourceOf(node: Node, tables: Tables): Source {
+function resolveSource(node: Node, tables: Tables): Source {
   const named = is(node, 'AliasNode') ? node.node : node
   if (!is(named, 'TableNode') || named.table.schema !== undefined) {
     throw unsupported('a schema or an expression as its source', 'the name of a table')
@@ -120,15 +120,15 @@ export function equates(
 }
 
 /** Returns a superset of the values that this key column can have where the condition holds, or `undefined` if any is possible. */
-function valuesOf(
+function findValues(
   node: Node | undefined,
   sources: Source[],
   at: number,
 ): readonly unknown[] | undefined {
-  if (is(node, 'ParensNode')) return valuesOf(node.node, sources, at)
+  if (is(node, 'ParensNode')) return findValues(node.node, sources, at)
   if (is(node, 'AndNode') || is(node, 'OrNode')) {
-    const left = valuesOf(node.left, sources, at)
-    const right = valuesOf(node.right, sources, at)
+    const left = findValues(node.left, sources, at)
+    const right = findValues(node.right, sources, at)
     if (is(node, 'OrNode')) return left && right && [...left, ...right]
     return left && right && right.length < left.length ? right : (left ?? right)
   }

@@ -5,20 +5,20 @@
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
-import type { Answer, Row, Statement } from '../dialects.ts'
-import { headOf } from '../ownership.ts'
-import type { Router, View } from '../router.ts'
+import type { QueryResult, Row, Statement } from '../dialects.ts'
+import { selectHead } from '../ownership.ts'
+import type { Router, ShardView } from '../router.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { canonicalKey } from '../shard-key.ts'
 import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
 import { type QueryCatalog, resolveNames } from './names.ts'
-import { andWhere, type PhysicalPlan, physicalPlan, type Rewrite } from './physical.ts'
-import { commonCatalog, hasSameColumns, readQueryCatalog } from './query-catalog.ts'
-import { type Route, routeOf } from './route.ts'
+import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physical.ts'
+import { hasSameColumns, readCommonCatalog, readQueryCatalog } from './query-catalog.ts'
+import { type Route, routeQuery } from './route.ts'
 import { type Split, splitQuery } from './split.ts'
 import { type Node, raw } from './tree.ts'
-import { unmatchedRows } from './unmatched.ts'
+import { planUnmatched } from './unmatched.ts'
 
 export type Query = (
   build: (tables: never) => unknown,
@@ -37,7 +37,7 @@ interface Attempt {
 /** A new column shows in `selectAll()` after at most so long. */
 const catalogFreshMs = 1_000
 
-export function scatterGather(router: Router, builder: Builder): Query {
+export function createScatterGather(router: Router, builder: Builder): Query {
   const { name, logicalTables, broadcast, shards, rowsMax, timeoutMs, node } = router.set
   const tables = new Map([...logicalTables, ...broadcast.map((table) => [table, []] as const)])
   const isPostgres = [...shards.values()][0]?.dialect.name === 'postgres'
@@ -45,7 +45,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
   const bucketOf = (key: unknown): number => router.bucketOf(canonicalKey(key, router.kinds))
   let cached: { readonly catalog: QueryCatalog; readonly untilMs: number } | undefined
 
-  async function catalogOf(shard: Shard, attempt: Attempt): Promise<QueryCatalog> {
+  async function getCatalog(shard: Shard, attempt: Attempt): Promise<QueryCatalog> {
     attempt.catalog ??=
       cached !== undefined && clock.monotonicMs() < cached.untilMs
         ? cached.catalog
@@ -59,49 +59,49 @@ export function scatterGather(router: Router, builder: Builder): Query {
   }
 
   /** Runs the queries in one snapshot. Returns `undefined` if the view was stale. */
-  async function ask(
-    view: View,
+  async function queryShard(
+    view: ShardView,
     queries: readonly SelectQueryNode[],
     { signal, isRepeat }: Attempt,
     columns?: Split['columns'],
-  ): Promise<readonly Answer[] | undefined> {
+  ): Promise<readonly QueryResult[] | undefined> {
     const statements = queries.map((query) => ({ ...builder.compile(query), ...columns }))
     // A snapshot costs more, but lets a query end that takes longer than the time between two moves.
     if (isRepeat || statements.length > 1)
-      return view.shard.read(atVersion(view, statements, rowsMax), signal)
-    const answer = [await view.shard.run(statements[0] as Statement, signal)]
+      return view.shard.read(runAtVersion(view, statements, rowsMax), signal)
+    const results = [await view.shard.run(statements[0] as Statement, signal)]
     const confirmed = router.confirm(view)
-    return confirmed === true || (await confirmed) ? answer : undefined
+    return confirmed === true || (await confirmed) ? results : undefined
   }
 
   /** Returns the results of each view, or `undefined` if one was stale. */
-  async function askAll(
-    views: readonly View[],
-    queriesFor: (view: View, at: number) => readonly SelectQueryNode[],
+  async function queryShards(
+    views: readonly ShardView[],
+    queriesFor: (view: ShardView, at: number) => readonly SelectQueryNode[],
     attempt: Attempt,
     columns?: Split['columns'],
-  ): Promise<(readonly Answer[])[] | undefined> {
+  ): Promise<(readonly QueryResult[])[] | undefined> {
     const all = await Promise.all(
-      views.map((view, at) => ask(view, queriesFor(view, at), attempt, columns)),
+      views.map((view, at) => queryShard(view, queriesFor(view, at), attempt, columns)),
     )
-    if (!all.every((answers) => answers !== undefined)) return undefined
-    if (all.every((answers) => rowCount(answers) <= rowsMax)) return all
+    if (!all.every((results) => results !== undefined)) return undefined
+    if (all.every((results) => rowCount(results) <= rowsMax)) return all
     throw new LimitExceededError(
       `a shard of "${name}" has more than ${rowsMax} rows or groups to merge; narrow the query, or raise rowsMax`,
     )
   }
 
   async function gather(
-    views: readonly View[],
+    views: readonly ShardView[],
     branches: readonly Rewrite[],
     attempt: Attempt,
   ): Promise<readonly Row[] | undefined> {
     const { route, plan, signal } = attempt
     const { shard } = views[
       Math.floor(node.runtime.random.fraction('shards') * views.length)
-    ] as View
+    ] as ShardView
     const { dialect } = shard
-    const catalog = await catalogOf(shard, attempt)
+    const catalog = await getCatalog(shard, attempt)
     const outer = route.keys?.length || views.length === 1 ? undefined : outerAnchor(route)
     const split = splitQuery(
       { ...route, query: (branches[0] as Rewrite)(route.query) },
@@ -113,41 +113,42 @@ export function scatterGather(router: Router, builder: Builder): Query {
     )
     let assigned: readonly Rewrite[] = []
     if (outer) {
-      const { probe, assign } = unmatchedRows(route, outer, catalog, { dialect, rowsMax })
-      const probes = (view: View) => branches.map((branch) => probe(branch(heldBy(view, route))))
-      const found = await askAll(views, probes, attempt)
-      if (found === undefined) return undefined
-      assigned = assign(found.map((all) => all.flatMap(({ rows }) => rows.map(idOf))))
+      const { probe, assign } = planUnmatched(route, outer, catalog, { dialect, rowsMax })
+      const probes = (view: ShardView) =>
+        branches.map((branch) => probe(branch(restrictToHeld(view, route))))
+      const matches = await queryShards(views, probes, attempt)
+      if (matches === undefined) return undefined
+      assigned = assign(matches.map((all) => all.flatMap(({ rows }) => rows.map(idOf))))
     }
-    function partials(view: View, at: number): SelectQueryNode[] {
-      const held = heldBy(view, route)
+    function partials(view: ShardView, at: number): SelectQueryNode[] {
+      const held = restrictToHeld(view, route)
       const { from, joins, where } = assigned[at]?.(held) ?? held
       const partial = { ...split.partial, from, joins, where } as SelectQueryNode
       return branches.map((branch) => branch(partial))
     }
-    const answers = await askAll(views, partials, attempt, split.columns)
-    if (answers === undefined) return undefined
-    const final = split.final(answers.flat())
+    const results = await queryShards(views, partials, attempt, split.columns)
+    if (results === undefined) return undefined
+    const final = split.final(results.flat())
     return final.finish((await shard.run(builder.compile(final.query), signal)).rows)
   }
 
   /** Returns `undefined` if a view was stale. */
-  async function execute(views: readonly View[], attempt: Attempt) {
+  async function execute(views: readonly ShardView[], attempt: Attempt) {
     const { route, plan } = attempt
     try {
       if (plan.branches) return await gather(views, plan.branches, attempt)
     } catch (error) {
       if (!isBeyondMerge(error)) throw error
     }
-    const view = views[0] as View
-    const union = plan.union(plan.hasUnion ? await catalogOf(view.shard, attempt) : undefined)
+    const view = views[0] as ShardView
+    const union = plan.union(plan.hasUnion ? await getCatalog(view.shard, attempt) : undefined)
     if (views.length > 1) return gather(views, [union], attempt)
-    return (await ask(view, [union(heldBy(view, route))], attempt))?.[0]?.rows
+    return (await queryShard(view, [union(restrictToHeld(view, route))], attempt))?.[0]?.rows
   }
 
   /** A rejected query runs again if the tables have other columns than it assumed. */
   async function executeWithCurrentColumns(
-    views: readonly View[],
+    views: readonly ShardView[],
     attempt: Attempt,
   ): Promise<readonly Row[] | undefined> {
     try {
@@ -155,8 +156,8 @@ export function scatterGather(router: Router, builder: Builder): Query {
     } catch (error) {
       const { route, signal, catalog: assumed } = attempt
       if (!assumed || !isHoldfastError(error) || error.code !== 'invalid-argument') throw error
-      const asked = views.map(({ shard }) => shard)
-      const catalog = remember(await commonCatalog(asked, router.set, route, signal))
+      const queried = views.map(({ shard }) => shard)
+      const catalog = remember(await readCommonCatalog(queried, router.set, route, signal))
       if (hasSameColumns(assumed, catalog)) throw error
       return executeWithCurrentColumns(views, { ...attempt, catalog })
     }
@@ -167,15 +168,16 @@ export function scatterGather(router: Router, builder: Builder): Query {
     return keys?.length ? keys.map(bucketOf) : router.allBuckets()
   }
 
-  async function rowsOf(tree: Node, signal: AbortSignal | undefined): Promise<readonly Row[]> {
-    const route = routeOf(tree, tables)
+  async function runQuery(tree: Node, signal: AbortSignal | undefined): Promise<readonly Row[]> {
+    const route = routeQuery(tree, tables)
     if (route.keys?.length !== 1) requireMergeable(route, rowsMax)
-    const plan = physicalPlan(route, router, isPostgres)
+    const plan = planPhysical(route, router, isPostgres)
     const untilMs = clock.monotonicMs() + timeoutMs
     for (let isRepeat = false; !isRepeat || clock.monotonicMs() < untilMs; isRepeat = true) {
       const buckets = bucketsOf(route)
       try {
-        const views = (!isRepeat && router.known(buckets)) || (await router.locate(buckets, signal))
+        const views =
+          (!isRepeat && router.cachedViews(buckets)) || (await router.locate(buckets, signal))
         const rows = await executeWithCurrentColumns(views, { route, plan, signal, isRepeat })
         if (rows !== undefined) return rows
       } catch (error) {
@@ -190,12 +192,12 @@ export function scatterGather(router: Router, builder: Builder): Query {
     )
   }
 
-  return (build, signal) => builder.run(build, (tree) => rowsOf(tree, signal))
+  return (build, signal) => builder.run(build, (tree) => runQuery(tree, signal))
 }
 
 const idOf = ({ id }: Row): string => textOf(id)
-const rowCount = (answers: readonly Answer[]): number =>
-  answers.reduce((count, { rows }) => count + rows.length, 0)
+const rowCount = (results: readonly QueryResult[]): number =>
+  results.reduce((count, { rows }) => count + rows.length, 0)
 
 /** The branches cannot be merged, or have too many rows. A union leaves that work to the database. */
 const isBeyondMerge = (error: unknown): boolean =>
@@ -204,17 +206,17 @@ const isBeyondMerge = (error: unknown): boolean =>
   ['invalid-argument', 'limit-exceeded'].includes(error.code)
 
 /** It stops after the statement that exceeds `rowsMax`. */
-function* atVersion(
-  { shard, version }: View,
+function* runAtVersion(
+  { shard, version }: ShardView,
   statements: readonly Statement[],
   rowsMax: number,
-): Steps<Answer[] | undefined> {
-  const { rows } = yield headOf(shard)
+): Steps<QueryResult[] | undefined> {
+  const { rows } = yield selectHead(shard)
   if (Number(rows[0]?.version) !== version) return undefined
-  const answers: Answer[] = []
+  const results: QueryResult[] = []
   for (const statement of statements)
-    if (rowCount(answers) <= rowsMax) answers.push(yield statement)
-  return answers
+    if (rowCount(results) <= rowsMax) results.push(yield statement)
+  return results
 }
 
 /** The first sharded table, if it is on the right of a left join. */
@@ -224,12 +226,12 @@ function outerAnchor({ query, sources, anchor }: Route): Route['anchor'] {
 }
 
 /** The query, without the rows of buckets that have not arrived yet, or have left. */
-function heldBy(view: View, route: Route): SelectQueryNode {
+function restrictToHeld(view: ShardView, route: Route): SelectQueryNode {
   const { query, sources, anchor } = route
   const meetsCopies = view.isMoving && route.keys?.length !== 1
   if (!meetsCopies || anchor === undefined) return query
-  const { quoted, keyText } = view.shard.dialect
-  const key = keyText(anchor.keys.map((column) => `${quoted(anchor.alias)}.${quoted(column)}`))
+  const { quote, keyText } = view.shard.dialect
+  const key = keyText(anchor.keys.map((column) => `${quote(anchor.alias)}.${quote(column)}`))
   const scope: ValueNode = { kind: 'ValueNode', value: view.shard.scope }
   const isHeld = raw`not exists (
     select 1 from holdfast_shard_copied join holdfast_shard_bucket using (scope, bucket)

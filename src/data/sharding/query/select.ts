@@ -3,11 +3,11 @@
  */
 import type { SelectQueryNode } from 'kysely'
 import type { Row } from '../dialects.ts'
-import type { Resolved } from './names.ts'
+import type { ResolvedClauses } from './names.ts'
 import { identifier } from './tree.ts'
 
 /** The query over the rows of all shards. */
-export interface Final {
+export interface FinalQuery {
   readonly query: SelectQueryNode
   /** From the rows of that query to those of the user's. */
   finish(rows: readonly Row[]): readonly Row[]
@@ -18,7 +18,7 @@ export type OtherClauses = {
 }
 
 export function select(
-  { outputs, groups, having, order }: Resolved,
+  { outputs, groups, having, order }: ResolvedClauses,
   rest: OtherClauses,
 ): SelectQueryNode {
   const items = groups.map((groupBy) => ({ kind: 'GroupByItemNode', groupBy }) as const)

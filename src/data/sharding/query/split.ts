@@ -4,11 +4,11 @@
  */
 import type { AggregateFunctionNode, SelectQueryNode } from 'kysely'
 import type { SqlDialect } from '../../../ports/transaction.ts'
-import { type Answer, type Row, type Statement, tupleOf } from '../dialects.ts'
-import { mysqlMerge } from './mysql-merge.ts'
-import type { Resolved, ResolvedQuery } from './names.ts'
+import { formatTuple, type QueryResult, type Row, type Statement } from '../dialects.ts'
+import { planMysqlMerge } from './mysql-merge.ts'
+import type { ResolvedClauses, ResolvedQuery } from './names.ts'
 import { isKey, type Route } from './route.ts'
-import { type Final, select } from './select.ts'
+import { type FinalQuery, select } from './select.ts'
 import { withAffinity } from './sqlite-affinity.ts'
 import {
   contains,
@@ -19,7 +19,7 @@ import {
   isComparison,
   type Node,
   raw,
-  rewritten,
+  rewrite,
   unsupported,
 } from './tree.ts'
 
@@ -28,7 +28,7 @@ export interface Split {
   readonly partial: SelectQueryNode
   /** The form in which the shards give its columns. */
   readonly columns: Pick<Statement, 'literals' | 'merge'>
-  final(answers: readonly Answer[]): Final
+  final(results: readonly QueryResult[]): FinalQuery
 }
 
 export interface SplitOptions {
@@ -49,7 +49,7 @@ interface PartialColumns {
   group(node: Node): string
 }
 
-function partialColumns(): PartialColumns {
+function createPartialColumns(): PartialColumns {
   const nodes: Node[] = []
   const positions = new Map<string, number>()
   const grouped = new Set<number>()
@@ -68,7 +68,7 @@ function partialColumns(): PartialColumns {
 }
 
 /** @param sample one partial row, whose literals tell the types. */
-function mergedAggregate(
+function mergeAggregate(
   node: AggregateFunctionNode,
   { name, group }: PartialColumns,
   dialect: SqlDialect,
@@ -111,30 +111,30 @@ function overGroups(
   const isUngrouped = (node: Node): boolean =>
     isReference(node) && !groupNames.has(fingerprint(node))
 
-  function merged(node: Node): Node | undefined {
+  function merge(node: Node): Node | undefined {
     const name = groupNames.get(fingerprint(node))
     if (name !== undefined) return raw`${name}`
-    if (is(node, 'AggregateFunctionNode')) return mergedAggregate(node, columns, dialect, sample)
+    if (is(node, 'AggregateFunctionNode')) return mergeAggregate(node, columns, dialect, sample)
     if (!isReference(node)) return undefined
     throw unsupported('a column that is neither grouped nor aggregated', 'it in groupBy()')
   }
 
   /** A literal lacks SQLite's affinity and MySQL's ENUM, SET and YEAR, so the shards compare their own columns. */
   function replace(node: Node): Node | undefined {
-    const found = merged(node)
+    const replacement = merge(node)
     const compares = isComparison(node) || (dialect === 'sqlite' && is(node, 'CaseNode'))
-    if (found !== undefined || !compares || dialect === 'postgres') return found
+    if (replacement !== undefined || !compares || dialect === 'postgres') return replacement
     if (contains(node, isAggregate)) {
-      const inner = (part: Node): Node => rewritten(part, replace)
+      const inner = (part: Node): Node => rewrite(part, replace)
       return dialect === 'sqlite' ? withAffinity(node, typeOf, inner) : undefined
     }
     // MySQL allows a selected expression only over groups that are columns.
     if (!contains(node, isReference) || (dialect === 'mysql' && contains(node, isUngrouped)))
       return undefined
-    rewritten(node, merged) // refuses an ungrouped column
+    rewrite(node, merge) // refuses an ungrouped column
     return raw`min(${columns.name(node)})`
   }
-  return (node) => rewritten(node, replace)
+  return (node) => rewrite(node, replace)
 }
 
 export function splitQuery(
@@ -145,7 +145,7 @@ export function splitQuery(
   const { outputs, groups, having, order } = resolved
   const { frontModifiers, limit, offset, from, joins, where } = query
   const isDistinct = !!frontModifiers?.length
-  const columns = partialColumns()
+  const columns = createPartialColumns()
   // Groups that have the whole shard key lie on one shard each, which can finish them.
   const areGroupsLocal =
     keepsKeysTogether &&
@@ -159,67 +159,67 @@ export function splitQuery(
     throw unsupported('DISTINCT with an order by what is not selected', 'it in select()')
   }
 
-  function finalClauses(sample?: Row): Resolved {
-    const merged = regroups
+  function finalClauses(sample?: Row): ResolvedClauses {
+    const merge = regroups
       ? overGroups(resolved, columns, dialect, sample)
       : (node: Node) => raw`${columns.name(node)}`
     return {
-      outputs: outputs.map(({ name, node }) => ({ name, node: merged(node) })),
+      outputs: outputs.map(({ name, node }) => ({ name, node: merge(node) })),
       groups: regroups ? groupNames.map((name) => raw`${name}`) : [],
-      having: regroups && having ? merged(having) : undefined,
-      order: order.map((item) => ({ ...item, orderBy: merged(item.orderBy) })),
+      having: regroups && having ? merge(having) : undefined,
+      order: order.map((item) => ({ ...item, orderBy: merge(item.orderBy) })),
     }
   }
 
   // These two find the columns that the partial query must have.
   const final = finalClauses()
   const plan = { resolved, final, regroups, isDistinct, isJoined: sources.length > 1 }
-  const mysql = dialect === 'mysql' ? mysqlMerge(plan, columns) : undefined
+  const mysql = dialect === 'mysql' ? planMysqlMerge(plan, columns) : undefined
   const needsAllRows = regroups || (groups.length > 0 && isDistinct)
   // By position, since Postgres does not see that two parameters are equal.
-  const clauses: Resolved = {
+  const clauses: ResolvedClauses = {
     outputs: columns.nodes.map((node) => ({ name: columns.name(node), node })),
     groups: [...columns.grouped].map((at) => raw`${String(at)}`),
     having: regroups ? undefined : having,
     order: byPosition(needsAllRows ? [] : order, ({ orderBy }) => columns.position(orderBy)),
   }
-  const limited = (count: number, own = clauses): SelectQueryNode =>
-    select(own, {
+  const withLimit = (count: number, limitedClauses = clauses): SelectQueryNode =>
+    select(limitedClauses, {
       ...{ from, joins, where, frontModifiers: needsAllRows ? undefined : frontModifiers },
       limit: { kind: 'LimitNode', limit: raw`${String(count)}` },
     })
   // This empty first branch of the union gives the columns their names, types and collations.
-  const shape = limited(0, regroups && dialect === 'sqlite' ? withoutExtremes(clauses) : clauses)
+  const shape = withLimit(0, regroups && dialect === 'sqlite' ? withoutExtremes(clauses) : clauses)
   return {
-    partial: limited(needsAllRows || end === undefined ? rowsMax + 1 : end),
+    partial: withLimit(needsAllRows || end === undefined ? rowsMax + 1 : end),
     columns: mysql
       ? { merge: mysql.columns }
       : { literals: clauses.outputs.map(({ name }) => name) },
-    final(answers) {
-      if (mysql) return mysql.final(answers, shape, { limit, offset })
-      const rows = answers.flatMap((answer) => answer.rows)
-      const values = rows.length > 0 ? `union all values ${rows.map(tupleOf)}` : ''
+    final(results) {
+      if (mysql) return mysql.final(results, shape, { limit, offset })
+      const rows = results.flatMap((result) => result.rows)
+      const values = rows.length > 0 ? `union all values ${rows.map(formatTuple)}` : ''
       const froms = [raw`(select * from ${shape} as shape ${values}) as gathered`]
-      const own = finalClauses(rows[0])
+      const outer = finalClauses(rows[0])
       const ordered = isDistinct
-        ? byPosition(own.order, (_, at) => (outputOf[at] ?? 0) + 1)
-        : own.order
+        ? byPosition(outer.order, (_, at) => (outputOf[at] ?? 0) + 1)
+        : outer.order
       const rest = { frontModifiers, limit, offset, from: { kind: 'FromNode', froms } as const }
-      return { query: select({ ...own, order: ordered }, rest), finish: (found) => found }
+      return { query: select({ ...outer, order: ordered }, rest), finish: (found) => found }
     },
   }
 }
 
 const byPosition = (
-  order: Resolved['order'],
-  positionOf: (item: Resolved['order'][number], at: number) => number,
-): Resolved['order'] =>
+  order: ResolvedClauses['order'],
+  positionOf: (item: ResolvedClauses['order'][number], at: number) => number,
+): ResolvedClauses['order'] =>
   order.map((item, at) =>
     item.collation ? item : { ...item, orderBy: raw`${String(positionOf(item, at))}` },
   )
 
 /** In SQLite the result of `min` and `max` has lost the collation of its argument, which the merge needs. */
-function withoutExtremes(clauses: Resolved): Resolved {
+function withoutExtremes(clauses: ResolvedClauses): ResolvedClauses {
   const outputs = clauses.outputs.map(({ name, node }) => {
     const isExtreme = is(node, 'AggregateFunctionNode') && ['min', 'max'].includes(node.func)
     return { name, node: isExtreme ? (node.aggregated[0] as Node) : node }

@@ -5,7 +5,7 @@ import type * as K from 'kysely'
 import { InvalidArgumentError } from '../../../errors.ts'
 
 export type Node = K.OperationNode
-type Known =
+type KnownNode =
   | K.AggregateFunctionNode
   | K.AliasNode
   | K.AndNode
@@ -26,17 +26,17 @@ type Known =
   | K.ValueListNode
   | K.ValueNode
 
-export function is<Kind extends Known['kind']>(
+export function is<Kind extends KnownNode['kind']>(
   node: Node | undefined,
   kind: Kind,
-): node is Extract<Known, { kind: Kind }> {
+): node is Extract<KnownNode, { kind: Kind }> {
   return node?.kind === kind
 }
 
 export const isAggregate = (node: Node): boolean => is(node, 'AggregateFunctionNode')
 
-export function unsupported(found: string, expected: string): InvalidArgumentError {
-  return new InvalidArgumentError(`the query has ${found}; expected ${expected}`)
+export function unsupported(feature: string, expected: string): InvalidArgumentError {
+  return new InvalidArgumentError(`the query has ${feature}; expected ${expected}`)
 }
 
 /** What these hold is a name or the user's data, and no node. */
@@ -68,10 +68,10 @@ function findFrom(node: Node | undefined, parent: object, test: Test): Node | un
 }
 
 /** Replaces nodes from the top down. A replacement is not searched again. */
-export function rewritten(node: Node, replace: (node: Node) => Node | undefined): Node {
+export function rewrite(node: Node, replace: (node: Node) => Node | undefined): Node {
   function visit(child: unknown): unknown {
     if (Array.isArray(child)) return child.map(visit)
-    return typeof child === 'object' && child !== null ? rewritten(child as Node, replace) : child
+    return typeof child === 'object' && child !== null ? rewrite(child as Node, replace) : child
   }
   const replaced = replace(node)
   if (replaced !== undefined || isLeaf(node)) return replaced ?? node

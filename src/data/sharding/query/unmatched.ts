@@ -6,39 +6,39 @@ import type { SelectQueryNode } from 'kysely'
 import { tupleSql } from '../../resharding/rows/row-sql.ts'
 import type { Dialect } from '../dialects.ts'
 import type { QueryCatalog } from './names.ts'
-import { andWhere, type Rewrite, separated } from './physical.ts'
+import { andWhere, joinNodes, type Rewrite } from './physical.ts'
 import type { Route, Source } from './route.ts'
 import { select } from './select.ts'
 import { type Node, raw, reference } from './tree.ts'
 
-export interface Unmatched {
+export interface UnmatchedPlan {
   /** From a query to one for the `id` of each row on the left that has a match. */
   readonly probe: Rewrite
   /** @param matched what each database has answered to the probe. @returns the rewrite for each database. */
   assign(matched: readonly (readonly string[])[]): readonly Rewrite[]
 }
 
-export function unmatchedRows(
+export function planUnmatched(
   { sources }: Route,
   anchor: Source,
   { tables, primaryKeys }: QueryCatalog,
   { dialect, rowsMax }: { readonly dialect: Dialect; readonly rowsMax: number },
-): Unmatched {
+): UnmatchedPlan {
   const at = sources.indexOf(anchor)
   const fields = sources.slice(0, at).flatMap(({ alias, table }) =>
     (tables.get(table) ?? [])
       .filter(({ name }) => primaryKeys.get(table)?.includes(name))
       .map(({ name, type }) => ({
-        name: `${dialect.quoted(alias)}.${dialect.quoted(name)}`,
+        name: `${dialect.quote(alias)}.${dialect.quote(name)}`,
         type,
       })),
   )
-  const id = raw`${tupleSql({ ...dialect, quoted: (name) => name }, fields)}`
+  const id = raw`${tupleSql({ ...dialect, quote: (name) => name }, fields)}`
   const isMatched = raw`${reference(anchor.alias, anchor.keys[0] ?? '')} is not null`
 
   function isAmong(ids: readonly string[]): Node {
     const values = ids.map((value) => ({ kind: 'ValueNode', value }) as const)
-    return ids.length > 0 ? raw`${id} in (${separated(values, ', ')})` : raw`1 = 0`
+    return ids.length > 0 ? raw`${id} in (${joinNodes(values, ', ')})` : raw`1 = 0`
   }
 
   return {
@@ -54,9 +54,12 @@ export function unmatchedRows(
       ),
     assign(matched) {
       const seen = new Set<string>()
-      const own = matched.map((ids) => ids.filter((one) => !seen.has(one) && seen.add(one)))
-      return own.map((ids, database) => {
-        const mayKeep = database > 0 ? isAmong(ids) : raw`not (${isAmong(own.slice(1).flat())})`
+      const assigned = matched.map((ids) =>
+        ids.filter((rowId) => !seen.has(rowId) && seen.add(rowId)),
+      )
+      return assigned.map((ids, database) => {
+        const mayKeep =
+          database > 0 ? isAmong(ids) : raw`not (${isAmong(assigned.slice(1).flat())})`
         return (query) => andWhere(query, raw`${isMatched} or ${mayKeep}`)
       })
     },
