@@ -16,7 +16,7 @@ import {
 import type { Shard, Steps } from '../sharding/shard.ts'
 import type { CanonicalKey } from '../sharding/shard-key.ts'
 import type { ShardSet } from '../sharding/shard-map.ts'
-import { type AuxiliarySync, createAuxiliarySync } from './beside/sync.ts'
+import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
 import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
 import { copyChanges } from './rows/row-copy.ts'

@@ -8,7 +8,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { jumpBucket } from '../../services/hashing/jump-hash.ts'
 import { createReplicaSet, type PreparedDocument, type ReplicaSet } from './replica-set.ts'
-import { createShardReplica } from './shard-copy.ts'
+import { createShardReplica } from './shard-replica.ts'
 
 export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'> {
   readonly confirmedBy: number

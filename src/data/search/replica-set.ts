@@ -11,7 +11,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { catchUp, type ShardReplica } from './shard-copy.ts'
+import { catchUp, type ShardReplica } from './shard-replica.ts'
 
 export type PreparedDocument = Omit<IndexedDocument, 'id' | 'version'>
 

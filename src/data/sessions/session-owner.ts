@@ -3,7 +3,7 @@
  */
 import { SchemaMismatchError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
-import type { SessionsOptions } from './contract.ts'
+import type { SessionsOptions } from './types.ts'
 
 type OwnerOption<Data> = SessionsOptions<Data>['owner']
 

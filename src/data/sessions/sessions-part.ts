@@ -10,7 +10,6 @@ import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import type { Session, Sessions, SessionsOptions } from './contract.ts'
 import { deriveOwner, deriveStoredOwner, normalizeOwner } from './session-owner.ts'
 import {
   addRevision,
@@ -26,6 +25,7 @@ import {
   type SessionLookup,
 } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
+import type { Session, Sessions, SessionsOptions } from './types.ts'
 import { createWriteQueue } from './write-queue.ts'
 
 /** For requests that were under way during a `renew`. */

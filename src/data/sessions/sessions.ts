@@ -18,11 +18,11 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
-import type { Sessions, SessionsOptions } from './contract.ts'
 import { central } from './session-store.ts'
 import { createSessionsPart } from './sessions-part.ts'
+import type { Sessions, SessionsOptions } from './types.ts'
 
-export type { Session, Sessions, SessionsOptions } from './contract.ts'
+export type { Session, Sessions, SessionsOptions } from './types.ts'
 
 const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */

@@ -2,7 +2,7 @@
  * Changes which tables are broadcast, which databases hold them, and which of these is the source.
  */
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
-import { advanceSequences } from '../../resharding/beside/sequences.ts'
+import { advanceSequences } from '../../resharding/auxiliary/sequences.ts'
 import { openMoverShard } from '../../resharding/mover-shards.ts'
 import { readSide, type Side } from '../../resharding/schema/schema.ts'
 import type { Shard, Steps } from '../shard.ts'
