@@ -1,9 +1,9 @@
 /**
- * A state machine of a message-passing protocol: messages and time go in, messages and events come out. A host over
- * sockets, a test with a million lives and the Lab drive it through this one interface.
+ * The interface of a pure protocol: messages and time go in, and messages and events come out. Network hosts, simulations and
+ * the Lab all drive protocols through it.
  *
- * Time is in milliseconds of the member's own monotonic clock. Chance comes from a function given at construction.
- * Messages are JSON, and nobody changes one after it was sent. They may be lost, doubled and reordered.
+ * Time is in milliseconds on the member's monotonic clock, and randomness is injected at construction. Messages are immutable
+ * JSON, and may be lost, duplicated and reordered.
  */
 export interface Machine<Message, Event> {
   /** @param from the sender, in the form that `Outgoing.to` takes. */

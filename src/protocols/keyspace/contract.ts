@@ -1,9 +1,8 @@
 /**
- * The contract of a replicated keyspace: a fixed group of members, each with a copy of every key and the right to write.
- * Any other process can call them. Quorums count the configured members, never those that happen to be in reach.
+ * The types of a replicated keyspace. Each member of a fixed group has a replica of every key and accepts writes from any
+ * process. Quorums count the configured members, not the reachable ones.
  *
- * Not promised: anything while two processes run under one member's name, or after a second disk is lost before the
- * first has been filled again.
+ * Nothing is guaranteed while two processes use one member's name, or if a second disk is lost before the first has recovered.
  */
 import type { Machine } from '../machine.ts'
 import type { Dot, Vector } from './vector.ts'
@@ -11,29 +10,29 @@ import type { Dot, Vector } from './vector.ts'
 export type Consistency = 'linearizable' | 'causal' | 'session' | 'eventual'
 
 export interface KeyspaceSettings {
-  /** A name that is not among the members keeps no copy. */
+  /** A process that is not among the members has no replica. */
   readonly self: string
   /** In the same order everywhere. */
   readonly members: readonly string[]
   /** New with every start. */
   readonly incarnation: string
-  /** What the disk has. Without it the member serves nothing until it has copied from all others. */
+  /** The state on disk. Without it, the member serves nothing until it has recovered from all others. */
   readonly stored?: Stored | undefined
-  /** `false`: the copy is in memory only, and there are no `write` events. */
+  /** If `false`, the replica is in memory only and there are no `write` events. */
   readonly isDurable: boolean
   /** The writes of this caller leave concurrent ones for the reader to merge. Default: the latest wins. */
   readonly keepsSiblings?: boolean | undefined
   /** Other groups have the other keys. No vector spans groups, so `causal` needs majorities. */
   readonly isShard?: boolean
-  /** The fewest copies that a call of this caller involves. Default 1 and 1. */
+  /** The minimum number of replicas for this caller's reads and writes. Both default to 1. */
   readonly quorum?: { readonly read: number; readonly write: number } | undefined
-  /** Of a call. After a quarter of it at most, the next member is asked. */
+  /** The timeout of a call. The caller tries the next member after at most a quarter of it. */
   readonly timeoutMs: number
-  /** Until a message is repeated. */
+  /** The retransmission interval. */
   readonly retryMs: number
-  /** Between two exchanges of idle members, and between two sweeps. */
+  /** The interval of sweeps, and of anti-entropy between idle members. */
   readonly everyMs: number
-  /** Of a copy, as `sizeOf` counts. At the limit, writes that add to it are refused. Default 256 Mi. */
+  /** The size limit of a replica, as `sizeOf` counts. Writes beyond it are rejected. The default is 256 Mi. */
   readonly sizeMax?: number | undefined
   /** Near `sizeMax`, `serial` writes delete other keys. */
   readonly evicts?: boolean
@@ -52,7 +51,7 @@ export interface Request {
   readonly consistency: Consistency | 'serial'
   /** Absent: a read. `null`: a delete. */
   readonly value?: string | null
-  /** The copy that answers must include this position. */
+  /** The replica that responds must include this position. */
   readonly atLeast?: Vector | undefined
   /** The position of the read that this write is based on. Values that it did not see stay as siblings. */
   readonly replaces?: Vector
@@ -67,7 +66,7 @@ export interface Request {
 export interface Answer {
   /** Only after `ok` and `unknown` can a write have taken effect. */
   readonly status: 'ok' | 'conflict' | 'full' | 'unavailable' | 'unknown'
-  /** Of a read: no value, one, or siblings with the latest first. */
+  /** A read returns no value, one value, or siblings with the latest first. */
   readonly values: readonly string[]
   readonly position: Vector
   readonly tag?: string | undefined
@@ -89,13 +88,13 @@ export interface Version extends Dot {
 export type Entry = readonly [key: string, versions: readonly Version[]]
 
 export interface Header {
-  /** Each write up to here is in the copy, or was replaced. */
+  /** Every write up to this vector is in the replica or was overwritten. */
   readonly vector: Vector
   /** Tombstones up to here may be gone. */
   readonly collected: Vector
   /** Its leader is member number `term % members.length`. */
   readonly term: number
-  /** The copy has all that this member ever confirmed. */
+  /** Whether the replica has everything that this member ever acknowledged. */
   readonly isReady: boolean
 }
 
@@ -105,7 +104,7 @@ export interface Stored {
 }
 
 export interface Delta extends Stored {
-  /** It has the keys that changed since this vector, and only a copy that covers it may merge it. `null`: all keys. */
+  /** The delta has the keys changed since this vector, and only a replica that covers it may merge it. `null` means all keys. */
   readonly base: Vector | null
 }
 
@@ -166,7 +165,7 @@ export interface KeyspaceStatus extends Header {
   readonly keys: number
   readonly tombstones: number
   readonly size: number
-  /** The members that a copy which is not ready has yet to hear from. */
+  /** The members that a recovering replica still waits for. */
   readonly awaited: readonly string[]
 }
 
@@ -178,11 +177,11 @@ export interface KeyspaceMachine extends Machine<KeyspaceMessage, KeyspaceEvent>
   written(nowMs: number): void
   /** Takes no more writes, and passes on those that it has made. */
   leave(nowMs: number): void
-  /** No write is under way here, and those of this member are on its disk and on another copy, if there is one. */
+  /** Whether no write is in progress here, and this member's writes are on its disk and on another replica, if there is one. */
   isDrained(): boolean
-  /** The members that have started empty, and lack data of this copy. */
+  /** The members that started empty and still lack data from this replica. */
   unfilled(): readonly string[]
-  /** Grows while this member gets on with copying from the others for the first time. */
+  /** Grows as this member's initial recovery makes progress. */
   recoveryPages(): number
   /** All that the calls of this process have read and written. */
   position(): Vector

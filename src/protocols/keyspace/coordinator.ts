@@ -1,9 +1,9 @@
 /**
- * The coordinator of calls at a member. Every call has the same steps: wait for the caller's position, merge so many
- * copies, execute here, and wait until so many copies have the result. The consistency only sets the two numbers.
+ * Coordinates calls at a member. Each call waits for the caller's position, merges from a quorum of replicas, executes
+ * locally, and waits until a quorum has the result. The consistency level only sets the two quorum sizes.
  *
- * With majorities this is the atomic register of Attiya, Bar-Noy and Dolev (1995). `serial` calls add a term, as
- * Multi-Paxos does: the first majority learns the term, and the second must know no later one.
+ * With majorities this is the atomic register of Attiya, Bar-Noy and Dolev (1995). `serial` calls add a term as in
+ * Multi-Paxos: the first majority learns the term, and the second must know no later one.
  */
 import type { AntiEntropy } from './anti-entropy.ts'
 import { type Context, leaderOf } from './context.ts'

@@ -18,7 +18,7 @@ export interface Exchange {
   filling: Vector | undefined
   /** Pages taken in before the peer had answered a whole round. */
   firstPages: number
-  /** So many rounds begin without a pause. */
+  /** The number of rounds to start without waiting. */
   wanted: number
   dueMs: number
   /** Begins or repeats a round if one is wanted or due. */
@@ -82,7 +82,10 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     return true
   }
 
-  /** The peer may have lost its disk. It will never learn of writes that its predecessor still has on their way here. */
+  /**
+   * The peer has restarted and may have lost its disk. A new token rejects writes in flight from its earlier incarnation,
+   * which it may not know.
+   */
   function fencePredecessor(): void {
     token = context.unique()
     open = undefined
@@ -152,7 +155,7 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     drive() {
       const isDue = context.nowMs >= exchange.dueMs
       if (open !== undefined) {
-        // Without data, so a member that is away costs the same however much it has missed.
+        // A retry carries no data, so its cost does not grow with what the peer has missed.
         if (isDue) ask(open)
       } else if (isDue || exchange.wanted > 0) {
         exchange.wanted = Math.max(0, exchange.wanted - 1)

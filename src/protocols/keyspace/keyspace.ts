@@ -48,7 +48,7 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
   let durable = replica.header().vector
   let writing: Writing | undefined
   let heldForNext: Messages = []
-  /** From the sweep before: tombstones stay for one more, for those who follow the changes. */
+  /** The stable vector of the previous sweep. Tombstones stay for one more sweep, so that readers of changes see them. */
   let stable: Vector = []
   let sweepMs = member < 0 ? Infinity : 0
   let uniques = 0

@@ -9,15 +9,15 @@ import { sizeOf, valuesOf, visible } from './versions.ts'
 
 export interface Operations {
   execute(ask: Ask): Answer
-  /** Looks at so many keys, and deletes those that have expired. Only a leader may. */
+  /** Scans `count` keys and deletes the expired ones. Only a leader may call it. */
   sweep(count: number): void
-  /** A cursor that rests would keep all keys in memory that are deleted after it. */
+  /** Drops the cursor, because an idle map iterator retains deleted keys. */
   endSweep(): void
 }
 
 const tombstone = { value: null, isExclusive: true }
 const changedKeysMax = 1_000
-/** Of the siblings of one key, so that they fit into a message. */
+/** Limits the siblings of one key, so that they fit into a message. */
 const entrySizeMax = 1_048_576
 
 export function operationsOn(context: Context): Operations {

@@ -13,7 +13,7 @@ export function covers(one: Vector, other: Vector): boolean {
   return true
 }
 
-/** @returns `one` itself if it covers `other`. */
+/** @returns `vector` itself if it covers `other`. */
 export function join(one: Vector, other: Vector): Vector {
   return covers(one, other) ? one : one.map((time, member) => Math.max(time, other[member] ?? 0))
 }

@@ -84,7 +84,7 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
   private outgoing: Outgoing<MesiMessage<Value>>[] = []
   private events: CacheEvent<Value>[] = []
 
-  /** @param state a copy of another's, to go on from there. */
+  /** @param state A state to resume from. */
   constructor(options: MesiCacheOptions, state?: MesiCacheState<Value>) {
     this.options = { retryMs: 200, linesMax: 10_000, ...options }
     this.candidates = options.candidates
@@ -117,7 +117,7 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
     if (operations?.size === 0) this.state.waiting.delete(key)
   }
 
-  /** Would a read be a hit? Counts as a use of the line. */
+  /** Returns whether a read would hit, and marks the line as used. */
   touch(nowMs: number, key: string): boolean {
     const line = this.state.lines.get(key)
     if (line === undefined || line.state === 'I') return false
@@ -151,7 +151,10 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
     if (!this.isLeased(nowMs)) this.renew(nowMs)
   }
 
-  /** The directory's clock, ahead by at most a round trip. Values may name its moments, since none outlives it. */
+  /**
+   * Estimates the directory's clock, at most a round trip ahead. Values may contain such times, because none outlives the
+   * directory.
+   */
   directoryMs(nowMs: number): number {
     return nowMs + this.state.clockOffsetMs
   }
@@ -254,7 +257,7 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
     this.serve(nowMs, key)
   }
 
-  /** Answers the requests of a key in order, and asks for what the first of the others needs. */
+  /** Serves the requests of a key in order, and acquires the line for the first one that misses. */
   private serve(nowMs: number, key: string): void {
     if (!this.isLeased(nowMs)) return
     const line = this.state.lines.get(key)

@@ -28,7 +28,7 @@ export interface Lease {
   readonly kind: 'lease'
   readonly session: string
   readonly nonce: string
-  /** Of the `renew`, by the cache's clock. The lease counts from there. */
+  /** When the `renew` was sent, by the cache's clock. The lease starts then. */
   readonly sentAtMs: number
   readonly forMs: number
   /** The directory's clock. */

@@ -72,7 +72,7 @@ export interface MesiDirectoryView<Value> {
   }[]
 }
 
-/** A session that is in nobody's way outlives its lease by so many more, so that a pause alone loses nothing. */
+/** A session that blocks no request survives this many lease periods after its lease, so that a pause alone loses nothing. */
 const idleLeasesMax = 10
 
 export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, DirectoryEvent> {
@@ -82,7 +82,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
   private outgoing: Outgoing<MesiMessage<Value>>[] = []
   private events: DirectoryEvent[] = []
 
-  /** @param state a copy of another's, to go on from there. */
+  /** @param state A state to resume from. */
   constructor(options: MesiDirectoryOptions, state?: MesiDirectoryState<Value>) {
     this.options = { leaseMs: 2_000, retryMs: 200, linesMax: 100_000, ...options }
     this.state = state ?? {
@@ -260,7 +260,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
     return owned
   }
 
-  /** Grants the requests of a key in order, and recalls what is in the way of the first of the others. */
+  /** Grants the requests of a key in order, and recalls the holders that block the next one. */
   private serve(nowMs: number, key: string, line: Line<Value>): void {
     const { busy, lines } = this.state
     for (let next = line.queue[0]; next !== undefined; next = line.queue[0]) {

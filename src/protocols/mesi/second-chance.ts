@@ -2,12 +2,12 @@
  * Second-chance eviction (CLOCK): a hand goes round the lines and stops at one that was not used since its last round.
  */
 
-/** A search looks at so many lines, which keeps its cost flat. In the second half, a used line will do. */
+/** Bounds a scan. In its second half, recently used lines can be evicted too. */
 const looksMax = 64
-/** An iterator that rests keeps all that is deleted from its map in memory, so it is dropped after so many calls. */
+/** An idle map iterator retains deleted entries, so it is dropped after this many calls. */
 const restsMax = 1_000
 
-/** @returns finds the next line to evict, if one of those it looks at is idle. Call it for each new line. */
+/** @returns A function that finds an idle line to evict. Call it for each new line. */
 export function secondChance<Line extends { isUsed: boolean }>(
   lines: ReadonlyMap<string, Line>,
   isIdle: (key: string) => boolean,

@@ -1,9 +1,8 @@
 /**
- * The memory of Paxos. An acceptor remembers two things: the highest ballot it has promised to take part
- * in, and the last thing it accepted. It keeps one rule: nothing of a ballot below its promise.
+ * A Paxos acceptor. It stores its highest promised ballot and its last accepted value, and rejects lower ballots.
  *
- * Both must be on its disk before it answers. One that has lost its disk is not an acceptor that forgot: it
- * is one whose promises others rely on, and it must never answer under its name again.
+ * Both must be durable before it replies. An acceptor that has lost its disk must never reply under its old name, because
+ * others rely on its promises.
  */
 import { type Ballot, compareBallots, higherBallot, type NodeId, noBallot } from './ballot.ts'
 import type { Acceptance, Answer, Proposal } from './single-decree.ts'
@@ -18,7 +17,7 @@ export interface Acceptor<Value> {
 
 export interface AcceptorStep<Value> {
   readonly acceptor: Acceptor<Value>
-  /** Must the new state be durable before `send` leaves? */
+  /** Whether the new state must be durable before `send` is sent. */
   readonly persist: boolean
   readonly send: Answer<Value>
 }

@@ -1,9 +1,7 @@
 /**
- * A ballot is an attempt to get something chosen: numbered, so that attempts have an order, and signed with
- * the node's name, so that no two nodes ever make the same one. All of Paxos's safety is in what may be
- * said after hearing of a higher ballot.
+ * A ballot identifies one attempt to choose a value. Its round orders the attempts, and its node name makes it unique.
  *
- * Rounds are whole numbers below 2^53.
+ * Rounds are integers below 2^53.
  */
 
 /** Names one member and its disk, 1 to 64 characters. A name whose disk is lost is never used again. */
@@ -17,7 +15,7 @@ export interface Ballot {
 /** Below all real ballots. */
 export const noBallot: Ballot = { round: 0, node: '' }
 
-/** Negative if `one` is the lower: by round, then by name. */
+/** Compares by round and then by name. The result is negative if `left` is lower. */
 export function compareBallots(one: Ballot, other: Ballot): number {
   if (one.round !== other.round) return one.round - other.round
   return one.node < other.node ? -1 : one.node > other.node ? 1 : 0

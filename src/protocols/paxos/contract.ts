@@ -1,18 +1,15 @@
 /**
- * Multi-Paxos as one pure machine: a row of slots, in each of which one value is chosen, once and for ever.
- * It is told what happened and answers what must be written, sent and applied; it never waits, reads no
- * clock and holds no socket.
+ * Multi-Paxos as a pure state machine that chooses one value for each slot of a log. It takes events and returns what to
+ * write, send and apply. It does no I/O and reads no clock.
  *
- * The host's side of the bargain, in three rules:
- * 1. Writes are carried out in order of `ticket`, and `written` is said only after the disk has them. If a
- *    write fails, the member stops for good and starts from its disk.
- * 2. A message in `sendAfter` leaves only when the write with its ticket is durable; `send` may leave at
- *    once, also while the write is under way.
- * 3. Messages may be lost, doubled, delayed and reordered; they are never changed or invented.
+ * The host must follow three rules:
+ * 1. Perform writes in order of `ticket`, and report `written` only when they are durable. After a failed write, stop and
+ * restart from the disk.
+ * 2. Send a message in `sendAfter` only when the write with its ticket is durable. Messages in `send` need not wait.
+ * 3. Never alter or forge messages. They may be lost, duplicated, delayed and reordered.
  *
- * Follows Lamport, "Paxos Made Simple" (2001) and "The Part-Time Parliament" (1998); for what practice
- * needs besides, Chandra, Griesemer and Redstone, "Paxos Made Live" (2007). Slots and rounds are whole
- * numbers below 2^53.
+ * It follows Lamport, "Paxos Made Simple" (2001) and "The Part-Time Parliament" (1998), and Chandra, Griesemer and Redstone,
+ * "Paxos Made Live" (2007). Slots and rounds are integers below 2^53.
  */
 
 import type { Ballot, NodeId } from './ballot.ts'
@@ -23,13 +20,13 @@ import type { Quorums } from './quorum.ts'
 export interface PaxosOptions {
   readonly id: NodeId
   /**
-   * A member that hears of no leader for this long, up to twice as long at random, stands itself. After each
-   * refusal the wait doubles, up to 32 times. 10 to 600_000, default 1_000.
+   * A member campaigns after a random time between this and twice this without a leader. Each rejection doubles the wait, up
+   * to a factor of 32. 10 to 600_000, default 1_000.
    */
   readonly electionMs?: number
-  /** How often a leader shows itself and repeats what was not answered. Default 100. */
+  /** The interval of heartbeats and retransmissions. Default 100. */
   readonly heartbeatMs?: number
-  /** Seeds the chance in waiting times. */
+  /** Seeds the random election timeouts. */
   readonly seed: number
   /** Proposals that wait for a slot; one more is refused with `full`. Default 1_024. */
   readonly queueMax?: number
@@ -50,23 +47,23 @@ export interface Genesis {
   readonly alpha: number
 }
 
-/** The state after `slot`, in the machine's own words, and who decides what follows. */
+/** The encoded state after `slot`, and the configurations of later slots. */
 export interface Snapshot {
   readonly slot: number
   readonly configurations: readonly PlacedConfiguration[]
   readonly state: Uint8Array
 }
 
-/** All that a member must not forget. `durable.ts` says how records add up to it. */
+/** The state that survives a restart. `applyRecord` builds it from records. */
 export interface DurableState {
   /** Generated at random when the disk was first used: tells a member from one that has lost its disk. */
   readonly disk: string
   readonly genesis: Genesis
-  /** May it take part? See `admission.ts`. */
+  /** Whether this member may vote. See `admission.ts`. */
   admitted: boolean
   /** The disks of the members that asked to be admitted here. */
   readonly peers: Map<NodeId, string>
-  /** Of the last ballot begun here. */
+  /** The round of the last ballot that this member started. */
   round: number
   /** At least the ballot of every entry. */
   promised: Ballot
@@ -91,7 +88,7 @@ export type DurableRecord =
   | { readonly kind: 'admitted' }
 
 export type PaxosInput =
-  /** Time has passed: to be said at `deadlineMs`, or any time. */
+  /** Pass this input at `deadlineMs`. Passing it earlier is harmless. */
   | { readonly kind: 'time' }
   | { readonly kind: 'message'; readonly message: Message }
   /** The write with this ticket, and all before it, are durable. */
@@ -100,15 +97,15 @@ export type PaxosInput =
   /** Asks for a slot such that a state that has applied it shows every write that ended before. */
   | { readonly kind: 'read'; readonly id: string }
   | { readonly kind: 'change'; readonly id: string; readonly change: ConfigurationChange }
-  /** The machine's state as of all that was given out as `chosen`; keeps `keep` entries for the slow. */
+  /** The state after all `chosen` values so far. `keep` entries are retained for slow members. */
   | { readonly kind: 'snapshot'; readonly state: Uint8Array; readonly keep: number }
-  /** Stand now, whatever the timer says. */
+  /** Starts an election immediately. */
   | { readonly kind: 'campaign' }
 
 /** Any number of members at once: the window makes it safe. */
 export interface ConfigurationChange {
   readonly members: readonly NodeId[]
-  /** Of the new members; the others' are known. */
+  /** The addresses of the new members. */
   readonly addresses: Readonly<Record<NodeId, string>>
   readonly quorums?: Partial<Quorums>
 }
@@ -126,7 +123,7 @@ export interface PaxosOutputs {
   readonly reads: readonly { readonly id: string; readonly slot: number }[]
   /** Nothing happened. */
   readonly refused: readonly { readonly id: string; readonly reason: Refusal }[]
-  /** This member is over: it was removed, or another disk was known under its name. */
+  /** The member must stop, because it was removed or is known with another disk. */
   readonly ended: 'removed' | 'lost-disk' | undefined
 }
 
@@ -135,7 +132,7 @@ export type Refusal = 'not-leader' | 'full' | 'change-under-way' | 'invalid-chan
 export interface PaxosWrite {
   readonly ticket: number
   readonly records: readonly DurableRecord[]
-  /** Must it be synced before `written`? */
+  /** Whether the write must be synced before `written`. */
   readonly sync: boolean
 }
 
@@ -149,6 +146,6 @@ export interface PaxosStatus {
   readonly firstSlot: number
   readonly lastSlot: number
   readonly configuration: Configuration
-  /** Is a chosen configuration waiting for its slot? */
+  /** Whether a chosen configuration is not yet in force. */
   readonly isChanging: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * How records add up to a member's memory. The running member, the storage that mirrors it and a restart
- * all use this one function, so they cannot disagree.
+ * Applies records to a member's durable state. The running member, its storage and recovery share this code, so they cannot
+ * disagree.
  */
 import { compareBallots, noBallot } from './ballot.ts'
 import type { DurableRecord, DurableState, Genesis } from './contract.ts'
@@ -72,7 +72,7 @@ function advance(state: DurableState): void {
   if (inForce > 0) state.configurations = state.configurations.slice(inForce)
 }
 
-/** Who decides this slot, which must be after `commit`, by at most `alpha`. */
+/** The slot must be after `commit`, by at most `alpha`. */
 export function configurationAt(
   { configurations }: { readonly configurations: readonly PlacedConfiguration[] },
   slot: number,

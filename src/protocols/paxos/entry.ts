@@ -22,7 +22,7 @@ export interface PlacedConfiguration {
 }
 
 export type Value =
-  /** Fills a slot that nobody needs, so that those after it can go on. */
+  /** A no-op that fills a gap, so that later slots can be applied. */
   | { readonly kind: 'nothing' }
   | { readonly kind: 'command'; readonly data: Uint8Array }
   | { readonly kind: 'configuration'; readonly configuration: Configuration }

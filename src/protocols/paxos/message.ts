@@ -1,6 +1,6 @@
 /**
- * What members of a multi-Paxos group say to each other. Phase 1 is said once for all open slots, phase 2
- * once per slot; the rest keeps the slow and the new ones up to date.
+ * The messages of Multi-Paxos. Phase 1 runs once for all open slots, and phase 2 once per slot. The other messages let slow
+ * and new members catch up.
  */
 import type { Ballot, NodeId } from './ballot.ts'
 import type { PlacedConfiguration, PlacedEntry, Value } from './entry.ts'
@@ -18,7 +18,7 @@ export type MessageBody =
   | {
       readonly kind: 'promise'
       readonly ballot: Ballot
-      /** It speaks for the slots from `start` to `end`; if there is more, the leader asks for it. */
+      /** The promise reports the slots from `start` to `end`. The leader requests further pages. */
       readonly start: number
       readonly end: number
       /** What was accepted there. */
@@ -46,7 +46,7 @@ export type MessageBody =
     }
   /** Nothing higher was promised. */
   | { readonly kind: 'heartbeat-reply'; readonly ballot: Ballot; readonly round: number }
-  /** What was chosen from `start` on? */
+  /** Requests the chosen values from `start` on. */
   | { readonly kind: 'learn'; readonly start: number }
   | {
       readonly kind: 'learned'
@@ -63,7 +63,7 @@ export type MessageBody =
       readonly bytes: Uint8Array
       readonly configurations: readonly PlacedConfiguration[]
     }
-  /** From one that was removed: do you know all up to here? */
+  /** A removed member asks whether the receiver has all slots up to `commit`. */
   | { readonly kind: 'leave'; readonly commit: number }
   /** All up to here is on this disk. */
   | { readonly kind: 'released'; readonly commit: number }

@@ -1,6 +1,5 @@
 /**
- * What leaves a member. A leader's messages of phase 2 are built here, once per turn, from what was proposed
- * in it: a hundred proposals make one message per member, and one sync.
+ * Builds a member's outputs. A leader batches the proposals of one tick into one message per member and one sync.
  */
 import type { PaxosOutputs } from './contract.ts'
 import { configurationAt, sizeOf } from './durable.ts'
@@ -14,7 +13,7 @@ import {
   sendDurably,
 } from './state.ts'
 
-/** Says again what was not answered: any of it may have been lost. */
+/** Resends the messages that have no reply yet. */
 export function repeat(state: PaxosState, lead: Leadership): void {
   lead.mustBeat = lead.hasWon
   for (const to of acceptors(state)) {
@@ -56,7 +55,7 @@ function sendAccepts(
   }
 }
 
-/** Hands over all that was collected. */
+/** Returns and clears the collected outputs. */
 export function take(state: PaxosState): PaxosOutputs {
   const { lead, durable } = state
   if (lead !== undefined) {

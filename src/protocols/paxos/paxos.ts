@@ -1,7 +1,6 @@
 /**
- * The member as a whole: every input goes to the part that knows it, then the leader, if it is one, does
- * what has become possible. `take` turns what was collected into one write and few messages, so that a
- * hundred proposals of one turn make one message per member and one sync.
+ * The entry points of Multi-Paxos. `step` dispatches an input, after which a leader proposes what it can. `take` batches the
+ * results into one write and few messages.
  */
 
 import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './contract.ts'
@@ -85,7 +84,7 @@ export function step(state: PaxosState, input: PaxosInput, nowMs: number): void 
   settleReads(state)
 }
 
-/** @returns whether it had said anything to itself. */
+/** @returns Whether a message was delivered. */
 function hearItself(state: PaxosState): boolean {
   const [first] = state.own
   if (first === undefined || first.ticket > state.ticketDurable) return false
@@ -183,7 +182,7 @@ function onTime(state: PaxosState): void {
   if (isStuck && nowMs >= lead.sinceMs + 2 * options.electionMs) campaign(state)
 }
 
-/** When to say `time`, on the clock of `nowMs`. */
+/** When the next `time` input is due, on the clock of `nowMs`. */
 export function deadlineMs({
   durable,
   lead,

@@ -1,7 +1,6 @@
 /**
- * Who wants something chosen. It first asks a quorum what may have been chosen already, and if anything may
- * have been, helps to choose that instead of its own wish: so a later ballot can only confirm an earlier
- * choice, never undo it.
+ * A Paxos proposer. It first asks a quorum for accepted values, and proposes its own only if there are none. A later ballot
+ * can therefore confirm an earlier choice but never undo it.
  */
 import { type Ballot, compareBallots, type NodeId, sameBallot } from './ballot.ts'
 import type { Quorums } from './quorum.ts'
@@ -10,7 +9,7 @@ import type { Acceptance, Answer, Proposal } from './single-decree.ts'
 export interface Proposer<Value> {
   readonly id: NodeId
   readonly quorums: Quorums
-  /** What it asks for if nothing may have been chosen. */
+  /** The value to propose if no other may have been chosen. */
   readonly wish: Value
   /** Durable: no ballot of this round or an earlier one is ever begun again. */
   readonly round: number
@@ -36,7 +35,7 @@ export interface Promised<Value> {
 
 export interface ProposerStep<Value> {
   readonly proposer: Proposer<Value>
-  /** Must `round` be durable before `send` leaves? To every acceptor. */
+  /** Whether `round` must be durable before `send` is sent to every acceptor. */
   readonly persist: boolean
   readonly send: Proposal<Value> | undefined
 }

@@ -1,8 +1,6 @@
 /**
- * How many must answer. Phase 1 asks what may have been chosen, phase 2 gets it chosen; it is enough that
- * every group that answers the question shares a member with every group that can choose. Majorities do,
- * and so does any pair of sizes whose sum is more than all: a large first quorum, needed only when
- * leadership changes, buys a small second one, needed for every command.
+ * Quorum sizes. Every phase 1 quorum must intersect every phase 2 quorum, which holds if the sizes add up to more than the
+ * number of members. A larger phase 1 quorum, needed only for a new leader, allows a smaller phase 2 quorum for every command.
  *
  * Follows Howard, Malkhi and Spiegelman, "Flexible Paxos: Quorum Intersection Revisited" (2016).
  */

@@ -1,11 +1,9 @@
 /**
- * The words of single-decree Paxos: how some machines choose one value, once and for ever, though messages
- * are lost, doubled and late and any of them may stop. The parts are `acceptor.ts` (the memory),
- * `proposer.ts` (who wants something chosen) and `learner.ts` (who finds out).
+ * The messages of single-decree Paxos, which chooses one value despite crashes and lost, duplicated or late messages. Its
+ * roles are in `acceptor.ts`, `proposer.ts` and `learner.ts`.
  *
- * All three are plain values and functions from a state and a message to a new state and messages. Where an
- * answer has `persist`, that state must be durable before any of `send` leaves: a promise that its giver
- * can forget is no promise.
+ * Each role is a pure function from a state and a message to a new state and messages. If a step has `persist`, its state must
+ * be durable before `send` is sent.
  *
  * Follows Lamport, "Paxos Made Simple" (2001).
  */
@@ -21,7 +19,7 @@ export interface Acceptance<Value> {
 export type SingleDecreeMessage<Value> = Proposal<Value> | Answer<Value>
 
 export type Proposal<Value> =
-  /** Will you take part in this ballot, and what did you accept before it? */
+  /** Requests a promise for the ballot, and the last accepted value. */
   | { readonly kind: 'prepare'; readonly ballot: Ballot }
   | { readonly kind: 'accept'; readonly ballot: Ballot; readonly value: Value }
 
@@ -30,7 +28,7 @@ export type Answer<Value> =
       readonly kind: 'promise'
       readonly ballot: Ballot
       readonly from: NodeId
-      /** Of the highest ballot it has accepted in, if any. */
+      /** The acceptance with the highest ballot, if any. */
       readonly accepted: Acceptance<Value> | undefined
     }
   | {

@@ -1,6 +1,6 @@
 /**
- * A member's whole state as plain data, so that a search can copy it, and the two things everything here
- * does with it: remember (`record`) and speak (`send`, `sendDurably`).
+ * The state of a member as plain data, so that a model checker can copy it, and the functions that record changes and send
+ * messages.
  */
 import { type Ballot, compareBallots, type NodeId } from './ballot.ts'
 import type {
@@ -25,11 +25,11 @@ export interface PaxosState {
   leader: NodeId | undefined
   lead: Leadership | undefined
   electionAtMs: number
-  /** Of a leader; also of one who waits to be admitted, or for a snapshot. */
+  /** The next heartbeat of a leader, or the next retry of a member that waits for admission or a snapshot. */
   beatAtMs: number
   /** Ballots refused in a row. */
   refusals: number
-  /** Not to be asked again before this. */
+  /** The earliest time of the next catch-up request. */
   learnAtMs: number
   download: Download | undefined
   /** Who answered that this disk may take part. */
@@ -37,16 +37,15 @@ export interface PaxosState {
   /** Removed, and waiting until the new members know what it knows. */
   isRetiring: boolean
   releasedBy: NodeId[]
-  /** Of the next write. */
+  /** The ticket of the next write. */
   ticket: number
   ticketDurable: number
   records: DurableRecord[]
-  /** What this member says to itself, heard once the write with the ticket is durable. */
+  /** Messages to this member itself, delivered when the write with their ticket is durable. */
   own: { readonly ticket: number; readonly message: Message }[]
   out: Collected
 }
 
-/** Outputs while they are being collected. */
 export type Collected = {
   -readonly [Name in keyof Omit<
     PaxosOutputs,
@@ -54,14 +53,14 @@ export type Collected = {
   >]: PaxosOutputs[Name] extends readonly (infer Item)[] ? Item[] : PaxosOutputs[Name]
 }
 
-/** One ballot of this member's own, from the first promise to the last slot. */
+/** The state of a ballot that this member started. */
 export interface Leadership {
   readonly ballot: Ballot
   /** Phase 1 asks about the slots from here on. */
   readonly start: number
-  /** For each member, up to which slot its promise speaks. */
+  /** The last slot that each member's promise covers. */
   readonly promisedTo: Map<NodeId, number>
-  /** Of the open slots not yet proposed: what was accepted there in the highest ballot. */
+  /** The highest accepted entry of each open slot that is not yet proposed. */
   readonly found: Map<number, Entry>
   foundTo: number
   /** Slots up to here were chosen, and some member has only a snapshot of them: never to be proposed in. */
@@ -70,7 +69,7 @@ export interface Leadership {
   readonly sinceMs: number
   /** The next slot to propose in. */
   next: number
-  /** Has a quorum promised? */
+  /** Whether a quorum has promised. */
   hasWon: boolean
   /** Acceptances of each proposed slot that is not known to be chosen. */
   readonly votes: Map<number, NodeId[]>
@@ -78,9 +77,9 @@ export interface Leadership {
   fresh: number[]
   /** Slots below this were sent a heartbeat ago: what has no vote is sent again. */
   resendTo: number
-  /** Must the next outputs have a heartbeat? */
+  /** Whether the next outputs must include a heartbeat. */
   mustBeat: boolean
-  /** Of confirmations. */
+  /** The current round of read confirmations. */
   round: number
   readonly confirmed: Map<NodeId, number>
   queue: { readonly id: string; readonly value: Value }[]
@@ -109,7 +108,7 @@ export function emptyOutputs(): Collected {
   }
 }
 
-/** Changes the memory, now and on disk. */
+/** Applies a record to the durable state and queues its write. */
 export function record(state: PaxosState, change: DurableRecord): void {
   applyRecord(state.durable, change)
   state.records.push(change)
@@ -119,7 +118,7 @@ export function send(state: PaxosState, to: NodeId, body: MessageBody): void {
   if (to !== state.options.id) state.out.send.push({ from: state.options.id, to, ...body })
 }
 
-/** What is said rests on all that was recorded so far. To itself, too. */
+/** Sends a message, possibly to this member itself, once all records so far are durable. */
 export function sendDurably(state: PaxosState, to: NodeId, body: MessageBody): void {
   const message: Message = { from: state.options.id, to, ...body }
   const ticket = state.records.length > 0 ? state.ticket : state.ticket - 1
@@ -135,7 +134,7 @@ export function draw(state: PaxosState): number {
   return ((hash ^ (hash >>> 16)) >>> 0) / 4_294_967_296
 }
 
-/** All that decide an open slot, now or soon. */
+/** The members of the current and all pending configurations. */
 export function acceptors({ durable }: PaxosState): readonly NodeId[] {
   const all = durable.configurations.flatMap(({ configuration }) => configuration.members)
   return [...new Set(all)]
@@ -146,7 +145,7 @@ export function current({ durable }: PaxosState): Configuration {
   return configurationAt(durable, durable.commit + 1)
 }
 
-/** A higher ballot than this member's own is about: what waits is refused, what was sent is in doubt. */
+/** Gives up leadership and rejects queued requests. Values that were already proposed may still be chosen. */
 export function stepDown(state: PaxosState): void {
   const { lead } = state
   if (lead === undefined) return
@@ -162,7 +161,7 @@ export function follow(state: PaxosState, ballot: Ballot): void {
   if (state.lead === undefined) restElection(state)
 }
 
-/** Waits for a leader before standing: longer after each refusal, and by chance. */
+/** The timeout is random, and doubles after each rejection. */
 export function restElection(state: PaxosState): void {
   const { electionMs } = state.options
   const waitMs = electionMs * 2 ** Math.min(state.refusals, 5) * (1 + draw(state))

@@ -1,17 +1,16 @@
 /**
- * Raft as one pure machine: it is told what happened and answers what must be written, sent and applied.
- * It never waits, reads no clock and holds no socket, so the same code runs a cluster, a million simulated
- * ones, and an exhaustive search.
+ * Raft as a pure state machine. It takes events and returns what to write, send and apply. It does no I/O and reads no clock,
+ * so the same code runs in production, in simulations and in a model checker.
  *
- * The host's side of the bargain, in three rules:
- * 1. Writes are carried out in order of `ticket`, and `written` is said only after the disk has them. If a
- *    write fails, the member stops for good: what is on disk is unknown (never retry and trust).
- * 2. A message in `sendAfter` leaves only when the write with its ticket is durable; `send` may leave at
- *    once, also in parallel with the write (thesis, 10.2.1).
- * 3. Messages may be lost, doubled, delayed and reordered; they are never changed or invented.
+ * The host must follow three rules:
+ * 1. Perform writes in order of `ticket`, and report `written` only when they are durable. After a failed write, stop without
+ * retrying, because the state of the disk is unknown.
+ * 2. Send a message in `sendAfter` only when the write with its ticket is durable. Messages in `send` need not wait (thesis,
+ * 10.2.1).
+ * 3. Never alter or forge messages. They may be lost, duplicated, delayed and reordered.
  *
- * Follows Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014, extended) and
- * Ongaro's thesis (2014): pre-vote 9.6, leader stickiness 4.2.3, transfer 3.10, reads 6.4.
+ * It follows Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014, extended) and Ongaro's thesis
+ * (2014): pre-vote 9.6, leader stickiness 4.2.3, transfer 3.10, reads 6.4.
  */
 import type { Configuration, Entry, MemberId, SnapshotMark } from './log/entry.ts'
 import type { Message } from './message.ts'
@@ -23,15 +22,15 @@ export interface RaftOptions {
    * election. 10 to 600_000, at least 3 × `heartbeatMs`. Default 1_000.
    */
   readonly electionMs?: number
-  /** Default 100. */
+  /** The interval of the leader's heartbeats. Default 100. */
   readonly heartbeatMs?: number
-  /** Seeds the chance in election timeouts. */
+  /** Seeds the random election timeouts. */
   readonly seed: number
   /** Bytes of commands in one append message, at most; one larger command goes alone. Default 1_048_576. */
   readonly messageBytesMax?: number
-  /** Append messages on their way to one follower. Default 256. */
+  /** The limit of append messages in flight to one follower. Default 256. */
   readonly inflightMessagesMax?: number
-  /** Bytes on their way to one follower. Default 16_777_216. */
+  /** The limit of bytes in flight to one follower. Default 16_777_216. */
   readonly inflightBytesMax?: number
   /** Bytes a leader may hold uncommitted; a proposal beyond it is refused with `full`. Default 67_108_864. */
   readonly uncommittedBytesMax?: number
@@ -56,7 +55,7 @@ export interface RestoredState {
 }
 
 export type RaftInput =
-  /** Time has passed: to be said at `deadlineMs`, or any time. */
+  /** Pass this input at `deadlineMs`. Passing it earlier is harmless. */
   | { readonly kind: 'time' }
   | { readonly kind: 'message'; readonly message: Message }
   /** The write with this ticket, and all before it, are durable. */
@@ -68,14 +67,11 @@ export type RaftInput =
   | { readonly kind: 'propose'; readonly id: string; readonly commands: readonly Uint8Array[] }
   /** Asks for an index such that a state that has applied it shows every write that ended before. */
   | { readonly kind: 'read'; readonly id: string; readonly by: 'quorum' | 'lease' }
-  /** The leader's operator asks; see `ConfigurationChange`. */
+  /** Requests a membership change on the leader. */
   | { readonly kind: 'change'; readonly id: string; readonly change: ConfigurationChange }
   /** Hands leadership over; proposals pause until it is done or an election timeout has passed. */
   | { readonly kind: 'transfer'; readonly id: string; readonly target: MemberId }
-  /**
-   * Stand for election now, without asking first (no pre-vote). For tests, and for a first member alone.
-   * Nothing happens while a leader that was heard from may count on this member.
-   */
+  /** Starts an election without a pre-vote, for tests and for a sole member. It is ignored while leader stickiness applies. */
   | { readonly kind: 'campaign' }
   /** The state up to `index` is durable as a snapshot: the log may forget entries up to `keepFrom - 1`. */
   | { readonly kind: 'compact'; readonly mark: SnapshotMark; readonly keepFrom: number }
@@ -139,7 +135,7 @@ export interface RaftOutputs {
 export interface Accepted {
   readonly id: string
   readonly term: number
-  /** Of the first command; the others follow. */
+  /** The index of the first command. The others follow it. */
   readonly index: number
 }
 
@@ -169,13 +165,13 @@ export interface RaftWrite {
   /** Entries after this index are void, whether or not new ones follow. */
   readonly keepUntil: number
   readonly entries: readonly Entry[]
-  /** Must it be synced before `written`? `false` if only `commit` moved. */
+  /** Whether the write must be synced before `written`. It is `false` if only `commit` changed. */
   readonly sync: boolean
 }
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
-/** For people and for tests: where a member stands. */
+/** The role and progress of a member. */
 export interface RaftStatus {
   readonly id: MemberId
   readonly role: Role

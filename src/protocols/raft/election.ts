@@ -1,10 +1,8 @@
 /**
- * Who leads. A member whose patience ends first asks whether it would be elected (pre-vote; thesis, 9.6), so
- * that one that was cut off does not come back with a high term and depose a good leader; then it stands.
- *
- * Three things work together: pre-vote keeps terms from growing for nothing; a member that hears from a
- * leader answers no candidate (stickiness); and a leader that hears from no majority steps down, so that
- * the other two cannot keep a dead leadership alive.
+ * Leader election. Three mechanisms work together:
+ * - Pre-vote (thesis, 9.6) keeps a partitioned member from raising its term and deposing a healthy leader on its return.
+ * - Leader stickiness makes a member with a live leader ignore candidates.
+ * - The quorum check makes an isolated leader step down, so that the other two cannot keep it in office.
  */
 
 import { becomeLeader, endLeadership } from './leader/leadership.ts'
@@ -23,7 +21,7 @@ import type { RaftState } from './state.ts'
 type Vote = Extract<Message, { kind: 'vote' }>
 type VoteReply = Extract<Message, { kind: 'vote-reply' }>
 
-/** A timeout between one and two times `electionMs`, so that members seldom stand at once. */
+/** Picks a random timeout between one and two times `electionMs`, which makes split votes rare. */
 export function waitForElection(state: RaftState): void {
   state.chance = nextChance(state.chance)
   const { electionMs } = state.settings
@@ -61,7 +59,7 @@ export function hearLeader(state: RaftState, leader: MemberId): void {
   state.stickyUntilMs = state.nowMs + state.settings.electionMs
 }
 
-/** Does a leader, of whatever term, still count on this member's voting for nobody? */
+/** Whether a leader of any term may still rely on this member not voting. */
 export function isSticky(state: RaftState): boolean {
   return state.nowMs < state.stickyUntilMs
 }
@@ -82,7 +80,7 @@ export function mayStand(state: RaftState): boolean {
   return false
 }
 
-/** First ask, changing nothing. */
+/** Starts a pre-vote, which changes no term or vote. */
 export function standForPreVote(state: RaftState): void {
   becomeFollower(state, state.term, undefined)
   state.role = 'pre-candidate'
@@ -126,12 +124,12 @@ function countVotes(state: RaftState): void {
     else becomeLeader(state)
     return
   }
-  // Beaten: no quorum is left among those who have not refused.
+  // The election is lost once the members that have not refused are no quorum.
   if (quorumOf(configuration, (member) => state.votes.get(member) !== false)) return
   becomeFollower(state, state.term, undefined)
 }
 
-/** Asked for a vote. The term has been looked at: it is this member's, or, of a pre-vote, any later. */
+/** The caller has checked that the term is the current one, or a later one for a pre-vote. */
 export function onVote(state: RaftState, vote: Vote): void {
   const { from, pre, term, lastIndex, lastTerm } = vote
   const { log } = state
@@ -150,7 +148,7 @@ export function onVote(state: RaftState, vote: Vote): void {
 
 export function onVoteReply(state: RaftState, reply: VoteReply): void {
   const asked = reply.pre ? state.role === 'pre-candidate' : state.role === 'candidate'
-  // A yes to a pre-vote carries the term that was asked for; anything else would be an answer to another.
+  // A granted pre-vote carries the proposed term. Any other term belongs to another request.
   const expected = reply.pre && reply.granted ? state.term + 1 : state.term
   if (!asked || reply.term !== expected || state.votes.has(reply.from)) return
   state.votes.set(reply.from, reply.granted)

@@ -1,7 +1,6 @@
 /**
- * The follower's side of copying the log: agree, refuse with a hint, or cut the tail, but only where it truly
- * conflicts. Messages overtake each other: an older append that says less than the log already holds must
- * not take anything away.
+ * Log replication on a follower. It accepts an append or rejects it with a hint. It truncates only entries that conflict,
+ * because a reordered older append must not remove newer entries.
  */
 
 import { learnCommit } from './leader/commit.ts'
@@ -15,14 +14,14 @@ type Append = Extract<Message, { kind: 'append' }>
 type Heartbeat = Extract<Message, { kind: 'heartbeat' }>
 
 export function onAppend(state: RaftState, append: Append): void {
-  // The log is about to be replaced: nothing may be said about it, but the leader is heard.
+  // The log is about to be replaced, so the follower only confirms that it is alive.
   if (state.installing !== undefined) {
     send(state, append.from, { kind: 'heartbeat-reply', round: append.round }, 'ballot')
     return
   }
   const { from, prevIndex, prevTerm, entries, round } = append
   const { log } = state
-  // What is committed here agrees with every leader to come; it may be forgotten and cannot be compared.
+  // Committed entries match every future leader, and may already be compacted.
   const known = prevIndex < state.commit
   if (!known && termAt(log, prevIndex) !== prevTerm) {
     refuseAppend(state, append)

@@ -21,11 +21,11 @@ export interface RaftInvariants {
   check(states: Iterable<RaftState>): string | undefined
   /** The highest index that any member has ever known to be committed. */
   committedIndex(): number
-  /** So many leaders were seen. */
+  /** The number of leaders seen. */
   elections(): number
 }
 
-/** What was seen of one member, so that only what is new is looked at. */
+/** The last observed state of a member, which makes checks incremental. */
 interface Sight {
   readonly state: RaftState
   cuts: number
@@ -125,7 +125,7 @@ export function raftInvariants(): RaftInvariants {
     return isComplete(state, log.baseIndex + 1, committed.length - 1)
   }
 
-  /** Does this leader's log hold what was committed in earlier terms? */
+  /** Checks that a leader has the entries committed in earlier terms. */
   function isComplete(state: RaftState, from: number, to: number): string | undefined {
     for (let index = Math.max(from, state.log.baseIndex + 1); index <= to; index++) {
       const known = committed[index]

@@ -1,6 +1,6 @@
 /**
- * What members say to each other. Every message carries the sender's term: a member that hears of a later
- * one falls back to follower, and a message of an earlier one is void (its sender is told, where needed).
+ * The messages of Raft. Each carries the sender's term. A later term makes the receiver a follower, and a message of an
+ * earlier term is rejected.
  */
 import type { Entry, MemberId } from './log/entry.ts'
 
@@ -13,13 +13,13 @@ interface Envelope {
 export type Message = Envelope & MessageBody
 
 export type MessageBody =
-  /** `pre`: would you vote for me? `term` is then the term it would be, and nobody's term changes. */
+  /** For a pre-vote, `term` is the proposed term, and no member's term changes. */
   | {
       readonly kind: 'vote'
       readonly pre: boolean
       readonly lastIndex: number
       readonly lastTerm: number
-      /** Asked by a leader that hands over: followers answer although they hear from it. */
+      /** Set during a leadership transfer, which overrides leader stickiness. */
       readonly transfer: boolean
     }
   | { readonly kind: 'vote-reply'; readonly pre: boolean; readonly granted: boolean }

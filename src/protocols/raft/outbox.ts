@@ -1,6 +1,6 @@
 /**
- * What goes out, and in which order with the disk. A message says what it rests on: nothing, this member's
- * term and vote, or its log, too; `drain` turns that into the ticket of the write that must be durable first.
+ * Collects outputs. Each message declares whether it depends on the term and vote, or also on the log. `drain` turns that into
+ * the ticket of the write that must be durable first.
  */
 import type { RaftOutputs, RaftWrite, Refusal } from './contract.ts'
 import type { MemberId } from './log/entry.ts'
@@ -31,10 +31,7 @@ export function send(
   state.outbox.messages.push({ message, needs })
 }
 
-/**
- * One answer stands for many: of the appends taken in one turn, the last good one says it all. Its round
- * must be the largest, since the others' rounds are answered by it, too.
- */
+/** Merges consecutive successful append replies into one with the highest index and round. */
 export function sendAccepted(state: RaftState, to: MemberId, index: number, round: number): void {
   const { messages } = state.outbox
   const last = messages[messages.length - 1]?.message

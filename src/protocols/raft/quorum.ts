@@ -1,6 +1,5 @@
 /**
- * Majorities, of one set of voters or, while membership changes, of the old and the new set both. Every
- * question that a quorum answers is asked in one form: "up to which value does a majority stand?".
+ * Majority quorums, including the joint quorum of old and new voters during a membership change.
  */
 import type { Configuration, MemberId } from './log/entry.ts'
 
@@ -17,7 +16,7 @@ export function quorumValue(
   return Math.min(incoming, majorityValue(configuration.outgoing, reached))
 }
 
-/** Has a majority of each half said yes? */
+/** Whether a majority of each voter set agrees. */
 export function quorumOf(
   configuration: Configuration,
   yes: (member: MemberId) => boolean,
@@ -26,7 +25,7 @@ export function quorumOf(
 }
 
 function majorityValue(voters: readonly MemberId[], reached: (member: MemberId) => number): number {
-  // Groups are small: three and five get no sorting at all in the common case of one or two voters.
+  // A single voter needs no sorting.
   const [first, second] = voters
   if (first === undefined) return -Infinity
   if (second === undefined) return reached(first)

@@ -1,6 +1,5 @@
 /**
- * The whole machine: what comes in goes to the file that knows about it, what goes out is collected by
- * `take`.
+ * The entry points of Raft. `step` dispatches inputs, and `take` collects outputs.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftInput, RaftOutputs, RaftStatus } from './contract.ts'
@@ -32,7 +31,7 @@ export { snapshotMark } from './log/snapshots.ts'
 export { raft } from './start.ts'
 export type { RaftState } from './state.ts'
 
-/** Tells the machine what happened. `nowMs` may stand still and must not go back. */
+/** Applies one input. `nowMs` must not decrease. */
 export function step(state: RaftState, input: RaftInput, nowMs: number): void {
   if (nowMs > state.nowMs) state.nowMs = nowMs
   switch (input.kind) {
@@ -135,7 +134,7 @@ function written(state: RaftState, ticket: number): void {
   advanceCommit(state)
 }
 
-/** When `{ kind: 'time' }` should be said next, on the host's monotonic clock. May be in the past. */
+/** When the next `time` input is due, on the host's monotonic clock. It may be in the past. */
 export function deadlineMs(state: RaftState): number {
   const { asked, forwarded, lead: leadership, transfer: handover } = state
   let deadline =
@@ -155,7 +154,7 @@ function first(waiting: ReadonlyMap<string, number>): readonly number[] {
   return []
 }
 
-/** Where a member stands, for people and tests. */
+/** Reports a member's role and progress. */
 export function status(state: RaftState): RaftStatus {
   const { log, settings } = state
   return {

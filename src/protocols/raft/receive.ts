@@ -1,6 +1,5 @@
 /**
- * The rules for messages of other terms, which come before all else; then each message goes to the file that
- * knows about it.
+ * Applies the term rules to each message, and then dispatches it.
  */
 
 import {
@@ -38,9 +37,8 @@ export function receive(state: RaftState, message: Message): void {
 }
 
 /**
- * Candidates that are not even answered: a removed member that does not know it yet, one that may found a
- * second group, and anybody but the
- * leader's chosen heir while a leader may count on this member.
+ * Ignores a removed member and a candidate that could start a second group. While leader stickiness applies, it ignores all
+ * but the target of a transfer.
  */
 function isDeaf(state: RaftState, { from, term, lastIndex, transfer: chosen }: Vote): boolean {
   if (state.awaitsFounders && lastIndex === 0) return true
@@ -49,7 +47,7 @@ function isDeaf(state: RaftState, { from, term, lastIndex, transfer: chosen }: V
   return term >= state.term && !chosen && (state.lead !== undefined || isSticky(state))
 }
 
-/** @returns is there something left to do with the message? */
+/** @returns Whether the message still needs to be dispatched. */
 function adoptTerm(state: RaftState, message: Message): boolean {
   if (message.kind === 'vote' && message.pre) {
     onVote(state, message)

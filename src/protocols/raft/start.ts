@@ -1,5 +1,5 @@
 /**
- * A member as it starts, from what its disk held.
+ * Restores a member from its stored state.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftOptions, RestoredState } from './contract.ts'
@@ -11,8 +11,8 @@ import { settingsOf } from './settings.ts'
 import type { PlacedConfiguration, RaftState } from './state.ts'
 
 /**
- * A member as it starts, new or again. `nowMs` is the host's monotonic clock, as everywhere here.
- * @throws {InvalidArgumentError} an option is out of range, or what was restored cannot be.
+ * Creates the state of a new or restarted member. `nowMs` is the host's monotonic clock.
+ * @throws {InvalidArgumentError} An option is out of range, or the restored state is invalid.
  */
 export function raft(options: RaftOptions, restored: RestoredState, nowMs: number): RaftState {
   const settings = settingsOf(options)

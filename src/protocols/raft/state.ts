@@ -12,20 +12,20 @@ export interface RaftState {
   readonly settings: Settings
   /** The host's monotonic clock, as of the last input. */
   nowMs: number
-  /** See seeded-random.ts. */
+  /** The state of the random number generator. */
   chance: number
   term: number
   vote: MemberId | undefined
   role: Role
-  /** Of this term. */
+  /** The leader of this term, if known. */
   leader: MemberId | undefined
   readonly log: Log
   commit: number
-  /** Handed out to be applied. */
+  /** The last index handed to the host to apply. */
   emitted: number
   /** Those in the log, oldest first; the last is in force. Never empty. */
   readonly configurations: PlacedConfiguration[]
-  /** A member that is no leader stands for election then. */
+  /** When the election timeout expires. */
   electionAtMs: number
   /**
    * Until then this member grants no vote, because a leader it answered may count on that (thesis,
@@ -42,7 +42,7 @@ export interface RaftState {
   transfer: Transfer | undefined
   /** Proposals sent to the leader, and when they count as lost. */
   readonly forwarded: Map<string, number>
-  /** Reads asked of the leader, and when they are given up. */
+  /** The deadlines of reads that were forwarded to the leader. */
   readonly asked: Map<string, number>
   /** This received snapshot is being put in place; until then the log takes nothing. */
   installing: SnapshotMark | undefined
@@ -55,15 +55,15 @@ export interface PlacedConfiguration {
   readonly configuration: Configuration
 }
 
-/** What was handed out to be written, and what came back. */
+/** The progress of writes to disk. */
 export interface DiskView {
-  /** The last one given out. */
+  /** The last ticket issued. */
   ticket: number
-  /** The last one confirmed. */
+  /** The last ticket confirmed as durable. */
   written: number
-  /** The last one that held a new term or vote. */
+  /** The last ticket that included a new term or vote. */
   ballotTicket: number
-  /** Term or vote changed since. */
+  /** Whether the term or vote has changed since that write. */
   ballotDue: boolean
   commit: number
   commitDue: boolean
@@ -88,13 +88,13 @@ export interface Leadership {
   readonly startIndex: number
   /** The last round sent. A reply repeats the round it answers. */
   round: number
-  /** When rounds were sent; the last is `round`. The oldest are dropped, which only costs lease. */
+  /** The send times of recent rounds, ending with `round`. Dropping old ones can only shorten the lease. */
   readonly sentMs: number[]
   /** The next `take` begins a new round. */
   roundDue: boolean
   heartbeatAtMs: number
   quorumCheckAtMs: number
-  /** The commit index as of the last heartbeat: who has it is not far behind. */
+  /** The commit index at the last heartbeat. A follower that has it counts as caught up. */
   commitAtHeartbeat: number
   uncommittedBytes: number
   /** In order of `round`. */
@@ -107,15 +107,15 @@ export interface Leadership {
   leaseGone: boolean
   /** Proposals that came from others, by sender and id, so that a doubled message appends nothing. */
   readonly seen: Map<string, number>
-  /** Something happened after which a follower may be sent something. */
+  /** Whether there may be something new to send to followers. */
   sendDue: boolean
-  /** Members that were removed: they are told so, as far as one message goes, and dropped. */
+  /** Whether removed members are due one last message, after which they are dropped. */
   farewellDue: boolean
 }
 
 export interface WaitingRead {
   readonly id: string
-  /** Who asked; the leader itself, too. */
+  /** The member that requested the read, which may be the leader. */
   readonly from: MemberId
   readonly index: number
   /** It may be answered when a quorum has answered this round. */
@@ -151,7 +151,7 @@ export interface Progress {
 export interface Transfer {
   readonly id: string
   readonly target: MemberId
-  /** Led until then, the leader goes on leading. */
+  /** The leader abandons the transfer at this time. */
   readonly deadlineMs: number
   asked: boolean
 }

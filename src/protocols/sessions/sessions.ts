@@ -1,22 +1,17 @@
 /**
- * A client that hears nothing asks again, and its command may have been agreed on already. So every
- * command carries a number, and the replicated state remembers per client what it answered to which
- * number: a repeated command gets the first answer and is not carried out again.
+ * Client sessions that deduplicate retried commands (Ongaro's thesis, 2014, 6.3). Each command has a sequence number, and a
+ * retry gets the stored result instead of being executed again.
  *
- * The memory is part of the replicated state: it is in every snapshot, it is the same on all members, and
- * it forgets by the cluster's time alone. A session that was forgotten never comes back under its id, and
- * its commands are refused for ever: a command is carried out at most once, or its client hears that
- * nobody can say.
- *
- * Follows Ongaro's thesis (2014), 6.3.
+ * Sessions are replicated state: they are in every snapshot, and expire only by the cluster's clock. The commands of an
+ * expired session are rejected, so each command is executed at most once.
  */
 
 export interface SessionLimits {
-  /** Sessions at once. Past that the one idle longest makes room, if it was idle for `idleMinMs`. */
+  /** At this limit, the longest idle session is evicted if it has been idle for `idleMinMs`. */
   readonly sessionsMax: number
   /** A session that was not used for this long is over. */
   readonly ttlMs: number
-  /** No session younger than this is pushed out: longer than any client goes on repeating a command. */
+  /** This must be longer than any client retries a command. */
   readonly idleMinMs: number
   /** Commands of one session that may be under way at once. */
   readonly openMax: number
@@ -32,7 +27,7 @@ export interface CommandNumber {
 }
 
 export type Admission<Answer> =
-  /** Never seen: carry it out, then say `finish`. */
+  /** The caller must execute the command and then call `finish`. */
   | { readonly kind: 'new' }
   | { readonly kind: 'repeated'; readonly answer: Answer }
   /** There is no such session, or not any more. Whether the command was carried out is not known. */
@@ -58,7 +53,7 @@ export interface ClientSessions<Answer> {
   close(id: string): void
   /** Forgets sessions that were not used for the time to live. `nowMs` never goes back. */
   expire(nowMs: number): void
-  /** Later changes do not show in it. */
+  /** Later changes do not affect the snapshot. */
   picture(): readonly SessionPicture<Answer>[]
   /** Replaces all sessions. */
   restore(pictures: Iterable<SessionPicture<Answer>>): void

@@ -68,13 +68,13 @@ export class Dissemination {
     this.events.push({ kind: 'changed', member: viewOf(this.own), before })
   }
 
-  /** @param isNews whether others may not have it yet. */
+  /** @param shouldSpread Whether other members may not have the update yet. */
   hear(update: Update, isNews: boolean): void {
     const process = update[0]
     const known = this.table.updates.get(process)
     if (process === this.own[0]) this.refute(update)
     else if (known === undefined) {
-      // To learn of the gone would pass them around for ever.
+      // Adopting unknown dead members would keep them circulating forever.
       if (isPresent(update[2])) this.apply(update, isNews)
     } else if (!overrides(update, known)) {
       const isSameSuspicion = update[2] === 'suspect' && update[1] === known[1]
@@ -97,7 +97,7 @@ export class Dissemination {
     this.events.push({ kind: 'changed', member: viewOf(update), before: before && viewOf(before) })
   }
 
-  /** Is there more news than a ping has room for, to a member with a name as long as the own one? */
+  /** Whether more updates are queued than fit into a ping to a member whose name is as long as this one's. */
   hasBacklog(): boolean {
     if (this.rumors.size === 0 || this.table.present.length === 0) return false
     const roomBytes = datagramBytes - headerBytes - ownBytesMax - 2 * textBytes(this.own[0])

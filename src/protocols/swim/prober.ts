@@ -38,7 +38,7 @@ export class Prober {
     const { random, everyMs } = group.settings
     this.group = group
     this.periodEndMs = group.clock.nowMs + random() * everyMs
-    // An ack for an earlier start must not fit.
+    // A random start keeps acks from before a restart from matching.
     this.lastId = Math.floor(random() * 2 ** 29)
   }
 

@@ -1,18 +1,15 @@
 /**
- * A member that lost its disk has forgotten its promises, and would break them under its old name. It
- * cannot know that it forgot: an empty disk looks like a first start. So others remember for it: every disk
- * has an id of its own, and a member takes part only after a majority of the others has written down its
- * id. Two majorities share a member, and that one knows the first disk of the name and turns the second
- * away.
+ * Detects a member that has lost its disk, and with it its promises. An empty disk looks like a first start, so each disk has
+ * an id, and a member votes only after a majority of the others has stored that id. Any two majorities share a member, which
+ * rejects a second disk under the same name.
  *
- * Holds while no majority of the others has lost its disks, too. A group therefore needs a majority of the
- * others once, at the first start of each member. A member turned away is replaced, under a new name, by a
- * change of the configuration.
+ * This holds unless a majority of the others has also lost its disks. A rejected member must be replaced under a new name by
+ * reconfiguration.
  */
 import type { Message } from '../message.ts'
 import { current, type PaxosState, record, restElection, send, sendDurably } from '../state.ts'
 
-/** Asks all others; alone, there is nobody to have made promises to. */
+/** A sole member admits itself, because no other member can rely on its promises. */
 export function askForAdmission(state: PaxosState): void {
   const { durable, options } = state
   const others = current(state).members.filter((member) => member !== options.id)

@@ -1,10 +1,8 @@
 /**
- * Catches up with what was chosen. A leader says how far it is; what this member accepted in that
- * very ballot is then known to be chosen, for a ballot has one value per slot. For the rest it
- * asks, and gets the chosen values, or a snapshot if they are gone.
+ * Catches up with chosen values. Up to the leader's commit slot, a value accepted in the leader's ballot is chosen, because a
+ * ballot has one value per slot. The member requests the other values, or gets a snapshot if they were compacted.
  *
- * A chosen value keeps the highest ballot it was seen under. If it took a lower one, a new leader might
- * weigh it below a value that lost.
+ * A chosen value keeps the highest ballot under which it was seen. Otherwise a new leader could prefer a value that lost.
  */
 import { type Ballot, compareBallots, type NodeId, sameBallot } from '../ballot.ts'
 import type { Snapshot } from '../contract.ts'
@@ -42,7 +40,7 @@ export function askToLearn(state: PaxosState, from: NodeId): void {
   send(state, from, { kind: 'learn', start: state.durable.commit + 1 })
 }
 
-/** Tells what was chosen from `start` on, as much as one message may have. */
+/** Sends as many chosen values from `start` on as fit into a message. */
 export function teach(state: PaxosState, to: NodeId, start: number): void {
   const { durable, options } = state
   if (start < durable.firstSlot) {
@@ -127,7 +125,6 @@ export function onSnapshotPiece(
   }
 }
 
-/** Goes on where the download stands. */
 export function askForPiece(state: PaxosState): void {
   const { download } = state
   if (download === undefined) return
@@ -138,7 +135,7 @@ export function askForPiece(state: PaxosState): void {
 function install(state: PaxosState, snapshot: Snapshot): void {
   record(state, { kind: 'snapshot', snapshot, keepFrom: snapshot.slot + 1 })
   state.out.install = snapshot
-  // What was to be applied before it is in it.
+  // The snapshot includes the values that were still to be applied.
   state.out.chosen = []
   const { lead } = state
   for (const slot of lead?.votes.keys() ?? []) if (slot <= snapshot.slot) lead?.votes.delete(slot)

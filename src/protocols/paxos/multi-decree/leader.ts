@@ -1,11 +1,9 @@
 /**
- * The leader: one phase 1 for all slots that are open, then one round trip per slot, many at once within
- * the window. It first finishes what others may have begun: values that were accepted are proposed again,
- * holes between them are filled with nothing. Then come the commands that wait.
+ * The Multi-Paxos leader. It runs phase 1 once for all open slots, and then pipelines phase 2 within the window. It first
+ * proposes previously accepted values again and fills gaps with no-ops, and then proposes queued commands.
  *
- * For each slot, promises and acceptances count by the configuration that decides this slot. A leader may
- * hold promises of the old members and not yet of the new ones: then it goes on up to the slot where the
- * new ones decide, asks those, and waits.
+ * Each slot counts promises and acceptances under its own configuration. The leader therefore pauses at the first slot of a
+ * new configuration until it has promises from those members.
  */
 import { compareBallots, sameBallot } from '../ballot.ts'
 import { configurationAt } from '../durable.ts'
@@ -24,7 +22,7 @@ import {
 import { askToLearn, commitNext } from './catch-up.ts'
 import { endOfSlots } from './multi-acceptor.ts'
 
-/** Begins a ballot above all heard of. Ballot and promise are durable before anybody hears of it. */
+/** Starts a ballot higher than any seen. The ballot and the promise are durable before it is sent. */
 export function campaign(state: PaxosState): void {
   const { durable, options } = state
   const { id } = options
@@ -103,7 +101,7 @@ export function onRefused(state: PaxosState, message: Message & { kind: 'refused
   restElection(state)
 }
 
-/** Proposes in all slots in which there is something to propose, and it may. */
+/** Proposes in as many slots as the window and the promises allow. */
 export function proposeNext(state: PaxosState): void {
   const { lead, durable } = state
   if (lead === undefined) return
@@ -142,7 +140,7 @@ function nextValue(state: PaxosState, lead: Leadership, slot: number): Value | u
   if (slot <= lead.foundTo) return { kind: 'nothing' }
   const waiting = lead.queue.shift()
   if (waiting !== undefined) return waiting.value
-  // A chosen configuration waits for its slot: let it come.
+  // No-ops advance the log to the slot where a chosen configuration takes effect.
   const { configurations } = state.durable
   return configurations.some(({ from }) => from > slot) ? { kind: 'nothing' } : undefined
 }

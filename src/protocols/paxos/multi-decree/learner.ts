@@ -1,6 +1,6 @@
 /**
- * Who finds out. A value is chosen when a quorum has accepted it in one and the same ballot. Acceptances of
- * different ballots do not add up, even of the same value: each of them may have been overtaken.
+ * A Paxos learner. A value is chosen when a quorum has accepted it in one ballot. Acceptances from different ballots do not
+ * add up, even for the same value.
  */
 import { type Ballot, type NodeId, sameBallot } from '../ballot.ts'
 import type { Quorums } from '../quorum.ts'

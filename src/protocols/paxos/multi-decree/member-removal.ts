@@ -1,13 +1,12 @@
 /**
- * The removal of a member. One that was removed may not simply go. The slots before the change are
- * decided by the old members; if it alone knows what was chosen there, and nobody else can ask a
- * quorum of them any more, the new members wait for ever. So it stays until so many of the new ones
- * have all that on their disks that every quorum they will ever ask has one of them.
+ * Removes a member safely. It may be the only one that knows what the old configuration chose, in which case the new members
+ * could never learn it. It therefore stays until every prepare quorum of the new configuration includes a member with those
+ * slots on disk.
  */
 import type { Message } from '../message.ts'
 import { current, type PaxosState, record, send, sendDurably, stepDown } from '../state.ts'
 
-/** Is there a slot left that this member decides? If not, it begins to take its leave. */
+/** Starts to retire if this member is in no current or future configuration. */
 export function checkPlace(state: PaxosState): void {
   const { id } = state.options
   const { configurations } = state.durable
@@ -16,7 +15,7 @@ export function checkPlace(state: PaxosState): void {
   state.isRetiring = current(state).retired.includes(id)
 }
 
-/** With every beat: do you know what I know? */
+/** Asks the remaining members to confirm that they have caught up. */
 export function takeLeave(state: PaxosState): void {
   const { commit } = state.durable
   for (const to of current(state).members) {
@@ -34,7 +33,7 @@ export function onLeave(
     askToLearn(state, from)
     return
   }
-  // Changes nothing, but is synced, and all before it: how far this member knows is otherwise only a hint.
+  // This record only forces a sync, because commit records alone are not synced.
   record(state, { kind: 'promise', ballot: durable.promised })
   sendDurably(state, from, { kind: 'released', commit: durable.commit })
 }

@@ -1,9 +1,9 @@
 /**
- * The acceptor of multi-Paxos: one promise for all slots, one acceptance per slot. What it answers leaves
- * only when what it rests on is on disk.
+ * The Multi-Paxos acceptor keeps one promise for all slots and one acceptance per slot. It replies only after they are
+ * durable.
  *
- * A new leader is told all that was accepted, known to be chosen or not: so it can go on even if whoever
- * knew is gone. A member that is not admitted (its disk may be a new one under an old name) answers nothing.
+ * It reports all accepted values to a new leader, whether or not they are known to be chosen. A member that is not admitted
+ * does not vote, because it may have lost its disk.
  */
 import { compareBallots, sameBallot } from '../ballot.ts'
 import { sizeOf } from '../durable.ts'
@@ -15,7 +15,7 @@ import { askToLearn, learnCommit, teach } from './catch-up.ts'
 /** Beyond all slots. */
 export const endOfSlots: number = Number.MAX_SAFE_INTEGER
 
-/** Accepted slots so far ahead of what is known to be chosen are not taken: first learn. */
+/** A member that is this far behind must catch up before it accepts more. */
 const slotsAheadMax = 4_096
 
 export function onPrepare(state: PaxosState, message: Message & { kind: 'prepare' }): void {
@@ -93,7 +93,7 @@ function hearLeader(state: PaxosState, { from, ballot }: Ballots): void {
 
 type Ballots = Message & { kind: 'prepare' | 'accept' | 'heartbeat' }
 
-/** Of a ballot below the promise nothing is taken; its owner is told. */
+/** Rejects a ballot below the promise, and notifies its proposer. */
 function refuses(state: PaxosState, { from, ballot }: Ballots): boolean {
   const { promised } = state.durable
   if (compareBallots(ballot, promised) >= 0) return false

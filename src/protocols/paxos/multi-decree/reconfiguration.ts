@@ -1,7 +1,6 @@
 /**
- * Reconfiguration: who decides is itself decided, in a slot like any command, and counts `alpha`
- * slots later. By then every slot in between is chosen, so whoever wants to propose there has
- * learned of it.
+ * A new configuration is chosen in a slot like any command, and takes effect `alpha` slots later. The window ensures that any
+ * proposer for that slot has learned of it.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { ConfigurationChange, Refusal } from '../contract.ts'

@@ -1,7 +1,7 @@
 /**
- * What is committed can never be lost: a quorum has it on disk, and it is of the leader's own term, or has
- * such an entry behind it. Copies of an earlier term's entry prove nothing by themselves (paper, 5.4.2 and
- * figure 8), and the leader's own copy counts only once its disk has confirmed it.
+ * An entry is committed when it is durable on a quorum and either it or a later committed entry is of the leader's term.
+ * Replicas of an earlier term's entry are not enough (paper, 5.4.2 and figure 8). The leader counts itself only once its own
+ * write is durable.
  */
 import { inForce } from '../log/configurations.ts'
 import { entryAt, entryBytes, termAt } from '../log/log.ts'
@@ -10,7 +10,7 @@ import type { RaftState } from '../state.ts'
 import { settleChange } from './membership.ts'
 import { startEarlyReads } from './reads.ts'
 
-/** The leader's: asked whenever a member's durable log has grown. */
+/** The leader calls this whenever a member's durable log has grown. */
 export function advanceCommit(state: RaftState): void {
   const { lead, log, settings } = state
   if (lead === undefined) return
@@ -28,7 +28,7 @@ export function advanceCommit(state: RaftState): void {
   settleChange(state, lead)
 }
 
-/** A follower's: told by the leader, and never beyond what is known to agree with the leader's log. */
+/** Raises a follower's commit index. `index` must be known to match the leader's log. */
 export function learnCommit(state: RaftState, index: number): void {
   if (index > state.commit) state.commit = index
 }

@@ -1,6 +1,6 @@
 /**
- * The beginning and the end of leading. A new leader knows nothing about the others, and not even what is
- * committed: an empty entry of its own term tells it both (paper, section 8).
+ * Starts and ends leadership. A new leader appends an empty entry to learn the commit index and its followers' progress
+ * (paper, section 8).
  */
 import { extend, inForce } from '../log/configurations.ts'
 import { entryAt, entryBytes, lastIndexOf } from '../log/log.ts'
@@ -52,7 +52,7 @@ function uncommittedBytes(state: RaftState): number {
   return bytes
 }
 
-/** Who waited for this leader is told. Its proposals are in its log; what becomes of them, the log shows. */
+/** Fails pending reads and the pending change. Proposals stay in the log, which decides their outcome. */
 export function endLeadership(state: RaftState): void {
   const { lead } = state
   if (lead === undefined) return
@@ -62,8 +62,8 @@ export function endLeadership(state: RaftState): void {
 }
 
 /**
- * All messages of this turn. A leader whose removal is committed sends what it has, asks the member that is
- * furthest to take over, and is done: @returns `false`.
+ * Builds the messages of this tick.
+ * @returns `false` if the leader's own removal is committed, in which case it asks the most advanced voter to take over.
  */
 export function lead(state: RaftState, leadership: Leadership): boolean {
   sendToFollowers(state, leadership)

@@ -1,11 +1,8 @@
 /**
- * Changing who decides, while deciding goes on. Any change of voters passes through a configuration in which
- * the old and the new majority are both needed (joint consensus; paper, section 6), so that at no moment two
- * majorities exist that do not meet; the leader leaves it by itself once it is committed. Learners come and
- * go in one step, for they count for nothing.
+ * Membership changes. A change of voters uses joint consensus (paper, section 6), which needs both the old and the new
+ * majority. The leader leaves the joint configuration once it is committed. Learners do not vote, so they change in one step.
  *
- * One change at a time, and none while an earlier one is uncommitted. Ids that were removed never come back:
- * a member with an empty disk would have forgotten what it promised.
+ * Only one change runs at a time. Removed ids are never reused, because a member with an empty disk would have lost its votes.
  */
 
 import type { ConfigurationChange, Refusal } from '../contract.ts'
@@ -22,7 +19,6 @@ import { newProgress } from './progress.ts'
 const retiredMax = 1_000
 const membersMax = 64
 
-/** An input of this member's host. */
 export function change(state: RaftState, id: string, wanted: ConfigurationChange): void {
   const { lead } = state
   if (lead === undefined) {
@@ -99,7 +95,7 @@ function replaced(
   if (added.length === 0 && removed.length === 0) {
     return left({ voters, outgoing: [], learners, addresses, retired }, membersOf(now))
   }
-  // Learners that are left out count for nothing, so they are gone already.
+  // Learners do not vote, so omitted ones are retired immediately.
   const dismissed = without(now.learners, ...named)
   const retiredNow = [...retired, ...dismissed].slice(-retiredMax)
   return { ...now, voters, outgoing: now.voters, learners, retired: retiredNow }
@@ -111,7 +107,7 @@ function hasCaughtUp(lead: Leadership, member: MemberId): boolean {
   return progress?.mode === 'replicating' && progress.match >= lead.commitAtHeartbeat
 }
 
-/** The second half: the new voters alone. Whoever is left out is retired. */
+/** Returns the configuration of only the new members, and retires the others. */
 function left(joint: Configuration, before: readonly MemberId[]): Configuration {
   const { voters, learners } = joint
   const gone = without(before, ...voters, ...learners)
@@ -137,7 +133,7 @@ function appendConfiguration(
   followConfiguration(state, lead)
 }
 
-/** New members are followed from now on; removed ones until their removal is committed. */
+/** The leader replicates to removed members until their removal is committed. */
 export function followConfiguration(state: RaftState, lead: Leadership): void {
   for (const member of membersOf(inForce(state))) {
     if (member === state.settings.id || lead.followers.has(member)) continue

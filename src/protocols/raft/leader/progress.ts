@@ -1,7 +1,7 @@
 /**
- * How far the leader believes one other member to be. It begins by probing: one message at a time, to find
- * where the logs agree. Then it replicates: many messages on their way, each assumed to arrive. One refusal
- * or a broken link, and it probes again. A member behind the log's beginning gets a snapshot.
+ * The leader's view of a follower. In `probing` mode it sends one append at a time to find where the logs match. In
+ * `replicating` mode it pipelines appends, until a rejection or a lost connection returns it to `probing`. In `snapshot` mode
+ * the follower needs entries that were compacted.
  */
 import type { MemberId } from '../log/entry.ts'
 import type { Progress } from '../state.ts'
@@ -47,7 +47,7 @@ export function awaitSnapshot(progress: Progress): void {
   forgetInflight(progress)
 }
 
-/** @returns did it advance? */
+/** @returns Whether `match` advanced. */
 export function reach(progress: Progress, index: number): boolean {
   settleInflight(progress, index)
   if (index <= progress.match) return false

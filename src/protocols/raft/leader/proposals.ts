@@ -1,7 +1,6 @@
 /**
- * Commands on their way into the log: appended by the leader, within a limit of what may be uncommitted;
- * forwarded by everyone else. A forwarded proposal of which nothing more is heard is `lost`: it may be
- * applied all the same, now or later.
+ * The leader appends proposals, up to a limit of uncommitted bytes. Followers forward them. A forwarded proposal without a
+ * reply is `lost`, and may still be applied.
  */
 
 import type { Accepted, Refusal } from '../contract.ts'
@@ -16,10 +15,9 @@ type Forward = Extract<Message, { kind: 'forward' }>
 
 /** Proposals of this member that a leader elsewhere has not answered yet. */
 const forwardedMax = 65_536
-/** A leader knows this many forwarded proposals again, if a message comes twice. */
+/** The number of forwarded proposals that a leader remembers for deduplication. */
 const seenMax = 65_536
 
-/** An input of this member's host. */
 export function propose(state: RaftState, id: string, commands: readonly Uint8Array[]): void {
   const { lead, leader, forwarded, settings } = state
   if (lead !== undefined) {
@@ -48,7 +46,7 @@ function append(
     (data, at): Entry => ({ kind: 'command', term, index: index + at, data }),
   )
   const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
-  // Alone even the largest proposal passes, or it never could.
+  // An oversized proposal is accepted when nothing else is uncommitted, or it never would be.
   const { uncommittedBytes } = lead
   const fits = uncommittedBytes + bytes <= state.settings.uncommittedBytesMax
   if (!fits && uncommittedBytes > 0) return 'full'
@@ -104,7 +102,7 @@ export function onForwardRefused(state: RaftState, id: string, reason: Refusal):
   if (state.forwarded.delete(id)) refuse(state, id, reason)
 }
 
-/** The leader they were sent to leads no more. */
+/** Called when the leader changes. */
 export function loseForwarded(state: RaftState): void {
   for (const id of state.forwarded.keys()) refuse(state, id, 'lost')
   state.forwarded.clear()

@@ -1,11 +1,10 @@
 /**
- * Reads that show every write that ended before, without a place in the log (thesis, 6.4). The leader notes
- * its commit index, makes sure that it still leads, and the reader waits until that index is applied.
+ * Linearizable reads without log entries (thesis, 6.4). The leader records its commit index and confirms its leadership, and
+ * the reader waits until that index is applied.
  *
- * `quorum`: a round of heartbeats that begins after the read came is answered by a majority. Many reads share
- * a round. `lease`: a majority has answered a round sent so recently that none of it can have voted for
- * another since; that rests on clocks that run at nearly one speed. A new leader does not know the commit
- * index until an entry of its own term is committed: quorum reads wait for that, lease reads are refused.
+ * A `quorum` read needs a majority to acknowledge a heartbeat round that starts after it; reads share rounds. A `lease` read
+ * relies on a round so recent that no member of that majority can have voted since, which assumes bounded clock drift. Until a
+ * new leader commits an entry of its term, quorum reads wait and lease reads are rejected.
  */
 
 import type { Refusal } from '../contract.ts'
@@ -18,7 +17,6 @@ import type { Leadership, RaftState } from '../state.ts'
 
 type By = 'quorum' | 'lease'
 
-/** An input of this member's host. */
 export function read(state: RaftState, id: string, by: By): void {
   const { lead, leader, settings } = state
   if (lead !== undefined) {
@@ -73,7 +71,7 @@ function wait(state: RaftState, lead: Leadership, id: string, from: MemberId): v
   lead.roundDue = true
 }
 
-/** The first entry of this term is committed: what came too early is asked now. */
+/** Starts the reads that waited for the first commit of this term. */
 export function startEarlyReads(state: RaftState, lead: Leadership): void {
   if (lead.earlyReads.length === 0 || state.commit < lead.startIndex) return
   for (const { id, from } of lead.earlyReads.splice(0)) wait(state, lead, id, from)
@@ -115,13 +113,13 @@ function answerRefused(state: RaftState, id: string, from: MemberId, reason: Ref
   else send(state, from, { kind: 'read-refused', id, reason })
 }
 
-/** This member leads no more: whoever waits may ask the next leader. */
+/** Rejects pending reads when the leader steps down. */
 export function endReads(state: RaftState, lead: Leadership): void {
   for (const { id, from } of lead.reads) answerRefused(state, id, from, 'no-leader')
   for (const { id, from } of lead.earlyReads) answerRefused(state, id, from, 'no-leader')
 }
 
-/** The leader that was asked leads no more, or nobody knows. */
+/** Called when the leader changes or becomes unknown. */
 export function giveUpAsked(state: RaftState): void {
   for (const id of state.asked.keys()) refuse(state, id, 'no-leader')
   state.asked.clear()

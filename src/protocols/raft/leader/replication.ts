@@ -1,6 +1,6 @@
 /**
- * The leader's side of copying the log. Messages are built only when outputs are taken, so all that was
- * proposed in one turn travels in one message per follower (within `messageBytesMax`).
+ * Log replication on the leader. Messages are built when outputs are taken, so the proposals of one tick share one message per
+ * follower, up to `messageBytesMax`.
  */
 
 import { inForce } from '../log/configurations.ts'
@@ -23,7 +23,7 @@ import { pursueTransfer } from './transfer.ts'
 
 type AppendReply = Extract<Message, { kind: 'append-reply' }>
 
-/** Replies keep their send time for lease only among this many rounds. */
+/** The number of rounds whose send time is kept for lease reads. */
 const roundsMax = 4_096
 
 /** Builds what the followers are to be sent now. */
@@ -54,7 +54,7 @@ function sendHeartbeat(state: RaftState, lead: Leadership, progress: Progress): 
   send(state, progress.id, { kind: 'heartbeat', commit, round: lead.round })
 }
 
-/** @returns was anything sent? */
+/** @returns Whether anything was sent. */
 function sendAppends(state: RaftState, lead: Leadership, progress: Progress): boolean {
   if (progress.mode === 'snapshot' || progress.waiting) return false
   if (termAt(state.log, progress.next - 1) === undefined) return beginSnapshot(state, progress)
@@ -111,7 +111,7 @@ function sendAppend(
   }
 }
 
-/** What the follower lacks is forgotten here. A member that is not there gets no snapshot yet. */
+/** The follower needs compacted entries. It gets a snapshot only while it is active. */
 function beginSnapshot(state: RaftState, progress: Progress): boolean {
   if (!progress.active) return false
   awaitSnapshot(progress)
@@ -180,7 +180,7 @@ function onRefused(
   if (progress.mode === 'snapshot') return
   if (index <= progress.match) {
     if (reply.round <= progress.matchRound) return
-    // No late answer: the member runs on an older copy of its disk. It would answer heartbeats and never catch up.
+    // This reply is not stale, so the member runs on an older copy of its disk. Without a reset it would never catch up.
     progress.match = 0
     probe(progress, agreementBefore(state.log, Math.min(hintIndex, index - 1), hintTerm) + 1)
   } else if (progress.mode === 'replicating') {

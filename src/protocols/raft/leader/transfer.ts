@@ -11,7 +11,6 @@ import { lastIndexOf } from '../log/log.ts'
 import { refuse, send } from '../outbox.ts'
 import type { RaftState } from '../state.ts'
 
-/** An input of this member's host. */
 export function transfer(state: RaftState, id: string, target: MemberId): void {
   const { lead, settings } = state
   if (lead === undefined) {
@@ -34,7 +33,7 @@ export function transfer(state: RaftState, id: string, target: MemberId): void {
   pursueTransfer(state)
 }
 
-/** Whenever the target has come further. */
+/** Called whenever the target may have caught up. */
 export function pursueTransfer(state: RaftState): void {
   const { lead, transfer } = state
   if (lead === undefined || transfer === undefined || transfer.asked) return

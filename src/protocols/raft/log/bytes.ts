@@ -1,9 +1,8 @@
 /**
- * Bytes by hand, for what is stored and sent: whole numbers of one to eight bytes, texts and byte strings
- * that say their length first. A value has exactly one form, so equal values have equal bytes.
+ * A canonical binary encoding of varints and length-prefixed strings and bytes. Equal values have equal encodings.
  *
- * The reader trusts nothing: every length is held against what is left before anything is allocated, and
- * whatever does not fit is a `CorruptDataError` that says where.
+ * The reader checks each length against the remaining input before it allocates, and throws a `CorruptDataError` with the
+ * position for malformed input.
  */
 import { CorruptDataError, FormatTooNewError, InvalidArgumentError } from '../../../errors.ts'
 
@@ -11,13 +10,12 @@ export interface ByteWriter {
   byte(value: number): void
   /** A whole number from 0 to 2^53 - 1: seven bits a byte, the low ones first. */
   number(value: number): void
-  /** Its length, then itself. */
+  /** Writes the length and then the bytes. */
   bytes(value: Uint8Array): void
   /** UTF-8, with its length in bytes before it. @throws {InvalidArgumentError} half a surrogate pair. */
   text(value: string): void
-  /** So many bytes so far. */
   size(): number
-  /** All of it; the writer may go on, and what was taken stays as it is. */
+  /** Returns a copy of the bytes written so far. */
   take(): Uint8Array<ArrayBuffer>
 }
 
@@ -82,9 +80,9 @@ export interface ByteReader {
   /** A view into the bytes being read, not a copy. */
   bytes(subject: string, lengthMax?: number): Uint8Array
   text(subject: string, lengthMax: number): string
-  /** A number of things to come, of which each takes at least a byte. */
+  /** Reads the length of a list whose items take at least one byte each. */
   count(subject: string, max: number): number
-  /** @throws {FormatTooNewError} it is above `known`. */
+  /** @throws {FormatTooNewError} The version is above `versionMax`. */
   version(subject: string, known: number): number
   left(): number
   /** Nothing may follow. */

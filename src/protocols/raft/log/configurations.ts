@@ -17,7 +17,7 @@ export function inForce(state: RaftState): Configuration {
   return placedInForce(state).configuration
 }
 
-/** Is a change still on its way: not committed, or committed in its first half only? */
+/** Whether the last configuration is uncommitted or joint. */
 export function isChanging(state: RaftState): boolean {
   const { index, configuration } = placedInForce(state)
   return index > state.commit || configuration.outgoing.length > 0
@@ -43,7 +43,7 @@ export function rollBack(state: RaftState, index: number): void {
   while (placedInForce(state).index >= index) state.configurations.pop()
 }
 
-/** A snapshot holds all up to its index: of the configurations up to there one is left. */
+/** Keeps only the last of the configurations that the snapshot covers. */
 export function forgetConfigurations(state: RaftState, mark: SnapshotMark): void {
   const { configurations } = state
   while ((configurations[1]?.index ?? Infinity) <= mark.index) configurations.shift()

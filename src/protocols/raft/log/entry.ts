@@ -26,14 +26,14 @@ export type Entry =
     }
 
 /**
- * Who decides. It counts from the moment it is in the log, committed or not, and goes back when the log
- * does (thesis, 4.1). While `outgoing` is not empty, both majorities are needed: joint consensus.
+ * The members of a group. A configuration takes effect when it is appended, and is undone if the log is truncated (thesis,
+ * 4.1). While `outgoing` is not empty, both majorities are needed (joint consensus).
  */
 export interface Configuration {
   readonly voters: readonly MemberId[]
   /** The voters before the change that is under way; empty when none is. */
   readonly outgoing: readonly MemberId[]
-  /** They get all entries and count for nothing. */
+  /** Members that receive all entries but do not vote. */
   readonly learners: readonly MemberId[]
   /** Where each member is reached, opaque to the protocol. */
   readonly addresses: Readonly<Record<MemberId, string>>
@@ -41,7 +41,7 @@ export interface Configuration {
   readonly retired: readonly MemberId[]
 }
 
-/** The place up to which a log has been replaced by a picture of the state. */
+/** The log position that a snapshot covers. */
 export interface SnapshotMark {
   readonly index: number
   readonly term: number

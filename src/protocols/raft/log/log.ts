@@ -1,15 +1,14 @@
 /**
- * The log as it stands in memory, and how far the disk has followed it.
+ * The log in memory. `taken` is the last index handed to the host for writing, and `durable` the last one that it has
+ * confirmed.
  *
- * Three marks run behind the end: `taken`, what was handed out to be written; `durable`, what the disk has
- * confirmed; and, outside, the commit index. Cutting the tail takes `taken` and `durable` back, and with
- * them every write still on its way: an entry that was cut and came again with the same index and term is
- * a new entry to the disk, and a confirmation of the old one says nothing about it.
+ * Truncation rewinds both, and all writes in flight. An entry that is appended again must be written again, so the
+ * confirmation of its old write must not count.
  */
 import type { Entry, SnapshotMark } from './entry.ts'
 
 export interface Log {
-  /** The entry before `entries[0]`: the last one forgotten. */
+  /** The last compacted entry, just before `entries[0]`. */
   baseIndex: number
   baseTerm: number
   readonly entries: Entry[]
@@ -26,7 +25,7 @@ export interface Log {
 
 export interface PendingWrite {
   readonly ticket: number
-  /** Of the entries it wrote, the last that are still in the log; goes back when the tail is cut. */
+  /** The last index of this write that is still in the log. */
   lastIndex: number
 }
 
@@ -81,8 +80,8 @@ export function confirmWrites(log: Log, ticket: number): void {
 }
 
 /**
- * The largest index up to `index` whose term is at most `term`: where two logs may still agree, if the
- * other one has `term` at `index`. Terms never fall along a log, so it is found by halving.
+ * Finds the largest index up to `index` whose term is at most `term`. Terms never decrease along a log, which allows a binary
+ * search.
  */
 export function agreementBefore(log: Log, index: number, term: number): number {
   let low = log.baseIndex

@@ -1,7 +1,6 @@
 /**
- * When the log has been replaced by a picture of the state. The picture itself travels outside; here is only
- * its mark. The boundary moves after the picture is durable, never before: the host says so (`compact`,
- * `installed`), and until then the log stays as it is.
+ * Log compaction and snapshot installation. The host stores and transfers the data, and the protocol sees only its mark. The
+ * log changes only after the host reports the snapshot as durable (`compact`, `installed`).
  */
 
 import { probe } from '../leader/progress.ts'
@@ -55,7 +54,7 @@ export function installed(state: RaftState, index: number): void {
   if (state.leader !== undefined) sendAccepted(state, state.leader, index, 0)
 }
 
-/** The leader hears how the sending went. Either way it probes on, at the next heartbeat's answer. */
+/** Whether or not the snapshot arrived, the leader resumes probing at the next heartbeat reply. */
 export function snapshotSent(
   state: RaftState,
   to: MemberId,
