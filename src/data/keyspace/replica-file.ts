@@ -5,7 +5,7 @@
 import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Entry, Stored } from '../../protocols/keyspace/contract.ts'
-import { pagesOf } from '../../protocols/keyspace/exchange.ts'
+import { splitIntoPages } from '../../protocols/keyspace/exchange.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 
 export interface ReplicaFile {
@@ -62,7 +62,7 @@ export async function openReplicaFile(
   }
 
   async function write(shard: number, { header, entries }: Stored): Promise<void> {
-    const [last = [], ...more] = pagesOf(entries, batchSize)
+    const [last = [], ...more] = splitIntoPages(entries, batchSize)
     for (const page of more) await commit(insert('staged', shard, page))
     const unstage = [
       statement('REPLACE INTO entries SELECT * FROM staged WHERE shard = ?1', shard),
@@ -92,7 +92,8 @@ export async function openReplicaFile(
       }
       after = rows.at(-1)?.key
     }
-    for (const page of pagesOf(outdated, batchSize)) await commit(insert('entries', shard, page))
+    for (const page of splitIntoPages(outdated, batchSize))
+      await commit(insert('entries', shard, page))
     return entries
   }
 

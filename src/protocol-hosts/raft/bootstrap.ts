@@ -9,7 +9,7 @@
 import { UnavailableError } from '../../errors.ts'
 import type { MemberId } from '../../protocols/raft/log/entry.ts'
 import { lastIndexOf } from '../../protocols/raft/log/log.ts'
-import { quorumOf } from '../../protocols/raft/quorum.ts'
+import { isQuorum } from '../../protocols/raft/quorum.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { MemberContext } from './member-api.ts'
@@ -67,7 +67,7 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
     const isEnough =
       (policy === 'majority' || isNew) &&
       waitedMs >= self.greetingMs &&
-      quorumOf(configuration, (peer) => !silent.includes(peer))
+      isQuorum(configuration, (peer) => !silent.includes(peer))
     if (silent.length === 0 || isEnough) return undefined
     return `${silent.join(', ')} must answer first, because the group may exist already. Start all founders, or, for a group that is surely new, set bootstrap to "majority", which starts without them as release 0.2 did`
   }

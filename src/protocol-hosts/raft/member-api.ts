@@ -5,7 +5,7 @@ import type { Observer } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { ConfigurationChange, RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import { quorumOf } from '../../protocols/raft/quorum.ts'
+import { isQuorum } from '../../protocols/raft/quorum.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -172,7 +172,7 @@ async function requireLiveMajority(
   const hasResponded = (id: MemberId): boolean =>
     id === self.id || (lead.followers.get(id)?.round ?? 0) > round
   const untilMs = clock.monotonicMs() + Math.min(timeoutMs, 2 * settings.electionMs)
-  while (!quorumOf({ ...current, voters, outgoing: current.voters }, hasResponded)) {
+  while (!isQuorum({ ...current, voters, outgoing: current.voters }, hasResponded)) {
     if (signal?.aborted) throw new CancelledError('the wait was aborted before the change began')
     if (state.lead !== lead) throw new UnavailableError('the leader has changed')
     if (clock.monotonicMs() >= untilMs) {

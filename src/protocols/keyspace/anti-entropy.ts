@@ -6,8 +6,8 @@
  * member that is still counting its confirmations.
  */
 import type { Context } from './context.ts'
-import type { Sync, Synced } from './contract.ts'
-import { exchangeWith, type Rounds } from './exchange.ts'
+import type { Sync, SyncReply } from './contract.ts'
+import { createExchange, type Rounds } from './exchange.ts'
 import { covers, meet, type Vector } from './vector.ts'
 
 export interface AntiEntropy {
@@ -24,7 +24,7 @@ export interface AntiEntropy {
   awaited(): readonly string[]
   unfilled(): readonly string[]
   recoveryPages(): number
-  receive(from: string, message: Sync | Synced): void
+  receive(from: string, message: Sync | SyncReply): void
   drive(): void
   dueMs(): number
 }
@@ -42,7 +42,7 @@ export function antiEntropy(context: Context): AntiEntropy {
     },
   }
   const others = member < 0 ? [] : settings.members.filter((name) => name !== settings.self)
-  const exchanges = others.map((peer) => exchangeWith(context, peer, rounds))
+  const exchanges = others.map((peer) => createExchange(context, peer, rounds))
 
   function begin(): number {
     for (const exchange of exchanges) exchange.wanted ||= 1

@@ -120,7 +120,7 @@ export interface Sync {
   readonly push?: { readonly echo: string; readonly delta: Delta } | undefined
 }
 
-export interface Synced {
+export interface SyncReply {
   readonly type: 'synced'
   readonly token: string
   readonly echo: string
@@ -133,7 +133,7 @@ export interface Synced {
 }
 
 /** It has the settings of the caller, because those of the member may differ. */
-export interface Ask extends Pick<KeyspaceSettings, 'quorum' | 'keepsSiblings'> {
+export interface CallMessage extends Pick<KeyspaceSettings, 'quorum' | 'keepsSiblings'> {
   readonly type: 'ask'
   readonly call: string
   readonly request: Request
@@ -154,7 +154,7 @@ export type Reply =
   | { readonly type: 'redirect'; readonly call: string; readonly leader: number }
   | { readonly type: 'answer'; readonly call: string; readonly answer: Answer }
 
-export type KeyspaceMessage = Sync | Synced | Ask | Commit | Reply
+export type KeyspaceMessage = Sync | SyncReply | CallMessage | Commit | Reply
 
 export type KeyspaceEvent =
   | ({ readonly type: 'answered'; readonly id: number } & Answer)

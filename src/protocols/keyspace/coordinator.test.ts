@@ -1,20 +1,20 @@
 import { expect, it, vi } from 'vitest'
 import { antiEntropy } from './anti-entropy.ts'
 import type { Context } from './context.ts'
-import { coordinatorOf } from './coordinator.ts'
+import { createCoordinator } from './coordinator.ts'
 import { foundingState } from './keyspace.ts'
-import { replicaOf } from './replica.ts'
+import { createReplica } from './replica.ts'
 
 it('a former leader lets go of the iterator of its sweep, which would keep deleted keys in memory', () => {
   const members = ['a']
-  const replica = replicaOf(0, foundingState(members))
+  const replica = createReplica(0, foundingState(members))
   const times = { timeoutMs: 100, retryMs: 10, everyMs: 10 }
   const context: Context = {
     settings: { self: 'a', members, incarnation: 'a', isDurable: false, ...times },
     ...{ member: 0, replica, nowMs: 0, wallMs: () => 0, unique: () => '', takesWrites: () => true },
     ...{ send() {}, sendDurable() {} },
   }
-  const coordinator = coordinatorOf(context, antiEntropy(context))
+  const coordinator = createCoordinator(context, antiEntropy(context))
   function lead(): void {
     const request = { key: 'x', consistency: 'serial' } as const
     coordinator.receive('a', { type: 'ask', call: '', request, needs: [0], silent: [] })

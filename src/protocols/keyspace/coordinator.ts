@@ -7,12 +7,12 @@
  */
 import type { AntiEntropy } from './anti-entropy.ts'
 import { type Context, leaderOf } from './context.ts'
-import type { Answer, Ask, Commit, KeyspaceSettings } from './contract.ts'
-import { operationsOn } from './operations.ts'
+import type { Answer, CallMessage, Commit, KeyspaceSettings } from './contract.ts'
+import { createOperations } from './operations.ts'
 import { covers } from './vector.ts'
 
 export interface Coordinator {
-  receive(from: string, message: Ask | Commit): void
+  receive(from: string, message: CallMessage | Commit): void
   /** The replica, or what is known of the others, has changed. */
   advanceAll(): void
   /** Forgets calls that have timed out, and deletes expired keys. */
@@ -28,7 +28,7 @@ type Stage =
 
 interface Task {
   readonly from: string
-  readonly ask: Ask
+  readonly ask: CallMessage
   readonly quorums: Quorums
   readonly isSerial: boolean
   readonly endMs: number
@@ -47,7 +47,10 @@ interface Quorums {
 const tasksMax = 20_000
 const sweptKeys = 2_000
 
-function quorumsOf({ members, isShard }: KeyspaceSettings, { request, quorum }: Ask): Quorums {
+function requiredQuorums(
+  { members, isShard }: KeyspaceSettings,
+  { request, quorum }: CallMessage,
+): Quorums {
   const { consistency, value } = request
   const isStrong =
     consistency === 'linearizable' ||
@@ -55,17 +58,17 @@ function quorumsOf({ members, isShard }: KeyspaceSettings, { request, quorum }: 
     (consistency === 'causal' && isShard)
   const least = isStrong ? Math.floor(members.length / 2) + 1 : 1
   if (value === undefined) return { before: Math.max(least, quorum?.read ?? 1), after: least }
-  const copies = Math.max(least, quorum?.write ?? 1)
-  return { before: copies, after: copies }
+  const replicas = Math.max(least, quorum?.write ?? 1)
+  return { before: replicas, after: replicas }
 }
 
-export function coordinatorOf(context: Context, others: AntiEntropy): Coordinator {
+export function createCoordinator(context: Context, peers: AntiEntropy): Coordinator {
   const { replica, settings, member } = context
-  const operations = operationsOn(context)
+  const operations = createOperations(context)
   const tasks = new Map<string, Task>()
   /** The last term of this member that a majority has learned. */
   let ledTerm = -1
-  const leads = (): boolean => ledTerm === replica.header().term
+  const isLeader = (): boolean => ledTerm === replica.header().term
   const mayLead = ({ ask, hasClaimed }: Task): boolean =>
     leaderOf(context) === member || (!hasClaimed && ask.silent.includes(leaderOf(context)))
 
@@ -87,15 +90,15 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
   function begin(task: Task): void {
     task.term = replica.header().term
     if (task.isSerial && !mayLead(task)) redirect(task)
-    else if (task.isSerial && leads() && task.ask.request.value === undefined) execute(task)
+    else if (task.isSerial && isLeader() && task.ask.request.value === undefined) execute(task)
     else {
-      task.stage = { name: 'merging', mark: task.quorums.before > 1 ? others.begin() : 0 }
+      task.stage = { name: 'merging', mark: task.quorums.before > 1 ? peers.begin() : 0 }
       advance(task)
     }
   }
 
   /** Only after a majority has answered, so a member that is cut off deposes nobody when it returns. */
-  function claim(task: Task): void {
+  function claimLeadership(task: Task): void {
     const leader = leaderOf(context)
     if (leader !== member && mayLead(task)) {
       replica.raiseTerm(replica.header().term - leader + settings.members.length + member)
@@ -104,10 +107,10 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
     begin(task)
   }
 
-  function merged(task: Task): void {
+  function onMerged(task: Task): void {
     if (task.isSerial && leaderOf(context) === member && task.term === replica.header().term)
       ledTerm = task.term
-    if (task.isSerial && !leads()) claim(task)
+    if (task.isSerial && !isLeader()) claimLeadership(task)
     else if (task.ask.request.value === undefined) execute(task)
     else offer(task, context.unique())
   }
@@ -123,9 +126,9 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
     const needsRound =
       task.isSerial ||
       request.value !== undefined ||
-      others.holders(answer.position) < task.quorums.after
+      peers.holders(answer.position) < task.quorums.after
     task.term = replica.header().term
-    task.stage = { name: 'confirming', mark: needsRound ? others.begin() : 0, answer }
+    task.stage = { name: 'confirming', mark: needsRound ? peers.begin() : 0, answer }
     advance(task)
   }
 
@@ -136,21 +139,21 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
     if (stage.name === 'waiting') {
       if (covers(vector, task.ask.needs)) begin(task)
     } else if (stage.name === 'merging') {
-      if (others.mergedSince(stage.mark) >= quorums.before) merged(task)
+      if (peers.mergedSince(stage.mark) >= quorums.before) onMerged(task)
     } else if (isSerial && term !== task.term) {
       abandon(task, stage.answer.status === 'ok' ? 'unknown' : 'unavailable')
-    } else if (others.holders(stage.answer.position) >= quorums.after) {
-      if (!isSerial || others.mergedSince(stage.mark) >= quorums.after) finish(task, stage.answer)
+    } else if (peers.holders(stage.answer.position) >= quorums.after) {
+      if (!isSerial || peers.mergedSince(stage.mark) >= quorums.after) finish(task, stage.answer)
     }
   }
 
-  function admit(from: string, ask: Ask): void {
+  function admit(from: string, ask: CallMessage): void {
     if (member < 0 || tasks.size >= tasksMax) return
     if (ask.request.value !== undefined && !context.takesWrites()) return
     const task: Task = {
       from,
       ask,
-      quorums: quorumsOf(settings, ask),
+      quorums: requiredQuorums(settings, ask),
       isSerial: ask.request.consistency === 'serial',
       endMs: context.nowMs + settings.timeoutMs,
       stage: { name: 'waiting' },
@@ -158,7 +161,7 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
       hasClaimed: false,
     }
     tasks.set(ask.call, task)
-    if (!covers(replica.header().vector, ask.needs)) others.begin()
+    if (!covers(replica.header().vector, ask.needs)) peers.begin()
     advance(task)
   }
 
@@ -169,7 +172,7 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
         if (task === undefined) admit(from, message)
         else if (task.stage.name === 'offered') offer(task, task.stage.offer)
       } else if (task?.stage.name === 'offered' && task.stage.offer === message.offer) {
-        if (replica.header().isReady && (!task.isSerial || leads())) execute(task)
+        if (replica.header().isReady && (!task.isSerial || isLeader())) execute(task)
         else abandon(task, 'unavailable')
       }
     },
@@ -179,7 +182,7 @@ export function coordinatorOf(context: Context, others: AntiEntropy): Coordinato
     },
     sweep() {
       for (const [call, { endMs }] of tasks) if (context.nowMs >= endMs) tasks.delete(call)
-      if (leads() && replica.header().isReady) operations.sweep(sweptKeys)
+      if (isLeader() && replica.header().isReady) operations.sweep(sweptKeys)
       else operations.endSweep()
     },
   }

@@ -3,7 +3,7 @@
  * last. A large delta comes in pages, and is merged only when it is complete.
  */
 import type { Context } from './context.ts'
-import type { Delta, Entry, Header, Sync, Synced } from './contract.ts'
+import type { Delta, Entry, Header, Sync, SyncReply } from './contract.ts'
 import { covers, join, type Vector, zeroVector } from './vector.ts'
 import { sizeOf } from './versions.ts'
 
@@ -23,7 +23,7 @@ export interface Exchange {
   dueMs: number
   /** Begins or repeats a round if one is wanted or due. */
   drive(): void
-  receive(message: Sync | Synced): void
+  receive(message: Sync | SyncReply): void
 }
 
 export interface Rounds {
@@ -45,7 +45,7 @@ interface Transfer extends Round {
 
 const pushedKeysMax = 1_000
 
-export function exchangeWith(context: Context, peer: string, rounds: Rounds): Exchange {
+export function createExchange(context: Context, peer: string, rounds: Rounds): Exchange {
   const { replica, settings, member } = context
   const { incarnation, retryMs, everyMs, pageSize = 262_144 } = settings
   const zero = zeroVector(settings.members.length)
@@ -53,10 +53,10 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
   let peerToken: string | undefined
   let peerIncarnation: string | undefined
   let wantsAll = false
-  let open: Round | undefined
+  let currentRound: Round | undefined
   let served: Transfer | undefined
 
-  function ask({ round, pages }: Round, push?: Sync['push']): void {
+  function sendSync({ round, pages }: Round, push?: Sync['push']): void {
     const [header, page] = [replica.header(), pages.length]
     const sync: Sync = { type: 'sync', incarnation, token, round, page, wantsAll, header, push }
     context.sendDurable(peer, sync)
@@ -66,13 +66,14 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
   function smallDelta(): Sync['push'] {
     if (peerToken === undefined) return undefined
     const delta = replica.delta(exchange.held, pushedKeysMax)
-    if (delta === undefined || pagesOf(delta.entries, pageSize).length > 1) return undefined
+    if (delta === undefined || splitIntoPages(delta.entries, pageSize).length > 1) return undefined
     return { echo: peerToken, delta }
   }
 
   function detectRollback({ vector, collected }: Header): void {
-    const own = replica.header().vector
-    if ((vector[member] ?? 0) > (own[member] ?? 0) || !covers(own, collected)) rounds.rolledBack()
+    const local = replica.header().vector
+    if ((vector[member] ?? 0) > (local[member] ?? 0) || !covers(local, collected))
+      rounds.rolledBack()
   }
 
   function merge(delta: Delta): boolean {
@@ -88,7 +89,7 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
    */
   function fencePredecessor(): void {
     token = context.unique()
-    open = undefined
+    currentRound = undefined
     exchange.held = zero
     exchange.wanted ||= 1
   }
@@ -106,7 +107,7 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     let { page } = sync
     if (served?.echo !== echo || served.round !== round || page >= served.pages.length) {
       const delta = replica.delta(sync.wantsAll ? null : header.vector, Infinity) as Delta
-      const pages = pagesOf(delta.entries, pageSize)
+      const pages = splitIntoPages(delta.entries, pageSize)
       served = { echo, round, delta, pages, transfer: context.unique() }
       page = 0
     }
@@ -117,20 +118,20 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     context.sendDurable(peer, { type: 'synced', token, echo, round, transfer, page, pages, delta })
   }
 
-  function takePage(synced: Synced): void {
-    if (synced.echo !== token || synced.round !== open?.round) return
-    peerToken = synced.token
-    if (synced.transfer !== open.transfer) open.pages = []
-    open.transfer = synced.transfer
-    if (synced.page !== open.pages.length) return
+  function onPage(reply: SyncReply): void {
+    if (reply.echo !== token || reply.round !== currentRound?.round) return
+    peerToken = reply.token
+    if (reply.transfer !== currentRound.transfer) currentRound.pages = []
+    currentRound.transfer = reply.transfer
+    if (reply.page !== currentRound.pages.length) return
     if (exchange.answered === 0) exchange.firstPages += 1
-    if (open.pages.push(synced.delta.entries) < synced.pages) ask(open)
-    else if (synced.pages === 1) complete(open.round, synced.delta)
-    else complete(open.round, { ...synced.delta, entries: open.pages.flat() })
+    if (currentRound.pages.push(reply.delta.entries) < reply.pages) sendSync(currentRound)
+    else if (reply.pages === 1) complete(currentRound.round, reply.delta)
+    else complete(currentRound.round, { ...reply.delta, entries: currentRound.pages.flat() })
   }
 
   function complete(round: number, delta: Delta): void {
-    open = undefined
+    currentRound = undefined
     wantsAll = !merge(delta)
     if (wantsAll) {
       exchange.wanted ||= 1
@@ -139,8 +140,8 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     exchange.answered = round
     if (delta.header.isReady) exchange.vouched = round
     if (delta.header.isReady) exchange.filling = undefined
-    const isLevel = delta.header.isReady && covers(exchange.held, replica.header().vector)
-    exchange.dueMs = context.nowMs + (isLevel ? everyMs : retryMs)
+    const isInSync = delta.header.isReady && covers(exchange.held, replica.header().vector)
+    exchange.dueMs = context.nowMs + (isInSync ? everyMs : retryMs)
   }
 
   const exchange: Exchange = {
@@ -154,22 +155,22 @@ export function exchangeWith(context: Context, peer: string, rounds: Rounds): Ex
     dueMs: 0,
     drive() {
       const isDue = context.nowMs >= exchange.dueMs
-      if (open !== undefined) {
+      if (currentRound !== undefined) {
         // A retry carries no data, so its cost does not grow with what the peer has missed.
-        if (isDue) ask(open)
+        if (isDue) sendSync(currentRound)
       } else if (isDue || exchange.wanted > 0) {
         exchange.wanted = Math.max(0, exchange.wanted - 1)
-        open = { round: rounds.next(), transfer: '', pages: [] }
-        ask(open, smallDelta())
+        currentRound = { round: rounds.next(), transfer: '', pages: [] }
+        sendSync(currentRound, smallDelta())
       }
     },
-    receive: (message) => (message.type === 'sync' ? serve(message) : takePage(message)),
+    receive: (message) => (message.type === 'sync' ? serve(message) : onPage(message)),
   }
   return exchange
 }
 
 /** At least one page. Each ends with the entry that fills it. */
-export function pagesOf(entries: readonly Entry[], pageSize: number): Entry[][] {
+export function splitIntoPages(entries: readonly Entry[], pageSize: number): Entry[][] {
   let page: Entry[] = []
   let size = 0
   const pages = [page]

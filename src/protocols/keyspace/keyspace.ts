@@ -14,14 +14,14 @@ import type {
   KeyspaceStatus,
   Stored,
 } from './contract.ts'
-import { coordinatorOf } from './coordinator.ts'
-import { emptyHeader, replicaOf } from './replica.ts'
+import { createCoordinator } from './coordinator.ts'
+import { createReplica, emptyHeader } from './replica.ts'
 import { covers, type Vector } from './vector.ts'
 import { valuesOf } from './versions.ts'
 
 type Messages = Outgoing<KeyspaceMessage>[]
 
-interface Writing {
+interface PendingWrite {
   readonly vector: Vector
   readonly held: Messages
   readonly sinceMs: number
@@ -38,7 +38,7 @@ export function foundingState(members: readonly string[]): Stored {
 export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
   const { self, members, incarnation, isDurable, everyMs, timeoutMs } = settings
   const member = members.indexOf(self)
-  const replica = replicaOf(
+  const replica = createReplica(
     member,
     settings.stored ?? { header: emptyHeader(members.length, false), entries: [] },
   )
@@ -46,7 +46,7 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
   let send: Messages = []
   let events: KeyspaceEvent[] = []
   let durable = replica.header().vector
-  let writing: Writing | undefined
+  let writing: PendingWrite | undefined
   let heldForNext: Messages = []
   /** The stable vector of the previous sweep. Tombstones stay for one more sweep, so that readers of changes see them. */
   let stable: Vector = []
@@ -69,15 +69,15 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
       else if (held.length < heldMax) held.push({ to, message })
     },
   }
-  const others = antiEntropy(context)
-  const coordinator = coordinatorOf(context, others)
+  const peers = antiEntropy(context)
+  const coordinator = createCoordinator(context, peers)
   const caller = createCaller(context, (id, { status, values, position, tag, leftMs }) =>
     events.push({ type: 'answered', id, status, values, position, tag, leftMs }),
   )
 
   function dispatch(from: string, message: KeyspaceMessage): void {
     if (message.type === 'sync' || message.type === 'synced') {
-      others.receive(from, message)
+      peers.receive(from, message)
       coordinator.advanceAll()
     } else if (message.type === 'ask' || message.type === 'commit')
       coordinator.receive(from, message)
@@ -86,7 +86,7 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
 
   function settle(): void {
     for (let next = toSelf.shift(); next !== undefined; next = toSelf.shift()) dispatch(self, next)
-    others.drive()
+    peers.drive()
     if (writing !== undefined || !replica.isDirty()) return
     const { header, entries } = replica.takeDirty()
     if (!isDurable) return
@@ -99,13 +99,13 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
     const { vector, collected, term, isReady } = replica.header()
     const tombstones = replica.tombstones.size
     const [keys, size] = [replica.entries.size - tombstones, replica.size()]
-    return { vector, collected, term, isReady, keys, tombstones, size, awaited: others.awaited() }
+    return { vector, collected, term, isReady, keys, tombstones, size, awaited: peers.awaited() }
   }
 
   return {
     status,
-    unfilled: others.unfilled,
-    recoveryPages: others.recoveryPages,
+    unfilled: peers.unfilled,
+    recoveryPages: peers.recoveryPages,
     cancel: caller.cancel,
     position: caller.position,
     request(nowMs, id, request) {
@@ -129,13 +129,17 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
     leave(nowMs) {
       context.nowMs = nowMs
       isLeaving = true
-      others.begin()
+      peers.begin()
       settle()
     },
     isDrained() {
-      const own = replica.header().vector.map((time, index) => (index === member ? time : 0))
+      const localWrites = replica
+        .header()
+        .vector.map((time, index) => (index === member ? time : 0))
       const isKept =
-        members.length > 1 ? others.holders(own) > 1 : !isDurable || covers(durable, own)
+        members.length > 1
+          ? peers.holders(localWrites) > 1
+          : !isDurable || covers(durable, localWrites)
       return member < 0 || (isKept && !coordinator.hasWrites())
     },
     tick(nowMs) {
@@ -145,11 +149,11 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
         sweepMs = nowMs + everyMs
         coordinator.sweep()
         replica.collect(stable)
-        stable = others.stable()
+        stable = peers.stable()
       }
       settle()
     },
-    wakeAtMs: () => Math.min(sweepMs, caller.dueMs(), others.dueMs()),
+    wakeAtMs: () => Math.min(sweepMs, caller.dueMs(), peers.dueMs()),
     take() {
       const outputs = { send, events }
       send = []
@@ -157,8 +161,8 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
       return outputs
     },
     view() {
-      const shown = [...replica.entries].filter(([key]) => !replica.tombstones.has(key))
-      const values = Object.fromEntries(shown.map(([key, versions]) => [key, valuesOf(versions)]))
+      const live = [...replica.entries].filter(([key]) => !replica.tombstones.has(key))
+      const values = Object.fromEntries(live.map(([key, versions]) => [key, valuesOf(versions)]))
       return Object.assign(status(), { values })
     },
   }

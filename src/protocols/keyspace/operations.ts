@@ -3,12 +3,12 @@
  * when it runs and when its answer counts.
  */
 import type { Context } from './context.ts'
-import type { Answer, Ask, Version } from './contract.ts'
-import { covers, includes, including, join, type Vector } from './vector.ts'
-import { sizeOf, valuesOf, visible } from './versions.ts'
+import type { Answer, CallMessage, Version } from './contract.ts'
+import { covers, includes, join, type Vector, withDot } from './vector.ts'
+import { sizeOf, valuesOf, visibleVersions } from './versions.ts'
 
 export interface Operations {
-  execute(ask: Ask): Answer
+  execute(ask: CallMessage): Answer
   /** Scans `count` keys and deletes the expired ones. Only a leader may call it. */
   sweep(count: number): void
   /** Drops the cursor, because an idle map iterator retains deleted keys. */
@@ -20,11 +20,11 @@ const changedKeysMax = 1_000
 /** Limits the siblings of one key, so that they fit into a message. */
 const entrySizeMax = 1_048_576
 
-export function operationsOn(context: Context): Operations {
+export function createOperations(context: Context): Operations {
   const { replica, settings } = context
   const { sizeMax = 268_435_456, evicts = false } = settings
   let cursor: Iterator<string, undefined> | undefined
-  const isCrowded = (): boolean => evicts && replica.size() > 0.9 * sizeMax
+  const isNearlyFull = (): boolean => evicts && replica.size() > 0.9 * sizeMax
   const leftMsOf = (version: Version | undefined): number | undefined =>
     version?.expiresAtMs === undefined ? undefined : version.expiresAtMs - context.wallMs()
   const hasExpired = (version: Version | undefined): boolean => (leftMsOf(version) ?? 1) <= 0
@@ -34,7 +34,7 @@ export function operationsOn(context: Context): Operations {
     for (let left = count; left > 0 && cursor !== undefined; left -= 1) {
       const key: string | undefined = cursor.next().value
       if (key === undefined) cursor = undefined
-      else if (!replica.tombstones.has(key) && (isCrowded() || hasExpired(replica.get(key)[0])))
+      else if (!replica.tombstones.has(key) && (isNearlyFull() || hasExpired(replica.get(key)[0])))
         replica.write(context.wallMs(), key, tombstone)
     }
   }
@@ -50,12 +50,14 @@ export function operationsOn(context: Context): Operations {
     else if (top.term < replica.header().term) replica.write(context.wallMs(), key, top)
   }
 
-  function write({ request, keepsSiblings }: Ask, value: string | null): Answer['status'] {
+  function write({ request, keepsSiblings }: CallMessage, value: string | null): Answer['status'] {
     const { key, consistency, expected, replaces, tag, retainMs } = request
     const versions = replica.get(key)
-    if (expected !== undefined && expected !== (visible(versions)[0]?.tag ?? null))
+    if (expected !== undefined && expected !== (visibleVersions(versions)[0]?.tag ?? null))
       return 'conflict'
-    const siblings = replaces ? visible(versions).filter((one) => !includes(replaces, one)) : []
+    const siblings = replaces
+      ? visibleVersions(versions).filter((version) => !includes(replaces, version))
+      : []
     const size = sizeOf(key, [{ value }, ...siblings])
     const growth = size - sizeOf(key, versions)
     if (growth > 0 && (size > entrySizeMax || replica.size() + growth > sizeMax)) return 'full'
@@ -84,7 +86,7 @@ export function operationsOn(context: Context): Operations {
       if (changedSince !== undefined) return changes(changedSince)
       if (consistency === 'serial') {
         // More keys than a write can add, so expiry keeps up with any rate.
-        if (value !== undefined) sweep(isCrowded() ? 64 : 2)
+        if (value !== undefined) sweep(isNearlyFull() ? 64 : 2)
         adopt(key)
       }
       const status = value === undefined ? 'ok' : write(ask, value)
@@ -93,7 +95,7 @@ export function operationsOn(context: Context): Operations {
       const position =
         top === undefined
           ? join(needs, replica.header().collected)
-          : versions.reduce(including, needs)
+          : versions.reduce(withDot, needs)
       if (value !== undefined || hasExpired(top)) return { status, values: [], position }
       return { status, values: valuesOf(versions), position, tag: top?.tag, leftMs: leftMsOf(top) }
     },

@@ -4,8 +4,8 @@
  */
 import { type Change, changeIndex } from './change-index.ts'
 import type { Delta, Entry, Header, Stored, Version } from './contract.ts'
-import { covers, type Dot, includes, including, join, type Vector, zeroVector } from './vector.ts'
-import { hasDot, mergeVersions, sizeOf, visible } from './versions.ts'
+import { covers, type Dot, includes, join, type Vector, withDot, zeroVector } from './vector.ts'
+import { hasDot, mergeVersions, sizeOf, visibleVersions } from './versions.ts'
 
 export type Content = Omit<Version, keyof Dot | 'term'>
 
@@ -41,7 +41,7 @@ export function emptyHeader(count: number, isReady: boolean): Header {
   return { vector: zeroVector(count), collected: zeroVector(count), term: 0, isReady }
 }
 
-export function replicaOf(member: number, stored: Stored): Replica {
+export function createReplica(member: number, stored: Stored): Replica {
   const entries = new Map<string, readonly Version[]>()
   const tombstones = new Set<string>()
   const dirty = new Set<string>()
@@ -54,9 +54,9 @@ export function replicaOf(member: number, stored: Stored): Replica {
     Math.max(Math.floor(wallMs * 1_000), Math.max(...header.vector) + 1)
 
   function entriesOf(keys: Iterable<string>): Entry[] {
-    const found: Entry[] = []
-    for (const key of keys) found.push([key, get(key)])
-    return found
+    const result: Entry[] = []
+    for (const key of keys) result.push([key, get(key)])
+    return result
   }
 
   function put(key: string, versions: readonly Version[]): void {
@@ -67,7 +67,7 @@ export function replicaOf(member: number, stored: Stored): Replica {
     tombstones.delete(key)
     if (versions.length === 0) entries.delete(key)
     else entries.set(key, versions)
-    if (versions.length > 0 && visible(versions).length === 0) tombstones.add(key)
+    if (versions.length > 0 && visibleVersions(versions).length === 0) tombstones.add(key)
   }
 
   function mergeEntries(ours: Vector, theirs: Stored): void {
@@ -79,7 +79,7 @@ export function replicaOf(member: number, stored: Stored): Replica {
         if (!includes(ours, dot)) changes.push({ member: dot.member, time: dot.time, key })
       }
     }
-    for (const change of changes.sort((one, other) => one.time - other.time)) index.add(change)
+    for (const change of changes.sort((left, right) => left.time - right.time)) index.add(change)
   }
 
   /** A complete copy needs no tombstones: what it covers and does not list was deleted. */
@@ -114,7 +114,7 @@ export function replicaOf(member: number, stored: Stored): Replica {
       const version = { member, time, term: header.term, value, isExclusive, tag, expiresAtMs }
       put(key, [version, ...siblings])
       index.add({ member, time, key })
-      advance(including(header.vector, version), header.collected)
+      advance(withDot(header.vector, version), header.collected)
     },
     delta(since, countMax) {
       if (since === null) return { base: null, header, entries: [...entries] }
@@ -136,7 +136,7 @@ export function replicaOf(member: number, stored: Stored): Replica {
       let left = collectedMax
       for (const key of tombstones) {
         if (left-- === 0 || !get(key).every((version) => includes(stable, version))) return
-        advance(header.vector, get(key).reduce(including, header.collected))
+        advance(header.vector, get(key).reduce(withDot, header.collected))
         put(key, none)
       }
     },
@@ -144,7 +144,7 @@ export function replicaOf(member: number, stored: Stored): Replica {
       header = { ...header, isReady: false }
     },
     endRecovery(wallMs) {
-      const vector = including(header.vector, { member, time: nextTime(wallMs) + recoveryJump })
+      const vector = withDot(header.vector, { member, time: nextTime(wallMs) + recoveryJump })
       header = { ...header, vector, isReady: true }
     },
     isDirty: () => header !== cleanHeader || dirty.size > 0,

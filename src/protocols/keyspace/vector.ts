@@ -6,20 +6,22 @@ export type Vector = readonly number[]
 
 export const zeroVector = (length: number): Vector => new Array<number>(length).fill(0)
 
-export function covers(one: Vector, other: Vector): boolean {
+export function covers(vector: Vector, other: Vector): boolean {
   for (let member = 0; member < other.length; member += 1) {
-    if ((one[member] ?? 0) < (other[member] ?? 0)) return false
+    if ((vector[member] ?? 0) < (other[member] ?? 0)) return false
   }
   return true
 }
 
 /** @returns `vector` itself if it covers `other`. */
-export function join(one: Vector, other: Vector): Vector {
-  return covers(one, other) ? one : one.map((time, member) => Math.max(time, other[member] ?? 0))
+export function join(vector: Vector, other: Vector): Vector {
+  return covers(vector, other)
+    ? vector
+    : vector.map((time, member) => Math.max(time, other[member] ?? 0))
 }
 
-export function meet(one: Vector, other: Vector): Vector {
-  return one.map((time, member) => Math.min(time, other[member] ?? 0))
+export function meet(vector: Vector, other: Vector): Vector {
+  return vector.map((time, member) => Math.min(time, other[member] ?? 0))
 }
 
 /** Names one write. */
@@ -31,7 +33,7 @@ export interface Dot {
 
 export const includes = (vector: Vector, dot: Dot): boolean => (vector[dot.member] ?? 0) >= dot.time
 
-export function including(vector: Vector, dot: Dot): Vector {
+export function withDot(vector: Vector, dot: Dot): Vector {
   if (includes(vector, dot)) return vector
   const raised = vector.slice()
   raised[dot.member] = dot.time

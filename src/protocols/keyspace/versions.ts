@@ -22,21 +22,21 @@ export function mergeVersions(
   return kept.length === 0 ? added : [...kept, ...added].sort(byRank)
 }
 
-function byRank(one: Version, other: Version): number {
-  return other.term - one.term || other.time - one.time || other.member - one.member
+function byRank(left: Version, right: Version): number {
+  return right.term - left.term || right.time - left.time || right.member - left.member
 }
 
-export function visible(versions: readonly Version[]): readonly Version[] {
-  const shown: Version[] = []
+export function visibleVersions(versions: readonly Version[]): readonly Version[] {
+  const visible: Version[] = []
   for (const version of versions) {
-    if (version.value !== null) shown.push(version)
+    if (version.value !== null) visible.push(version)
     if (version.isExclusive) break
   }
-  return shown
+  return visible
 }
 
 export function valuesOf(versions: readonly Version[]): readonly string[] {
-  return visible(versions).map(({ value }) => value as string)
+  return visibleVersions(versions).map(({ value }) => value as string)
 }
 
 const versionOverhead = 200

@@ -160,15 +160,15 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
   }
 
   receive(nowMs: number, from: string, message: MesiMessage<Value>): void {
-    const isOurs = message.session === this.state.session?.id
+    const isCurrentSession = message.session === this.state.session?.id
     if (message.kind === 'lease') this.onLease(nowMs, from, message)
     if (message.kind === 'revoke') {
-      if (isOurs) this.clear()
+      if (isCurrentSession) this.clear()
       // The lease that is revoked may still be on its way. A new nonce refuses it.
       else this.state.generation += 1
       this.outgoing.push({ to: from, message: { kind: 'leave', session: message.session } })
     }
-    if (!isOurs) return
+    if (!isCurrentSession) return
     if (message.kind === 'moved') {
       this.state.session = { id: message.session, directory: from }
       this.renew(nowMs)

@@ -35,20 +35,20 @@ export interface Lease {
   readonly clockMs: number
 }
 
-interface AboutLine {
+interface LineMessage {
   readonly session: string
   readonly key: string
 }
 
 /** GetS and GetM of the literature. */
-export interface Acquire extends AboutLine {
+export interface Acquire extends LineMessage {
   readonly kind: 'acquire'
   /** Grows with each request of a cache. */
   readonly request: number
   readonly wants: 'S' | 'M'
 }
 
-export interface Grant<Value> extends AboutLine {
+export interface Grant<Value> extends LineMessage {
   readonly kind: 'grant'
   readonly request: number
   /** Grows with each grant of a directory. Recalls and releases count only for the grant that they name. */
@@ -58,7 +58,7 @@ export interface Grant<Value> extends AboutLine {
 }
 
 /** An invalidation, or a downgrade of the owner. */
-export interface Recall extends AboutLine {
+export interface Recall extends LineMessage {
   readonly kind: 'recall'
   readonly request: number
   readonly sequence: number
@@ -66,7 +66,7 @@ export interface Recall extends AboutLine {
 }
 
 /** The answer to a recall, or an eviction. */
-export interface Release<Value> extends AboutLine {
+export interface Release<Value> extends LineMessage {
   readonly kind: 'release'
   readonly sequence: number
   readonly keeps: 'S' | 'I'
@@ -74,7 +74,7 @@ export interface Release<Value> extends AboutLine {
   readonly modified?: { readonly value: Value | undefined }
 }
 
-export interface Released extends AboutLine {
+export interface Released extends LineMessage {
   readonly kind: 'released'
   readonly sequence: number
 }

@@ -177,13 +177,13 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
 
   private sessionOf(cache: string, { session: id = '', nonce }: Renew): [string, Session] {
     const { sessions } = this.state
-    const known = sessions.get(id)
-    if (known) return [id, known]
+    const existing = sessions.get(id)
+    if (existing) return [id, existing]
     for (const entry of sessions) if (entry[1].nonce === nonce) return entry
-    const begun = `${this.options.epoch}.${++this.state.sessionsBegun}`
+    const newId = `${this.options.epoch}.${++this.state.sessionsBegun}`
     const session = { cache, nonce, untilMs: 0, isOverdue: false, keys: new Set<string>() }
-    sessions.set(begun, session)
-    return [begun, session]
+    sessions.set(newId, session)
+    return [newId, session]
   }
 
   private onAcquire(nowMs: number, acquire: Acquire): void {
@@ -264,7 +264,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
   private serve(nowMs: number, key: string, line: Line<Value>): void {
     const { busy, lines } = this.state
     for (let next = line.queue[0]; next !== undefined; next = line.queue[0]) {
-      const conflicts = conflictsOf(line)
+      const conflicts = conflictingHolders(line)
       for (const [session, holder] of conflicts) {
         if (holder.recalledAtMs !== undefined) continue
         holder.recalledAtMs = nowMs
@@ -304,7 +304,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
     for (const key of this.state.busy) {
       const line = this.state.lines.get(key)
       if (line === undefined) continue
-      for (const [session, holder] of conflictsOf(line)) {
+      for (const [session, holder] of conflictingHolders(line)) {
         const { recalledAtMs = nowMs } = holder
         oldest.set(session, Math.min(recalledAtMs, oldest.get(session) ?? nowMs))
         if (nowMs >= recalledAtMs + this.options.retryMs)
@@ -333,7 +333,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
 }
 
 /** The holders in the way of the first request. Its own cache is not: it asks only when it has nothing to write back. */
-function conflictsOf<Value>({ holders, queue: [next] }: Line<Value>): [string, Holder][] {
+function conflictingHolders<Value>({ holders, queue: [next] }: Line<Value>): [string, Holder][] {
   if (next === 'evict') return [...holders]
   return [...holders].filter(
     ([session, { state }]) => session !== next?.session && (next?.wants === 'M' || state === 'E'),

@@ -8,7 +8,7 @@ import type { MesiCacheView } from './cache.ts'
  * @param written the value of the last write of a key that was answered. Values are compared by identity.
  * @returns a sentence that says what is violated.
  */
-export function incoherence<Value>(
+export function findIncoherence<Value>(
   caches: readonly { readonly nowMs: number; readonly view: MesiCacheView<Value> }[],
   written: (key: string) => Value | undefined,
 ): string | undefined {

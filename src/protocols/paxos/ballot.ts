@@ -16,16 +16,16 @@ export interface Ballot {
 export const noBallot: Ballot = { round: 0, node: '' }
 
 /** Compares by round and then by name. The result is negative if `left` is lower. */
-export function compareBallots(one: Ballot, other: Ballot): number {
-  if (one.round !== other.round) return one.round - other.round
-  return one.node < other.node ? -1 : one.node > other.node ? 1 : 0
+export function compareBallots(left: Ballot, right: Ballot): number {
+  if (left.round !== right.round) return left.round - right.round
+  return left.node < right.node ? -1 : left.node > right.node ? 1 : 0
 }
 
 /** Whether two ballots are equal. */
-export function sameBallot(one: Ballot, other: Ballot): boolean {
-  return one.round === other.round && one.node === other.node
+export function sameBallot(left: Ballot, right: Ballot): boolean {
+  return left.round === right.round && left.node === right.node
 }
 
-export function higherBallot(one: Ballot, other: Ballot): Ballot {
-  return compareBallots(one, other) < 0 ? other : one
+export function higherBallot(left: Ballot, right: Ballot): Ballot {
+  return compareBallots(left, right) < 0 ? right : left
 }

@@ -83,12 +83,14 @@ export function configurationAt(
 }
 
 /** Where a configuration is part of a value, it is compared by content. */
-export function sameValue(one: Value, other: Value): boolean {
-  if (one.kind === 'command' && other.kind === 'command') {
-    const { data } = other
-    return one.data.length === data.length && one.data.every((byte, index) => byte === data[index])
+export function sameValue(left: Value, right: Value): boolean {
+  if (left.kind === 'command' && right.kind === 'command') {
+    const { data } = right
+    return (
+      left.data.length === data.length && left.data.every((byte, index) => byte === data[index])
+    )
   }
-  return JSON.stringify(one) === JSON.stringify(other)
+  return JSON.stringify(left) === JSON.stringify(right)
 }
 
 export function sizeOf(value: Value): number {

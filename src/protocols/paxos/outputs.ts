@@ -14,7 +14,7 @@ import {
 } from './state.ts'
 
 /** Resends the messages that have no reply yet. */
-export function repeat(state: PaxosState, lead: Leadership): void {
+export function retransmit(state: PaxosState, lead: Leadership): void {
   lead.mustBeat = lead.hasWon
   for (const to of acceptors(state)) {
     const end = lead.promisedTo.get(to) ?? lead.start - 1
@@ -64,8 +64,8 @@ export function take(state: PaxosState): PaxosOutputs {
     if (fresh.size > 0) sendAccepts(state, lead, (slot) => fresh.has(slot))
     if (lead.mustBeat) {
       const { ballot, round } = lead
-      const beat = { kind: 'heartbeat', ballot, commit: durable.commit, round } as const
-      for (const to of acceptors(state)) send(state, to, beat)
+      const heartbeat = { kind: 'heartbeat', ballot, commit: durable.commit, round } as const
+      for (const to of acceptors(state)) send(state, to, heartbeat)
       lead.mustBeat = false
     }
   }

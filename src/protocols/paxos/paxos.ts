@@ -5,22 +5,28 @@
 
 import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './contract.ts'
 import type { Message } from './message.ts'
-import { askForAdmission, onAdmit, onAdmitReply } from './multi-decree/admission.ts'
+import { onAdmit, onAdmitReply, requestAdmission } from './multi-decree/admission.ts'
 import {
-  askForPiece,
-  askToLearn,
   onLearned,
   onSnapshotAsk,
   onSnapshotPiece,
-  teach,
+  requestCatchUp,
+  requestSnapshotChunk,
+  sendChosen,
 } from './multi-decree/catch-up.ts'
 import { campaign, onAccepted, onPromise, onRefused, proposeNext } from './multi-decree/leader.ts'
 import { onHeartbeatReply, onRead, settleReads } from './multi-decree/linearizable-reads.ts'
-import { checkPlace, onLeave, onReleased, takeLeave } from './multi-decree/member-removal.ts'
+import { onLeave, onReleased, retireIfRemoved, sendLeave } from './multi-decree/member-removal.ts'
 import { onAccept, onHeartbeat, onPrepare } from './multi-decree/multi-acceptor.ts'
 import { onChange } from './multi-decree/reconfiguration.ts'
-import { repeat } from './outputs.ts'
-import { current, emptyOutputs, type PaxosState, record, restElection } from './state.ts'
+import { retransmit } from './outputs.ts'
+import {
+  currentConfiguration,
+  emptyOutputs,
+  type PaxosState,
+  record,
+  resetElectionTimer,
+} from './state.ts'
 
 export { take } from './outputs.ts'
 export type { PaxosState } from './state.ts'
@@ -41,8 +47,8 @@ export function paxos(options: PaxosOptions, durable: DurableState, nowMs: numbe
     ...{ isRetiring: false, releasedBy: [] },
     ...{ ticket: 1, ticketDurable: 0, records: [], own: [], out: emptyOutputs() },
   }
-  restElection(state)
-  checkPlace(state)
+  resetElectionTimer(state)
+  retireIfRemoved(state)
   state.out.install = durable.snapshot
   for (let slot = (durable.snapshot?.slot ?? 0) + 1; slot <= durable.commit; slot++) {
     const value = durable.entries.get(slot)?.value
@@ -80,12 +86,12 @@ export function step(state: PaxosState, input: PaxosInput, nowMs: number): void 
       campaign(state)
   }
   do proposeNext(state)
-  while (hearItself(state))
+  while (deliverToSelf(state))
   settleReads(state)
 }
 
 /** @returns Whether a message was delivered. */
-function hearItself(state: PaxosState): boolean {
+function deliverToSelf(state: PaxosState): boolean {
   const [first] = state.own
   if (first === undefined || first.ticket > state.ticketDurable) return false
   state.own.shift()
@@ -119,7 +125,7 @@ function onMessage(state: PaxosState, message: Message): void {
       onHeartbeatReply(state, message)
       break
     case 'learn':
-      teach(state, message.from, message.start)
+      sendChosen(state, message.from, message.start)
       break
     case 'learned':
       onLearned(state, message)
@@ -131,7 +137,7 @@ function onMessage(state: PaxosState, message: Message): void {
       onSnapshotPiece(state, message)
       break
     case 'leave':
-      onLeave(state, message, askToLearn)
+      onLeave(state, message, requestCatchUp)
       break
     case 'released':
       onReleased(state, message)
@@ -164,17 +170,17 @@ function onTime(state: PaxosState): void {
   const { nowMs, options, durable, lead } = state
   if (nowMs >= state.beatAtMs) {
     state.beatAtMs = nowMs + options.heartbeatMs
-    if (!durable.admitted) askForAdmission(state)
-    if (state.isRetiring) takeLeave(state)
-    if (state.download !== undefined && nowMs >= state.learnAtMs) askForPiece(state)
+    if (!durable.admitted) requestAdmission(state)
+    if (state.isRetiring) sendLeave(state)
+    if (state.download !== undefined && nowMs >= state.learnAtMs) requestSnapshotChunk(state)
     if (state.download !== undefined && nowMs >= state.learnAtMs + 2 * options.electionMs) {
       // Its sender is gone.
       state.download = undefined
     }
-    if (lead !== undefined) repeat(state, lead)
+    if (lead !== undefined) retransmit(state, lead)
   }
   if (lead === undefined && nowMs >= state.electionAtMs) {
-    restElection(state)
+    resetElectionTimer(state)
     campaign(state)
   }
   // What it needs to learn is out of reach; another quorum may know it.
@@ -190,9 +196,9 @@ export function deadlineMs({
   beatAtMs,
   electionAtMs,
 }: PaxosState): number {
-  const beats = lead !== undefined || download !== undefined || !durable.admitted
+  const needsHeartbeat = lead !== undefined || download !== undefined || !durable.admitted
   const electionMs = lead === undefined ? electionAtMs : Number.POSITIVE_INFINITY
-  return Math.min(beats ? beatAtMs : Number.POSITIVE_INFINITY, electionMs)
+  return Math.min(needsHeartbeat ? beatAtMs : Number.POSITIVE_INFINITY, electionMs)
 }
 
 /** Reports a member's role and progress. */
@@ -205,7 +211,7 @@ export function status(state: PaxosState): PaxosStatus {
     role: durable.admitted ? role : 'waiting',
     ...{ leader, promised, commit, firstSlot },
     lastSlot: Math.max(commit, ...entries.keys()),
-    configuration: current(state),
+    configuration: currentConfiguration(state),
     isChanging: configurations.length > 1,
   }
 }

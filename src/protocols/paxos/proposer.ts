@@ -76,20 +76,20 @@ export function proposerStep<Value>(
   message: Answer<Value>,
 ): ProposerStep<Value> {
   const { phase } = state
-  const nothing: ProposerStep<Value> = { proposer: state, persist: false, send: undefined }
-  if (phase.kind === 'idle' || !sameBallot(message.ballot, phase.ballot)) return nothing
+  const unchanged: ProposerStep<Value> = { proposer: state, persist: false, send: undefined }
+  if (phase.kind === 'idle' || !sameBallot(message.ballot, phase.ballot)) return unchanged
   if (message.kind === 'refused') {
     const seenRound = Math.max(state.seenRound, message.promised.round)
-    return { ...nothing, proposer: { ...state, seenRound, phase: { kind: 'idle' } } }
+    return { ...unchanged, proposer: { ...state, seenRound, phase: { kind: 'idle' } } }
   }
-  if (message.kind !== 'promise' || phase.kind !== 'preparing') return nothing
-  if (phase.promises.some(({ from }) => from === message.from)) return nothing
+  if (message.kind !== 'promise' || phase.kind !== 'preparing') return unchanged
+  if (phase.promises.some(({ from }) => from === message.from)) return unchanged
   const promises = [...phase.promises, { from: message.from, accepted: message.accepted }]
   const { ballot } = phase
   if (promises.length < state.quorums.prepare) {
-    return { ...nothing, proposer: { ...state, phase: { kind: 'preparing', ballot, promises } } }
+    return { ...unchanged, proposer: { ...state, phase: { kind: 'preparing', ballot, promises } } }
   }
-  const value = highest(promises.map(({ accepted }) => accepted))?.value ?? state.wish
+  const value = highestAcceptance(promises.map(({ accepted }) => accepted))?.value ?? state.wish
   return {
     proposer: { ...state, phase: { kind: 'accepting', ballot, value } },
     persist: false,
@@ -98,15 +98,15 @@ export function proposerStep<Value>(
 }
 
 /** The heart of Paxos: of all that a quorum accepted, only that of the highest ballot can be chosen. */
-export function highest<Value>(
+export function highestAcceptance<Value>(
   acceptances: readonly (Acceptance<Value> | undefined)[],
 ): Acceptance<Value> | undefined {
-  let found: Acceptance<Value> | undefined
-  for (const one of acceptances) {
-    if (one === undefined) continue
-    if (found === undefined || compareBallots(one.ballot, found.ballot) > 0) found = one
+  let best: Acceptance<Value> | undefined
+  for (const acceptance of acceptances) {
+    if (acceptance === undefined) continue
+    if (best === undefined || compareBallots(acceptance.ballot, best.ballot) > 0) best = acceptance
   }
-  return found
+  return best
 }
 
 /**

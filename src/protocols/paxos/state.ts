@@ -43,10 +43,10 @@ export interface PaxosState {
   records: DurableRecord[]
   /** Messages to this member itself, delivered when the write with their ticket is durable. */
   own: { readonly ticket: number; readonly message: Message }[]
-  out: Collected
+  out: PendingOutputs
 }
 
-export type Collected = {
+export type PendingOutputs = {
   -readonly [Name in keyof Omit<
     PaxosOutputs,
     'write'
@@ -83,10 +83,10 @@ export interface Leadership {
   round: number
   readonly confirmed: Map<NodeId, number>
   queue: { readonly id: string; readonly value: Value }[]
-  reads: Read[]
+  reads: PendingRead[]
 }
 
-export interface Read {
+export interface PendingRead {
   readonly id: string
   /** Absent while the leader does not know all that was chosen before it. */
   readonly sure?: { readonly slot: number; readonly round: number; readonly by: Configuration }
@@ -101,7 +101,7 @@ export interface Download {
   position: number
 }
 
-export function emptyOutputs(): Collected {
+export function emptyOutputs(): PendingOutputs {
   return {
     ...{ send: [], sendAfter: [], install: undefined, chosen: [], reads: [], refused: [] },
     ended: undefined,
@@ -127,7 +127,7 @@ export function sendDurably(state: PaxosState, to: NodeId, body: MessageBody): v
 }
 
 /** Uniform in [0, 1): a hash of the seed and of how many draws there were. */
-export function draw(state: PaxosState): number {
+export function nextRandom(state: PaxosState): number {
   let hash = Math.imul(state.options.seed ^ 0x9e3779b9, 0x85ebca6b) + state.draws++
   hash = Math.imul(hash ^ (hash >>> 16), 0x7feb352d)
   hash = Math.imul(hash ^ (hash >>> 15), 0x846ca68b)
@@ -141,7 +141,7 @@ export function acceptors({ durable }: PaxosState): readonly NodeId[] {
 }
 
 /** The configuration of the next slot to be chosen. */
-export function current({ durable }: PaxosState): Configuration {
+export function currentConfiguration({ durable }: PaxosState): Configuration {
   return configurationAt(durable, durable.commit + 1)
 }
 
@@ -158,12 +158,12 @@ export function stepDown(state: PaxosState): void {
 /** Someone else's ballot is in force here. */
 export function follow(state: PaxosState, ballot: Ballot): void {
   if (state.lead !== undefined && compareBallots(ballot, state.lead.ballot) > 0) stepDown(state)
-  if (state.lead === undefined) restElection(state)
+  if (state.lead === undefined) resetElectionTimer(state)
 }
 
 /** The timeout is random, and doubles after each rejection. */
-export function restElection(state: PaxosState): void {
+export function resetElectionTimer(state: PaxosState): void {
   const { electionMs } = state.options
-  const waitMs = electionMs * 2 ** Math.min(state.refusals, 5) * (1 + draw(state))
+  const waitMs = electionMs * 2 ** Math.min(state.refusals, 5) * (1 + nextRandom(state))
   state.electionAtMs = state.nowMs + waitMs
 }

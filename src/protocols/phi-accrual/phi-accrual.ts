@@ -40,7 +40,7 @@ export interface Heartbeat {
   readonly metadata: string | null
 }
 
-interface Monitored {
+interface MonitoredPeer {
   member: MemberView
   readonly address: string
   readonly window: IntervalWindow
@@ -62,7 +62,7 @@ const deadPeriods = 10
 export class PhiAccrual implements FailureDetector<Heartbeat> {
   private readonly settings: DetectorSettings & PhiTuning
   private readonly clock: RunningClock
-  private readonly others = new Map<string, Monitored>()
+  private readonly others = new Map<string, MonitoredPeer>()
   private own: MemberView
   private seedAddresses: readonly string[] = []
   private sequence = 0
@@ -87,14 +87,14 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
 
   announce(nowMs: number, metadata: string | null): void {
     if (!this.advance(nowMs)) return
-    this.own = this.changed(this.own, 'alive', metadata)
-    this.beat('announce', this.addresses())
+    this.own = this.transition(this.own, 'alive', metadata)
+    this.broadcast('announce', this.addresses())
   }
 
   leave(nowMs: number): void {
     if (!this.advance(nowMs)) return
-    this.own = this.changed(this.own, 'left', null)
-    this.beat('leave', this.addresses())
+    this.own = this.transition(this.own, 'left', null)
+    this.broadcast('leave', this.addresses())
     this.dueMs = Infinity
   }
 
@@ -102,13 +102,13 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
   receive(nowMs: number, from: string, message: Heartbeat): void {
     if (!isHeartbeat(message)) throw new InvalidArgumentError('expected a heartbeat')
     if (!this.advance(nowMs) || message.process === this.own.process) return
-    const known = this.others.get(message.process)
-    if (known?.member.incarnation === message.incarnation && known.address === from) {
-      if (message.sequence > known.sequence) this.hear(known, message)
-    } else if (known === undefined) {
+    const existing = this.others.get(message.process)
+    if (existing?.member.incarnation === message.incarnation && existing.address === from) {
+      if (message.sequence > existing.sequence) this.onHeartbeat(existing, message)
+    } else if (existing === undefined) {
       if (this.makeRoom()) this.monitor(from, message, undefined)
-    } else if (message.incarnation > known.member.incarnation || this.isOverdue(known)) {
-      this.monitor(from, message, known.member)
+    } else if (message.incarnation > existing.member.incarnation || this.isOverdue(existing)) {
+      this.monitor(from, message, existing.member)
     }
   }
 
@@ -117,15 +117,15 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     const { nowMs } = this.clock
     const { everyMs } = this.settings
     this.dueMs = nowMs + everyMs / 4
-    if (this.checks++ % 4 === 0) this.beat('heartbeat', this.addresses())
-    for (const other of this.others.values()) {
-      const { member } = other
+    if (this.checks++ % 4 === 0) this.broadcast('heartbeat', this.addresses())
+    for (const peer of this.others.values()) {
+      const { member } = peer
       if (!isPresent(member.state)) {
-        if (nowMs - other.heardMs > retainPeriods * everyMs) this.others.delete(member.process)
-      } else if (other.overdueMs <= nowMs || this.isOverdue(other)) {
-        other.overdueMs = Math.min(other.overdueMs, nowMs)
-        const isDead = nowMs - other.overdueMs >= deadPeriods * everyMs
-        other.member = this.changed(member, isDead ? 'dead' : 'suspect', member.metadata)
+        if (nowMs - peer.heardMs > retainPeriods * everyMs) this.others.delete(member.process)
+      } else if (peer.overdueMs <= nowMs || this.isOverdue(peer)) {
+        peer.overdueMs = Math.min(peer.overdueMs, nowMs)
+        const isDead = nowMs - peer.overdueMs >= deadPeriods * everyMs
+        peer.member = this.transition(member, isDead ? 'dead' : 'suspect', member.metadata)
       }
     }
   }
@@ -142,9 +142,9 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
   }
 
   view(): { readonly members: readonly (MemberView & { readonly phi: number })[] } {
-    const others = [...this.others.values()].map((other) => ({
-      ...other.member,
-      phi: phi(this.deviations(other)),
+    const others = [...this.others.values()].map((peer) => ({
+      ...peer.member,
+      phi: phi(this.deviations(peer)),
     }))
     return { members: [{ ...this.own, phi: 0 }, ...others] }
   }
@@ -180,46 +180,46 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     })
     this.events.push({ kind: 'changed', member, before })
     if (this.others.size >= this.seedAddresses.length) this.events.push({ kind: 'synchronized' })
-    this.beat('announce', [address])
+    this.broadcast('announce', [address])
   }
 
-  private hear(other: Monitored, { kind, sequence, metadata }: Heartbeat): void {
-    other.sequence = sequence
-    let { state } = other.member
+  private onHeartbeat(peer: MonitoredPeer, { kind, sequence, metadata }: Heartbeat): void {
+    peer.sequence = sequence
+    let { state } = peer.member
     if (kind === 'heartbeat') {
-      this.sample(other)
-      if (other.punctual >= punctualMin) state = 'alive'
+      this.sample(peer)
+      if (peer.punctual >= punctualMin) state = 'alive'
       else if (state === 'dead') state = 'suspect'
     }
-    other.member = this.changed(other.member, kind === 'leave' ? 'left' : state, metadata)
+    peer.member = this.transition(peer.member, kind === 'leave' ? 'left' : state, metadata)
   }
 
-  private sample(other: Monitored): void {
+  private sample(peer: MonitoredPeer): void {
     const { nowMs } = this.clock
-    const { window, heardMs } = other
-    const isLate = other.overdueMs <= nowMs
+    const { window, heardMs } = peer
+    const isLate = peer.overdueMs <= nowMs
     // One long gap is an outage, and would blunt the detector. Several in a row are a new rhythm, learned in steps.
-    if (other.isInRhythm && heardMs > this.burstEndMs && (!isLate || other.punctual === 0)) {
-      window.add(Math.min(nowMs - heardMs, 2 * (other.overdueMs - heardMs)))
+    if (peer.isInRhythm && heardMs > this.burstEndMs && (!isLate || peer.punctual === 0)) {
+      window.add(Math.min(nowMs - heardMs, 2 * (peer.overdueMs - heardMs)))
     }
-    other.punctual = isLate ? 0 : other.punctual + 1
-    other.heardMs = nowMs
-    other.isInRhythm = true
-    other.overdueMs = Infinity
+    peer.punctual = isLate ? 0 : peer.punctual + 1
+    peer.heardMs = nowMs
+    peer.isInRhythm = true
+    peer.overdueMs = Infinity
   }
 
-  private deviations({ heardMs, window }: Monitored): number {
+  private deviations({ heardMs, window }: MonitoredPeer): number {
     const { everyMs, pauseMs = 3 * everyMs, deviationMinMs = everyMs / 10 } = this.settings
     const excessMs = this.clock.nowMs - heardMs - pauseMs - window.meanMs
     return excessMs / Math.max(deviationMinMs, window.deviationMs)
   }
 
-  private isOverdue(other: Monitored): boolean {
-    const deviations = this.deviations(other)
+  private isOverdue(peer: MonitoredPeer): boolean {
+    const deviations = this.deviations(peer)
     return deviations > 0 && phi(deviations) >= (this.settings.threshold ?? 8)
   }
 
-  private changed(before: MemberView, state: MemberState, metadata: string | null): MemberView {
+  private transition(before: MemberView, state: MemberState, metadata: string | null): MemberView {
     if (before.state === state && before.metadata === metadata) return before
     const member = { ...before, state, metadata }
     this.events.push({ kind: 'changed', member, before })
@@ -243,7 +243,7 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     return addresses
   }
 
-  private beat(kind: Heartbeat['kind'], addresses: Iterable<string>): void {
+  private broadcast(kind: Heartbeat['kind'], addresses: Iterable<string>): void {
     const { process, incarnation, metadata } = this.own
     const message = { kind, process, incarnation, sequence: ++this.sequence, metadata }
     for (const to of addresses) this.send.push({ to, message })

@@ -6,26 +6,26 @@
  */
 
 import { becomeLeader, endLeadership } from './leader/leadership.ts'
-import { loseForwarded } from './leader/proposals.ts'
-import { giveUpAsked } from './leader/reads.ts'
+import { failForwarded } from './leader/proposals.ts'
+import { failForwardedReads } from './leader/reads.ts'
 import { endTransfer } from './leader/transfer.ts'
-import { inForce } from './log/configurations.ts'
+import { activeConfiguration } from './log/configurations.ts'
 import type { MemberId } from './log/entry.ts'
 import { lastIndexOf, lastTermOf } from './log/log.ts'
 import type { Message } from './message.ts'
 import { send } from './outbox.ts'
-import { isVoter, membersOf, quorumOf } from './quorum.ts'
-import { fractionOf, nextChance } from './seeded-random.ts'
+import { isQuorum, isVoter, membersOf } from './quorum.ts'
+import { nextRandom, toFraction } from './seeded-random.ts'
 import type { RaftState } from './state.ts'
 
 type Vote = Extract<Message, { kind: 'vote' }>
 type VoteReply = Extract<Message, { kind: 'vote-reply' }>
 
 /** Picks a random timeout between one and two times `electionMs`, which makes split votes rare. */
-export function waitForElection(state: RaftState): void {
-  state.chance = nextChance(state.chance)
+export function resetElectionTimer(state: RaftState): void {
+  state.chance = nextRandom(state.chance)
   const { electionMs } = state.settings
-  state.electionAtMs = state.nowMs + electionMs + Math.floor(fractionOf(state.chance) * electionMs)
+  state.electionAtMs = state.nowMs + electionMs + Math.floor(toFraction(state.chance) * electionMs)
 }
 
 /** A later term, a leader of this term, or the end of a candidacy or leadership. */
@@ -37,24 +37,24 @@ export function becomeFollower(state: RaftState, term: number, leader: MemberId 
   }
   endLeadership(state)
   if (state.leader !== leader) {
-    loseForwarded(state)
-    giveUpAsked(state)
+    failForwarded(state)
+    failForwardedReads(state)
   }
   state.role = 'follower'
   state.leader = leader
   state.votes.clear()
   state.handedOver = false
   if (leader !== undefined) endTransfer(state)
-  waitForElection(state)
+  resetElectionTimer(state)
 }
 
 /** A message of the leader of this term. */
-export function hearLeader(state: RaftState, leader: MemberId): void {
+export function onLeaderMessage(state: RaftState, leader: MemberId): void {
   if (state.lead !== undefined) {
     throw new Error(`${leader} and ${state.settings.id} both lead in term ${state.term}`)
   }
-  const same = state.role === 'follower' && state.leader === leader
-  if (same) waitForElection(state)
+  const isSameLeader = state.role === 'follower' && state.leader === leader
+  if (isSameLeader) resetElectionTimer(state)
   else becomeFollower(state, state.term, leader)
   state.stickyUntilMs = state.nowMs + state.settings.electionMs
 }
@@ -68,7 +68,7 @@ export function isSticky(state: RaftState): boolean {
  * A member whose removal is in its log, but not known to be committed, must still stand (thesis, 4.2.2): it
  * may be the only one with that entry, and the others would wait for its vote for ever.
  */
-export function mayStand(state: RaftState): boolean {
+export function mayCampaign(state: RaftState): boolean {
   if (state.installing !== undefined) return false
   if (state.awaitsFounders && lastIndexOf(state.log) === 0) return false
   for (let at = state.configurations.length - 1; at >= 0; at--) {
@@ -81,29 +81,29 @@ export function mayStand(state: RaftState): boolean {
 }
 
 /** Starts a pre-vote, which changes no term or vote. */
-export function standForPreVote(state: RaftState): void {
+export function becomePreCandidate(state: RaftState): void {
   becomeFollower(state, state.term, undefined)
   state.role = 'pre-candidate'
   state.votes.set(state.settings.id, true)
-  askForVotes(state, true)
+  requestVotes(state, true)
   countVotes(state)
 }
 
-export function stand(state: RaftState, handedOver: boolean): void {
+export function becomeCandidate(state: RaftState, handedOver: boolean): void {
   becomeFollower(state, state.term + 1, undefined)
   state.role = 'candidate'
   state.vote = state.settings.id
   state.handedOver = handedOver
   // Its own vote counts once it is durable: see `countOwnVote`.
-  askForVotes(state, false)
+  requestVotes(state, false)
 }
 
-function askForVotes(state: RaftState, pre: boolean): void {
+function requestVotes(state: RaftState, pre: boolean): void {
   const { handedOver: transfer, log, settings, term } = state
   const lastIndex = lastIndexOf(log)
   const lastTerm = lastTermOf(log)
-  for (const member of membersOf(inForce(state))) {
-    if (member === settings.id || !isVoter(inForce(state), member)) continue
+  for (const member of membersOf(activeConfiguration(state))) {
+    if (member === settings.id || !isVoter(activeConfiguration(state), member)) continue
     const body = { kind: 'vote', pre, lastIndex, lastTerm, transfer } as const
     send(state, member, body, pre ? 'nothing' : 'ballot', pre ? term + 1 : term)
   }
@@ -118,14 +118,14 @@ export function countOwnVote(state: RaftState): void {
 }
 
 function countVotes(state: RaftState): void {
-  const configuration = inForce(state)
-  if (quorumOf(configuration, (member) => state.votes.get(member) === true)) {
-    if (state.role === 'pre-candidate') stand(state, false)
+  const configuration = activeConfiguration(state)
+  if (isQuorum(configuration, (member) => state.votes.get(member) === true)) {
+    if (state.role === 'pre-candidate') becomeCandidate(state, false)
     else becomeLeader(state)
     return
   }
   // The election is lost once the members that have not refused are no quorum.
-  if (quorumOf(configuration, (member) => state.votes.get(member) !== false)) return
+  if (isQuorum(configuration, (member) => state.votes.get(member) !== false)) return
   becomeFollower(state, state.term, undefined)
 }
 
@@ -133,24 +133,24 @@ function countVotes(state: RaftState): void {
 export function onVote(state: RaftState, vote: Vote): void {
   const { from, pre, term, lastIndex, lastTerm } = vote
   const { log } = state
-  const free = state.vote === undefined && state.leader === undefined
+  const canVote = state.vote === undefined && state.leader === undefined
   const granted =
-    ((pre && term > state.term) || state.vote === from || free) &&
+    ((pre && term > state.term) || state.vote === from || canVote) &&
     (lastTerm > lastTermOf(log) || (lastTerm === lastTermOf(log) && lastIndex >= lastIndexOf(log)))
   if (granted && !pre) {
     if (state.vote !== from) state.disk.ballotDue = true
     state.vote = from
-    waitForElection(state)
+    resetElectionTimer(state)
   }
-  const answered = pre && granted ? term : state.term
-  send(state, from, { kind: 'vote-reply', pre, granted }, 'ballot', answered)
+  const replyTerm = pre && granted ? term : state.term
+  send(state, from, { kind: 'vote-reply', pre, granted }, 'ballot', replyTerm)
 }
 
 export function onVoteReply(state: RaftState, reply: VoteReply): void {
-  const asked = reply.pre ? state.role === 'pre-candidate' : state.role === 'candidate'
+  const isAwaited = reply.pre ? state.role === 'pre-candidate' : state.role === 'candidate'
   // A granted pre-vote carries the proposed term. Any other term belongs to another request.
   const expected = reply.pre && reply.granted ? state.term + 1 : state.term
-  if (!asked || reply.term !== expected || state.votes.has(reply.from)) return
+  if (!isAwaited || reply.term !== expected || state.votes.has(reply.from)) return
   state.votes.set(reply.from, reply.granted)
   countVotes(state)
 }

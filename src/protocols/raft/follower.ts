@@ -4,8 +4,8 @@
  */
 
 import { learnCommit } from './leader/commit.ts'
-import { extend, rollBack } from './log/configurations.ts'
-import { agreementBefore, lastIndexOf, termAt } from './log/log.ts'
+import { appendEntry, truncateFrom } from './log/configurations.ts'
+import { lastIndexOf, lastPossibleMatch, termAt } from './log/log.ts'
 import type { Message } from './message.ts'
 import { send, sendAccepted } from './outbox.ts'
 import type { RaftState } from './state.ts'
@@ -22,8 +22,8 @@ export function onAppend(state: RaftState, append: Append): void {
   const { from, prevIndex, prevTerm, entries, round } = append
   const { log } = state
   // Committed entries match every future leader, and may already be compacted.
-  const known = prevIndex < state.commit
-  if (!known && termAt(log, prevIndex) !== prevTerm) {
+  const isCommitted = prevIndex < state.commit
+  if (!isCommitted && termAt(log, prevIndex) !== prevTerm) {
     refuseAppend(state, append)
     return
   }
@@ -31,10 +31,10 @@ export function onAppend(state: RaftState, append: Append): void {
     if (entry.index <= state.commit) continue
     const term = termAt(log, entry.index)
     if (term === entry.term) continue
-    if (term !== undefined) rollBack(state, entry.index)
-    extend(state, entry)
+    if (term !== undefined) truncateFrom(state, entry.index)
+    appendEntry(state, entry)
   }
-  const verified = Math.max(prevIndex + entries.length, known ? state.commit : 0)
+  const verified = Math.max(prevIndex + entries.length, isCommitted ? state.commit : 0)
   learnCommit(state, Math.min(append.commit, verified))
   sendAccepted(state, from, verified, round)
 }
@@ -42,7 +42,7 @@ export function onAppend(state: RaftState, append: Append): void {
 function refuseAppend(state: RaftState, append: Append): void {
   const { from, prevIndex, prevTerm, round } = append
   const { log } = state
-  const hintIndex = agreementBefore(log, Math.min(prevIndex, lastIndexOf(log)), prevTerm)
+  const hintIndex = lastPossibleMatch(log, Math.min(prevIndex, lastIndexOf(log)), prevTerm)
   const hintTerm = termAt(log, hintIndex) ?? 0
   const body = { accepted: false, index: prevIndex, hintIndex, hintTerm, round }
   send(state, from, { kind: 'append-reply', ...body }, 'ballot')

@@ -26,7 +26,7 @@ export interface RaftInvariants {
 }
 
 /** The last observed state of a member, which makes checks incremental. */
-interface Sight {
+interface Observation {
   readonly state: RaftState
   cuts: number
   lastIndex: number
@@ -36,12 +36,12 @@ interface Sight {
   ledTerm: number
 }
 
-interface Placed {
+interface SeenEntry {
   readonly entry: Entry
   readonly prevTerm: number | undefined
 }
 
-interface Committed {
+interface CommittedEntry {
   readonly term: number
   /** The term in which it was first seen to be committed. */
   readonly inTerm: number
@@ -49,109 +49,110 @@ interface Committed {
 
 /** Creates a checker of the five safety properties of Raft, for simulators that see all members. */
 export function raftInvariants(): RaftInvariants {
-  const sights = new Map<MemberId, Sight>()
+  const observations = new Map<MemberId, Observation>()
   const leaders = new Map<number, MemberId>()
   /** By index, each entry that was ever there. */
-  const placed: (Placed[] | undefined)[] = []
-  const committed: (Committed | undefined)[] = []
+  const placed: (SeenEntry[] | undefined)[] = []
+  const committed: (CommittedEntry | undefined)[] = []
 
   function check(states: Iterable<RaftState>): string | undefined {
     for (const state of states) {
-      const sight = sightOf(state)
-      const broken =
-        marksAreInOrder(state) ??
-        logMatches(state, sight) ??
-        leadershipHolds(state, sight) ??
-        commitHolds(state, sight)
-      if (broken !== undefined) return broken
-      sight.cuts = state.log.cuts
-      sight.lastIndex = lastIndexOf(state.log)
-      sight.lastEntry = entryAt(state.log, sight.lastIndex)
-      sight.commit = state.commit
-      sight.ledTerm = state.lead === undefined ? -1 : state.term
+      const seen = getObservation(state)
+      const violation =
+        checkIndexOrder(state) ??
+        checkLogMatching(state, seen) ??
+        checkLeadership(state, seen) ??
+        checkCommit(state, seen)
+      if (violation !== undefined) return violation
+      seen.cuts = state.log.cuts
+      seen.lastIndex = lastIndexOf(state.log)
+      seen.lastEntry = entryAt(state.log, seen.lastIndex)
+      seen.commit = state.commit
+      seen.ledTerm = state.lead === undefined ? -1 : state.term
     }
     return undefined
   }
 
-  function sightOf(state: RaftState): Sight {
+  function getObservation(state: RaftState): Observation {
     const { id } = state.settings
-    const known = sights.get(id)
+    const recorded = observations.get(id)
     // Another object is a member that has started again.
-    if (known?.state === state) return known
+    if (recorded?.state === state) return recorded
     const { cuts, baseIndex: lastIndex } = state.log
-    const sight = { state, cuts, lastIndex, lastEntry: undefined, commit: 0, ledTerm: -1 }
-    sights.set(id, sight)
-    return sight
+    const seen = { state, cuts, lastIndex, lastEntry: undefined, commit: 0, ledTerm: -1 }
+    observations.set(id, seen)
+    return seen
   }
 
-  function logMatches(state: RaftState, sight: Sight): string | undefined {
+  function checkLogMatching(state: RaftState, seen: Observation): string | undefined {
     const { log } = state
-    const from = log.cuts === sight.cuts ? sight.lastIndex : 0
+    const from = log.cuts === seen.cuts ? seen.lastIndex : 0
     for (let index = Math.max(from, log.baseIndex) + 1; index <= lastIndexOf(log); index++) {
       const entry = entryAt(log, index)
-      if (entry === undefined || entry.index !== index) return `${who(state)}: no entry at ${index}`
+      if (entry === undefined || entry.index !== index)
+        return `${label(state)}: no entry at ${index}`
       const prevTerm = termAt(log, index - 1)
       if (prevTerm !== undefined && prevTerm > entry.term) {
-        return `${who(state)}: the term falls at ${index}`
+        return `${label(state)}: the term falls at ${index}`
       }
       if (entry.kind === 'configuration' && !isPlaced(state, entry)) {
-        return `${who(state)}: the configuration of entry ${index} is not in its list`
+        return `${label(state)}: the configuration of entry ${index} is not in its list`
       }
       const others = placed[index]
       const same = others?.find((other) => other.entry.term === entry.term)
       if (others === undefined) placed[index] = [{ entry, prevTerm }]
       else if (same === undefined) others.push({ entry, prevTerm })
       else if (same.prevTerm !== prevTerm || !sameEntry(same.entry, entry)) {
-        return `Log Matching: entry ${index} of term ${entry.term} at ${who(state)} differs`
+        return `Log Matching: entry ${index} of term ${entry.term} at ${label(state)} differs`
       }
     }
     return undefined
   }
 
-  function leadershipHolds(state: RaftState, sight: Sight): string | undefined {
+  function checkLeadership(state: RaftState, seen: Observation): string | undefined {
     const { lead, log, settings, term } = state
     if (lead === undefined) return undefined
-    if (sight.ledTerm === term) {
-      const cut = log.cuts !== sight.cuts || lastIndexOf(log) < sight.lastIndex
-      const kept = sight.lastIndex <= log.baseIndex
-      const changed = !kept && entryAt(log, sight.lastIndex) !== sight.lastEntry
-      return cut || changed ? `Leader Append-Only: ${who(state)} cut its log` : undefined
+    if (seen.ledTerm === term) {
+      const cut = log.cuts !== seen.cuts || lastIndexOf(log) < seen.lastIndex
+      const kept = seen.lastIndex <= log.baseIndex
+      const changed = !kept && entryAt(log, seen.lastIndex) !== seen.lastEntry
+      return cut || changed ? `Leader Append-Only: ${label(state)} cut its log` : undefined
     }
     const leader = leaders.get(term)
     if (leader !== undefined && leader !== settings.id) {
       return `Election Safety: ${leader} and ${settings.id} both lead in term ${term}`
     }
     leaders.set(term, settings.id)
-    return isComplete(state, log.baseIndex + 1, committed.length - 1)
+    return checkCompleteness(state, log.baseIndex + 1, committed.length - 1)
   }
 
   /** Checks that a leader has the entries committed in earlier terms. */
-  function isComplete(state: RaftState, from: number, to: number): string | undefined {
+  function checkCompleteness(state: RaftState, from: number, to: number): string | undefined {
     for (let index = Math.max(from, state.log.baseIndex + 1); index <= to; index++) {
-      const known = committed[index]
-      if (known === undefined || known.inTerm >= state.term) continue
-      if (termAt(state.log, index) === known.term) continue
-      return `Leader Completeness: ${who(state)} lacks entry ${index} of term ${known.term}`
+      const recorded = committed[index]
+      if (recorded === undefined || recorded.inTerm >= state.term) continue
+      if (termAt(state.log, index) === recorded.term) continue
+      return `Leader Completeness: ${label(state)} lacks entry ${index} of term ${recorded.term}`
     }
     return undefined
   }
 
-  function commitHolds(state: RaftState, sight: Sight): string | undefined {
+  function checkCommit(state: RaftState, seen: Observation): string | undefined {
     const { commit, log, term } = state
-    for (let index = Math.max(sight.commit, log.baseIndex - 1) + 1; index <= commit; index++) {
+    for (let index = Math.max(seen.commit, log.baseIndex - 1) + 1; index <= commit; index++) {
       const entryTerm = termAt(log, index)
       if (entryTerm === undefined) continue
-      const known = committed[index]
-      if (known === undefined) committed[index] = { term: entryTerm, inTerm: term }
-      else if (known.term !== entryTerm) {
-        return `State Machine Safety: entry ${index} of terms ${known.term} and ${entryTerm}`
+      const recorded = committed[index]
+      if (recorded === undefined) committed[index] = { term: entryTerm, inTerm: term }
+      else if (recorded.term !== entryTerm) {
+        return `State Machine Safety: entry ${index} of terms ${recorded.term} and ${entryTerm}`
       }
     }
-    if (commit <= sight.commit) return undefined
-    for (const { state: other } of sights.values()) {
+    if (commit <= seen.commit) return undefined
+    for (const { state: other } of observations.values()) {
       if (other.lead === undefined || other === state) continue
-      const broken = isComplete(other, sight.commit + 1, commit)
-      if (broken !== undefined) return broken
+      const violation = checkCompleteness(other, seen.commit + 1, commit)
+      if (violation !== undefined) return violation
     }
     return undefined
   }
@@ -163,7 +164,7 @@ export function raftInvariants(): RaftInvariants {
   }
 }
 
-function marksAreInOrder(state: RaftState): string | undefined {
+function checkIndexOrder(state: RaftState): string | undefined {
   const { commit, emitted, log } = state
   const { baseIndex, durable, snapshot, taken } = log
   const inOrder =
@@ -172,8 +173,8 @@ function marksAreInOrder(state: RaftState): string | undefined {
     commit <= lastIndexOf(log) &&
     durable <= taken &&
     taken <= lastIndexOf(log)
-  if (!inOrder) return `${who(state)}: its marks are out of order`
-  return isInForce(state) ? undefined : `${who(state)}: a configuration that is not in its log`
+  if (!inOrder) return `${label(state)}: its marks are out of order`
+  return isInForce(state) ? undefined : `${label(state)}: a configuration that is not in its log`
 }
 
 /** The last configuration in the log is in force, committed or not (thesis, 4.1). */
@@ -193,7 +194,7 @@ function isInForce({ configurations, log }: RaftState): boolean {
   return entry?.kind === 'configuration' && entry.configuration === placed.configuration
 }
 
-function who({ settings, term }: RaftState): string {
+function label({ settings, term }: RaftState): string {
   return `${settings.id} in term ${term}`
 }
 

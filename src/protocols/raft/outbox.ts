@@ -6,7 +6,7 @@ import type { RaftOutputs, RaftWrite, Refusal } from './contract.ts'
 import type { MemberId } from './log/entry.ts'
 import { entriesBetween, lastIndexOf } from './log/log.ts'
 import type { Message, MessageBody } from './message.ts'
-import type { Needs, Outbox, RaftState } from './state.ts'
+import type { Outbox, RaftState, WriteDependency } from './state.ts'
 
 export function emptyOutbox(): Outbox {
   return {
@@ -24,7 +24,7 @@ export function send(
   state: RaftState,
   to: MemberId,
   body: MessageBody,
-  needs: Needs = 'nothing',
+  needs: WriteDependency = 'nothing',
   term: number = state.term,
 ): void {
   const message: Message = { from: state.settings.id, to, term, ...body }
@@ -53,7 +53,7 @@ export function refuse(state: RaftState, id: string, reason: Refusal): void {
   state.outbox.refused.push({ id, reason })
 }
 
-const nothing: RaftOutputs = Object.freeze({
+const noOutputs: RaftOutputs = Object.freeze({
   write: undefined,
   send: [],
   sendAfter: [],
@@ -71,7 +71,7 @@ export function drain(state: RaftState): RaftOutputs {
   const { outbox } = state
   const write = nextWrite(state)
   const committed = nextCommitted(state)
-  if (write === undefined && committed.length === 0 && isEmpty(outbox)) return nothing
+  if (write === undefined && committed.length === 0 && isEmpty(outbox)) return noOutputs
   const outputs: RaftOutputs = {
     write,
     ...sortMessages(state),

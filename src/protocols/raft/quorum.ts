@@ -17,11 +17,11 @@ export function quorumValue(
 }
 
 /** Whether a majority of each voter set agrees. */
-export function quorumOf(
+export function isQuorum(
   configuration: Configuration,
-  yes: (member: MemberId) => boolean,
+  agrees: (member: MemberId) => boolean,
 ): boolean {
-  return quorumValue(configuration, (member) => (yes(member) ? 1 : 0)) === 1
+  return quorumValue(configuration, (member) => (agrees(member) ? 1 : 0)) === 1
 }
 
 function majorityValue(voters: readonly MemberId[], reached: (member: MemberId) => number): number {

@@ -4,25 +4,25 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftInput, RaftOutputs, RaftStatus } from './contract.ts'
 import {
+  becomeCandidate,
   becomeFollower,
+  becomePreCandidate,
   countOwnVote,
   isSticky,
-  mayStand,
-  stand,
-  standForPreVote,
-  waitForElection,
+  mayCampaign,
+  resetElectionTimer,
 } from './election.ts'
 import { advanceCommit } from './leader/commit.ts'
 import { lead } from './leader/leadership.ts'
-import { change } from './leader/membership.ts'
+import { proposeChange } from './leader/membership.ts'
 import { expireForwarded, propose } from './leader/proposals.ts'
-import { expireAsked, read } from './leader/reads.ts'
+import { expireForwardedReads, requestRead } from './leader/reads.ts'
 import { hasQuorum, onUnreachable } from './leader/replication.ts'
 import { endTransfer, transfer } from './leader/transfer.ts'
-import { inForce, placedInForce } from './log/configurations.ts'
+import { activeConfiguration, lastConfiguration } from './log/configurations.ts'
 import type { Entry, MemberId, SnapshotMark } from './log/entry.ts'
 import { confirmWrites, entriesBetween, lastIndexOf, lastTermOf } from './log/log.ts'
-import { compact, installed, receiveSnapshot, snapshotSent } from './log/snapshots.ts'
+import { compact, onInstalled, onSnapshotSent, receiveSnapshot } from './log/snapshots.ts'
 import { drain } from './outbox.ts'
 import { receive } from './receive.ts'
 import type { RaftState } from './state.ts'
@@ -36,43 +36,43 @@ export function step(state: RaftState, input: RaftInput, nowMs: number): void {
   if (nowMs > state.nowMs) state.nowMs = nowMs
   switch (input.kind) {
     case 'time':
-      passTime(state)
+      onTime(state)
       return
     case 'message':
       receive(state, input.message)
       return
     case 'written':
-      written(state, input.ticket)
+      onWritten(state, input.ticket)
       return
     case 'propose':
       if (input.commands.length === 0) throw new InvalidArgumentError('a proposal without commands')
       propose(state, input.id, input.commands)
       return
     case 'read':
-      read(state, input.id, input.by)
+      requestRead(state, input.id, input.by)
       return
     case 'change':
-      change(state, input.id, input.change)
+      proposeChange(state, input.id, input.change)
       return
     case 'transfer':
       transfer(state, input.id, input.target)
       return
     case 'campaign':
       // Never while a leader may count on this member's promise.
-      if (state.lead !== undefined || !mayStand(state) || isSticky(state)) return
-      stand(state, false)
+      if (state.lead !== undefined || !mayCampaign(state) || isSticky(state)) return
+      becomeCandidate(state, false)
       return
     case 'compact':
       compact(state, input.mark, input.keepFrom)
       return
     case 'snapshot-received':
-      snapshotReceived(state, input.from, input.term, input.mark)
+      onSnapshotReceived(state, input.from, input.term, input.mark)
       return
     case 'installed':
-      installed(state, input.index)
+      onInstalled(state, input.index)
       return
     case 'snapshot-sent':
-      snapshotSent(state, input.to, input.index, input.arrived)
+      onSnapshotSent(state, input.to, input.index, input.arrived)
       return
     case 'unreachable':
       onUnreachable(state, input.member)
@@ -88,7 +88,7 @@ export function take(state: RaftState): RaftOutputs {
   return drain(state)
 }
 
-function snapshotReceived(
+function onSnapshotReceived(
   state: RaftState,
   from: MemberId,
   term: number,
@@ -100,15 +100,15 @@ function snapshotReceived(
   receiveSnapshot(state, from, mark)
 }
 
-function passTime(state: RaftState): void {
+function onTime(state: RaftState): void {
   const { lead: leadership, nowMs } = state
   expireForwarded(state)
-  expireAsked(state)
+  expireForwardedReads(state)
   if (state.transfer !== undefined && nowMs >= state.transfer.deadlineMs) endTransfer(state)
   if (leadership === undefined) {
     if (nowMs < state.electionAtMs) return
-    if (mayStand(state)) standForPreVote(state)
-    else waitForElection(state)
+    if (mayCampaign(state)) becomePreCandidate(state)
+    else resetElectionTimer(state)
     return
   }
   if (nowMs >= leadership.quorumCheckAtMs) {
@@ -125,7 +125,7 @@ function passTime(state: RaftState): void {
   state.disk.commitDue = true
 }
 
-function written(state: RaftState, ticket: number): void {
+function onWritten(state: RaftState, ticket: number): void {
   const { disk, log } = state
   if (ticket <= disk.written || ticket > disk.ticket) return
   disk.written = ticket
@@ -143,13 +143,13 @@ export function deadlineMs(state: RaftState): number {
       : Math.min(leadership.heartbeatAtMs, leadership.quorumCheckAtMs)
   if (handover !== undefined) deadline = Math.min(deadline, handover.deadlineMs)
   // Both are in order of their deadlines: the first is the earliest.
-  for (const waitingUntilMs of [...first(asked), ...first(forwarded)]) {
+  for (const waitingUntilMs of [...firstDeadline(asked), ...firstDeadline(forwarded)]) {
     deadline = Math.min(deadline, waitingUntilMs)
   }
   return deadline
 }
 
-function first(waiting: ReadonlyMap<string, number>): readonly number[] {
+function firstDeadline(waiting: ReadonlyMap<string, number>): readonly number[] {
   for (const deadline of waiting.values()) return [deadline]
   return []
 }
@@ -168,8 +168,8 @@ export function status(state: RaftState): RaftStatus {
     lastIndex: lastIndexOf(log),
     lastTerm: lastTermOf(log),
     durableIndex: log.durable,
-    configuration: inForce(state),
-    configurationIndex: placedInForce(state).index,
+    configuration: activeConfiguration(state),
+    configurationIndex: lastConfiguration(state).index,
     followers: [...(state.lead?.followers.values() ?? [])].map((progress) => ({
       id: progress.id,
       mode: progress.mode,

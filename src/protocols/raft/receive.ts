@@ -3,25 +3,25 @@
  */
 
 import {
+  becomeCandidate,
   becomeFollower,
-  hearLeader,
   isSticky,
-  mayStand,
+  mayCampaign,
+  onLeaderMessage,
   onVote,
   onVoteReply,
-  stand,
 } from './election.ts'
 import { onAppend, onHeartbeat } from './follower.ts'
 import {
   onForward,
   onForwardAccepted,
   onForwardRefused,
-  refusalOf,
+  parseRefusal,
   refuseForward,
 } from './leader/proposals.ts'
 import { onRead, onReadRefused, onReadReply } from './leader/reads.ts'
 import { onAppendReply, onHeartbeatReply } from './leader/replication.ts'
-import { placedInForce } from './log/configurations.ts'
+import { lastConfiguration } from './log/configurations.ts'
 import type { Message } from './message.ts'
 import { send } from './outbox.ts'
 import type { RaftState } from './state.ts'
@@ -30,9 +30,9 @@ type Vote = Extract<Message, { kind: 'vote' }>
 
 export function receive(state: RaftState, message: Message): void {
   if (message.to !== state.settings.id) return
-  if (message.kind === 'vote' && isDeaf(state, message)) return
+  if (message.kind === 'vote' && shouldIgnoreVote(state, message)) return
   if (message.term > state.term && !adoptTerm(state, message)) return
-  if (message.term < state.term) answerLate(state, message)
+  if (message.term < state.term) handleStaleTerm(state, message)
   else dispatch(state, message)
 }
 
@@ -40,11 +40,14 @@ export function receive(state: RaftState, message: Message): void {
  * Ignores a removed member and a candidate that could start a second group. While leader stickiness applies, it ignores all
  * but the target of a transfer.
  */
-function isDeaf(state: RaftState, { from, term, lastIndex, transfer: chosen }: Vote): boolean {
+function shouldIgnoreVote(
+  state: RaftState,
+  { from, term, lastIndex, transfer: isTransfer }: Vote,
+): boolean {
   if (state.awaitsFounders && lastIndex === 0) return true
-  const { index, configuration } = placedInForce(state)
+  const { index, configuration } = lastConfiguration(state)
   if (index <= state.commit && configuration.retired.includes(from)) return true
-  return term >= state.term && !chosen && (state.lead !== undefined || isSticky(state))
+  return term >= state.term && !isTransfer && (state.lead !== undefined || isSticky(state))
 }
 
 /** @returns Whether the message still needs to be dispatched. */
@@ -69,7 +72,7 @@ function adoptTerm(state: RaftState, message: Message): boolean {
  * deposed meanwhile; a candidate with a lower term that would otherwise never win (etcd#8501); and whoever
  * waits for an answer.
  */
-function answerLate(state: RaftState, message: Message): void {
+function handleStaleTerm(state: RaftState, message: Message): void {
   const { from } = message
   switch (message.kind) {
     case 'append':
@@ -91,13 +94,13 @@ function answerLate(state: RaftState, message: Message): void {
       onForwardAccepted(state, message.id, message.term, message.index)
       return
     case 'forward-refused':
-      onForwardRefused(state, message.id, refusalOf(message.reason))
+      onForwardRefused(state, message.id, parseRefusal(message.reason))
       return
     case 'read-reply':
       onReadReply(state, message.id, message.index)
       return
     case 'read-refused':
-      onReadRefused(state, message.id, refusalOf(message.reason))
+      onReadRefused(state, message.id, parseRefusal(message.reason))
       return
     default:
       return
@@ -115,11 +118,11 @@ function dispatch(state: RaftState, message: Message): void {
       onVoteReply(state, message)
       return
     case 'append':
-      hearLeader(state, from)
+      onLeaderMessage(state, from)
       onAppend(state, message)
       return
     case 'heartbeat':
-      hearLeader(state, from)
+      onLeaderMessage(state, from)
       onHeartbeat(state, message)
       return
     case 'append-reply':
@@ -129,7 +132,7 @@ function dispatch(state: RaftState, message: Message): void {
       onHeartbeatReply(state, from, message.round)
       return
     case 'timeout-now':
-      if (state.leader === from && mayStand(state)) stand(state, true)
+      if (state.leader === from && mayCampaign(state)) becomeCandidate(state, true)
       return
     case 'forward':
       onForward(state, message)
@@ -138,7 +141,7 @@ function dispatch(state: RaftState, message: Message): void {
       onForwardAccepted(state, message.id, message.term, message.index)
       return
     case 'forward-refused':
-      onForwardRefused(state, message.id, refusalOf(message.reason))
+      onForwardRefused(state, message.id, parseRefusal(message.reason))
       return
     case 'read':
       onRead(state, message)
@@ -147,7 +150,7 @@ function dispatch(state: RaftState, message: Message): void {
       onReadReply(state, message.id, message.index)
       return
     case 'read-refused':
-      onReadRefused(state, message.id, refusalOf(message.reason))
+      onReadRefused(state, message.id, parseRefusal(message.reason))
       return
   }
 }

@@ -4,14 +4,14 @@
  */
 
 /** Any seed will do; the state is never zero, or every draw would be. */
-export function chanceFrom(seed: number): number {
+export function seedRandom(seed: number): number {
   let mixed = Math.imul((seed | 0) ^ Math.floor(seed / 4_294_967_296), 0x9e3779b1)
   mixed = Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b)
   return (mixed ^ (mixed >>> 13)) | 0 || 1
 }
 
-export function nextChance(chance: number): number {
-  let next = chance
+export function nextRandom(state: number): number {
+  let next = state
   next ^= next << 13
   next ^= next >>> 17
   next ^= next << 5
@@ -19,6 +19,6 @@ export function nextChance(chance: number): number {
 }
 
 /** In [0, 1). */
-export function fractionOf(chance: number): number {
-  return (chance >>> 0) / 4_294_967_296
+export function toFraction(state: number): number {
+  return (state >>> 0) / 4_294_967_296
 }

@@ -21,7 +21,7 @@ export interface Settings {
 const gibibyte = 1_073_741_824
 
 /** @throws {InvalidArgumentError} an option is outside its range. */
-export function settingsOf(options: RaftOptions): Settings {
+export function resolveSettings(options: RaftOptions): Settings {
   const settings: Settings = {
     id: options.id,
     electionMs: options.electionMs ?? 1_000,

@@ -3,11 +3,11 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftOptions, RestoredState } from './contract.ts'
-import { waitForElection } from './election.ts'
+import { resetElectionTimer } from './election.ts'
 import { type Log, lastIndexOf } from './log/log.ts'
 import { emptyOutbox } from './outbox.ts'
-import { chanceFrom } from './seeded-random.ts'
-import { settingsOf } from './settings.ts'
+import { seedRandom } from './seeded-random.ts'
+import { resolveSettings } from './settings.ts'
 import type { PlacedConfiguration, RaftState } from './state.ts'
 
 /**
@@ -15,13 +15,13 @@ import type { PlacedConfiguration, RaftState } from './state.ts'
  * @throws {InvalidArgumentError} An option is out of range, or the restored state is invalid.
  */
 export function raft(options: RaftOptions, restored: RestoredState, nowMs: number): RaftState {
-  const settings = settingsOf(options)
+  const settings = resolveSettings(options)
   const log = restoredLog(restored)
   const last = lastIndexOf(log)
   const state: RaftState = {
     settings,
     nowMs,
-    chance: chanceFrom(options.seed),
+    chance: seedRandom(options.seed),
     term: restored.term,
     vote: restored.vote,
     role: 'follower',
@@ -50,7 +50,7 @@ export function raft(options: RaftOptions, restored: RestoredState, nowMs: numbe
     },
     outbox: emptyOutbox(),
   }
-  waitForElection(state)
+  resetElectionTimer(state)
   return state
 }
 
@@ -77,5 +77,5 @@ function restoredConfigurations({ snapshot, entries }: RestoredState): PlacedCon
   const { index, configuration } = snapshot
   const placed = [{ index, configuration }]
   for (const entry of entries) if (entry.kind === 'configuration') placed.push(entry)
-  return placed.map((one) => ({ index: one.index, configuration: one.configuration }))
+  return placed.map((entry) => ({ index: entry.index, configuration: entry.configuration }))
 }

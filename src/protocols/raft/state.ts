@@ -70,10 +70,10 @@ export interface DiskView {
 }
 
 /** When a message may leave: at once, when term and vote are durable, or when the log is, too. */
-export type Needs = 'nothing' | 'ballot' | 'log'
+export type WriteDependency = 'nothing' | 'ballot' | 'log'
 
 export interface Outbox {
-  readonly messages: { message: Message; readonly needs: Needs }[]
+  readonly messages: { message: Message; readonly needs: WriteDependency }[]
   readonly reads: { readonly id: string; readonly index: number }[]
   readonly accepted: Accepted[]
   readonly refused: { readonly id: string; readonly reason: Refusal }[]

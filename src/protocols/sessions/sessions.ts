@@ -56,7 +56,7 @@ export interface ClientSessions<Answer> {
   /** Later changes do not affect the snapshot. */
   picture(): readonly SessionPicture<Answer>[]
   /** Replaces all sessions. */
-  restore(pictures: Iterable<SessionPicture<Answer>>): void
+  restore(snapshots: Iterable<SessionPicture<Answer>>): void
   readonly size: number
 }
 
@@ -71,7 +71,7 @@ export function clientSessions<Answer>(limits: SessionLimits): ClientSessions<An
   // In order of last use: time only grows, so the front is always the one idle longest.
   const sessions = new Map<string, Session<Answer>>()
 
-  function use(id: string, session: Session<Answer>, nowMs: number): void {
+  function touch(id: string, session: Session<Answer>, nowMs: number): void {
     session.usedMs = nowMs
     sessions.delete(id)
     sessions.set(id, session)
@@ -87,13 +87,13 @@ export function clientSessions<Answer>(limits: SessionLimits): ClientSessions<An
   return {
     open(id, nowMs) {
       if (!makeRoom(nowMs)) return false
-      use(id, { usedMs: nowMs, lowest: 1, answers: new Map() }, nowMs)
+      touch(id, { usedMs: nowMs, lowest: 1, answers: new Map() }, nowMs)
       return true
     },
     admit({ session: id, sequence, lowest }, nowMs) {
       const session = sessions.get(id)
       if (session === undefined) return { kind: 'over' }
-      use(id, session, nowMs)
+      touch(id, session, nowMs)
       if (lowest > session.lowest) {
         session.lowest = lowest
         for (const old of session.answers.keys()) if (old < lowest) session.answers.delete(old)
@@ -118,9 +118,9 @@ export function clientSessions<Answer>(limits: SessionLimits): ClientSessions<An
         return { id, usedMs, lowest, answers: [...answers] }
       })
     },
-    restore(pictures) {
+    restore(snapshots) {
       sessions.clear()
-      for (const { id, usedMs, lowest, answers } of pictures) {
+      for (const { id, usedMs, lowest, answers } of snapshots) {
         sessions.set(id, { usedMs, lowest, answers: new Map(answers) })
       }
     },

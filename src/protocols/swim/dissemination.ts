@@ -69,21 +69,21 @@ export class Dissemination {
   }
 
   /** @param shouldSpread Whether other members may not have the update yet. */
-  hear(update: Update, isNews: boolean): void {
+  onUpdate(update: Update, shouldSpread: boolean): void {
     const process = update[0]
-    const known = this.table.updates.get(process)
+    const current = this.table.updates.get(process)
     if (process === this.own[0]) this.refute(update)
-    else if (known === undefined) {
+    else if (current === undefined) {
       // Adopting unknown dead members would keep them circulating forever.
-      if (isPresent(update[2])) this.apply(update, isNews)
-    } else if (!overrides(update, known)) {
-      const isSameSuspicion = update[2] === 'suspect' && update[1] === known[1]
+      if (isPresent(update[2])) this.apply(update, shouldSpread)
+    } else if (!overrides(update, current)) {
+      const isSameSuspicion = update[2] === 'suspect' && update[1] === current[1]
       if (isSameSuspicion && this.suspicions.get(process)?.confirm(update[5])) this.spread(update)
-    } else if (update[2] === 'dead' && isPresent(known[2])) this.hearOfDeath(update, known)
-    else this.apply(update, isNews)
+    } else if (update[2] === 'dead' && isPresent(current[2])) this.onDeathReport(update, current)
+    else this.apply(update, shouldSpread)
   }
 
-  apply(update: Update, isNews: boolean): void {
+  apply(update: Update, shouldSpread: boolean): void {
     const [process, , state, , , accuser] = update
     const { table, clock } = this
     const before = table.updates.get(process)
@@ -93,7 +93,7 @@ export class Dissemination {
       suspicion.confirm(accuser)
       this.suspicions.set(process, suspicion)
     } else this.suspicions.delete(process)
-    if (isNews) this.spread(update)
+    if (shouldSpread) this.spread(update)
     this.events.push({ kind: 'changed', member: viewOf(update), before: before && viewOf(before) })
   }
 
@@ -117,16 +117,16 @@ export class Dissemination {
     stream = false,
   ): void {
     const { own, table } = this
-    const known = table.updates.get(recipient)
+    const current = table.updates.get(recipient)
     // Lifeguard's buddy system: a member hears first what it has to refute.
-    const mustRefute = known !== undefined && (known[2] !== 'alive' || known[3] !== to)
+    const mustRefute = current !== undefined && (current[2] !== 'alive' || current[3] !== to)
     // An ack outside a probe answers an accusation, so it has the refutation whatever its size.
     const withOwn = this.ownBytes <= ownBytesMax || (kind === 'ack' && id === 0)
     let roomBytes = datagramBytes - headerBytes - textBytes(own[0]) - textBytes(target)
-    if (mustRefute) roomBytes -= updateBytes(known)
+    if (mustRefute) roomBytes -= updateBytes(current)
     if (withOwn) roomBytes -= this.ownBytes
     const updates = this.rumors.take(roomBytes, table.present.length + 1, kind === 'gossip' ? 1 : 0)
-    if (mustRefute && !updates.includes(known)) updates.push(known)
+    if (mustRefute && !updates.includes(current)) updates.push(current)
     if (withOwn && !updates.includes(own)) updates.push(own)
     this.outgoing.push({ to, message: { kind, sender: own[0], id, target, stream, updates } })
   }
@@ -153,8 +153,8 @@ export class Dissemination {
    * A member that was cut off believes that all others are dead. So a death counts only after a suspicion of our
    * own, which the suspect has had the time to refute.
    */
-  private hearOfDeath(update: Update, known: Update): void {
-    const suspicion = update[1] === known[1] ? this.suspicions.get(update[0]) : undefined
+  private onDeathReport(update: Update, current: Update): void {
+    const suspicion = update[1] === current[1] ? this.suspicions.get(update[0]) : undefined
     if (suspicion === undefined) {
       this.apply(withState(update, 'suspect'), false)
       this.ping(update, 0)

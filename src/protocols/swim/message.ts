@@ -29,11 +29,12 @@ export interface SwimMessage {
 const precedence: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 
 /** A total order, so all members pick the same update. Address and metadata decide only between two starts. */
-export function overrides(update: Update, known: Update): boolean {
-  if (update[1] !== known[1]) return update[1] > known[1]
-  if (update[2] !== known[2]) return precedence.indexOf(update[2]) > precedence.indexOf(known[2])
-  if (update[3] !== known[3]) return update[3] > known[3]
-  return update[4] !== null && (known[4] === null || update[4] > known[4])
+export function overrides(update: Update, current: Update): boolean {
+  if (update[1] !== current[1]) return update[1] > current[1]
+  if (update[2] !== current[2])
+    return precedence.indexOf(update[2]) > precedence.indexOf(current[2])
+  if (update[3] !== current[3]) return update[3] > current[3]
+  return update[4] !== null && (current[4] === null || update[4] > current[4])
 }
 
 export function withState(update: Update, state: MemberState, accuser = ''): Update {

@@ -14,7 +14,7 @@ interface Probe {
   silent: string[]
 }
 
-interface Relayed {
+interface RelayedProbe {
   readonly id: number
   readonly from: string
   readonly request: SwimMessage
@@ -30,7 +30,7 @@ const relayedMax = 256
 export class Prober {
   probe: Probe | undefined
   private readonly group: Dissemination
-  private relayed: Relayed[] = []
+  private relayed: RelayedProbe[] = []
   private periodEndMs: number
   private lastId: number
 
@@ -52,9 +52,10 @@ export class Prober {
     for (const relayed of this.relayed) {
       if (nowMs < relayed.nackAtMs) continue
       relayed.nackAtMs = Infinity
-      this.answer(relayed.from, relayed.request, 'nack')
+      this.reply(relayed.from, relayed.request, 'nack')
     }
-    if (this.probe !== undefined && nowMs >= this.probe.indirectAtMs) this.askRelays(this.probe)
+    if (this.probe !== undefined && nowMs >= this.probe.indirectAtMs)
+      this.probeIndirectly(this.probe)
     if (nowMs < this.periodEndMs) return
     if (this.probe !== undefined) this.fail(this.probe)
     this.relayed = this.relayed.filter(({ endMs }) => endMs > nowMs)
@@ -65,7 +66,7 @@ export class Prober {
     const { group, probe } = this
     const { kind, id, target, sender } = message
     // A process that has got the address of a dead one must not answer for it.
-    if (kind === 'ping' && target === group.own[0]) this.answer(from, message, 'ack')
+    if (kind === 'ping' && target === group.own[0]) this.reply(from, message, 'ack')
     else if (kind === 'ping-req') this.relay(from, message)
     else if (kind === 'nack' && probe?.id === id) {
       probe.silent = probe.silent.filter((relay) => relay !== sender)
@@ -73,10 +74,10 @@ export class Prober {
       this.probe = undefined
       group.adjustHealth(-1)
     } else if (kind === 'ack') {
-      const relayed = this.relayed.find((one) => one.id === id)
+      const relayed = this.relayed.find((entry) => entry.id === id)
       if (relayed === undefined) return
-      this.relayed = this.relayed.filter((one) => one !== relayed)
-      this.answer(relayed.from, relayed.request, 'ack')
+      this.relayed = this.relayed.filter((entry) => entry !== relayed)
+      this.reply(relayed.from, relayed.request, 'ack')
     }
   }
 
@@ -94,7 +95,7 @@ export class Prober {
     if (member !== undefined) group.ping(member, this.lastId)
   }
 
-  private askRelays(probe: Probe): void {
+  private probeIndirectly(probe: Probe): void {
     const { group } = this
     const [target] = probe.member
     probe.indirectAtMs = Infinity
@@ -108,7 +109,7 @@ export class Prober {
   private fail({ member, silent }: Probe): void {
     const { group } = this
     group.adjustHealth(silent.length)
-    group.hear(withState(member, 'suspect', group.own[0]), true)
+    group.onUpdate(withState(member, 'suspect', group.own[0]), true)
     group.ping(member, 0)
   }
 
@@ -122,7 +123,7 @@ export class Prober {
     if (member !== undefined) this.group.ping(member, id)
   }
 
-  private answer(to: string, request: SwimMessage, kind: 'ack' | 'nack'): void {
+  private reply(to: string, request: SwimMessage, kind: 'ack' | 'nack'): void {
     this.group.send(to, request.sender, kind, request.id, request.target, request.stream)
   }
 }

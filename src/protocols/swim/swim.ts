@@ -76,7 +76,7 @@ export class Swim implements FailureDetector<SwimMessage> {
     if (!this.advance(nowMs)) return
     const { group } = this
     const isFirstList = message.kind === 'sync-reply' && group.table.updates.size === 0
-    for (const update of message.updates) group.hear(update, !isFirstList)
+    for (const update of message.updates) group.onUpdate(update, !isFirstList)
     if (message.kind === 'sync') group.sendList(from, 'sync-reply')
     else if (message.kind === 'sync-reply') group.events.push({ kind: 'synchronized' })
     else this.prober.receive(from, message)

@@ -6,7 +6,7 @@ import { advertisedAddress } from '../../../primitives/registration/advertised-a
 import { startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import { memberNetwork } from '../../../protocol-hosts/raft/transport/member-network.ts'
 import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
-import { joined } from '../../../protocols/paxos/multi-decree/catch-up.ts'
+import { concatBytes } from '../../../protocols/paxos/multi-decree/catch-up.ts'
 import type { Network } from '../../../runtime/network.ts'
 import { createGroupMarker } from './group-marker.ts'
 import type { LogPort } from './group-peers.ts'
@@ -122,6 +122,6 @@ function toRaftMachine(replica: Replica): ReplicatedMachine {
         bytes.subarray(index * pieceBytes, (index + 1) * pieceBytes),
       )
     },
-    restore: (pieces) => replica.restore(joined(pieces)),
+    restore: (pieces) => replica.restore(concatBytes(pieces)),
   }
 }

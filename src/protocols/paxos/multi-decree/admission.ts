@@ -7,12 +7,19 @@
  * reconfiguration.
  */
 import type { Message } from '../message.ts'
-import { current, type PaxosState, record, restElection, send, sendDurably } from '../state.ts'
+import {
+  currentConfiguration,
+  type PaxosState,
+  record,
+  resetElectionTimer,
+  send,
+  sendDurably,
+} from '../state.ts'
 
 /** A sole member admits itself, because no other member can rely on its promises. */
-export function askForAdmission(state: PaxosState): void {
+export function requestAdmission(state: PaxosState): void {
   const { durable, options } = state
-  const others = current(state).members.filter((member) => member !== options.id)
+  const others = currentConfiguration(state).members.filter((member) => member !== options.id)
   if (others.length === 0) admit(state)
   for (const other of others) {
     if (!state.admittedBy.includes(other)) send(state, other, { kind: 'admit', disk: durable.disk })
@@ -36,12 +43,12 @@ export function onAdmitReply(
     return
   }
   if (!state.admittedBy.includes(from)) state.admittedBy.push(from)
-  const others = current(state).members.filter((member) => member !== options.id)
-  const by = others.filter((member) => state.admittedBy.includes(member))
-  if (by.length > others.length / 2) admit(state)
+  const others = currentConfiguration(state).members.filter((member) => member !== options.id)
+  const approvers = others.filter((member) => state.admittedBy.includes(member))
+  if (approvers.length > others.length / 2) admit(state)
 }
 
 function admit(state: PaxosState): void {
   record(state, { kind: 'admitted' })
-  restElection(state)
+  resetElectionTimer(state)
 }

@@ -9,8 +9,8 @@ import type { Snapshot } from '../contract.ts'
 import { sameValue, sizeOf } from '../durable.ts'
 import type { PlacedEntry } from '../entry.ts'
 import type { Message } from '../message.ts'
-import { type PaxosState, record, restElection, send, stepDown } from '../state.ts'
-import { checkPlace } from './member-removal.ts'
+import { type PaxosState, record, resetElectionTimer, send, stepDown } from '../state.ts'
+import { retireIfRemoved } from './member-removal.ts'
 
 /** The next slot is chosen, and its value is here. */
 export function commitNext(state: PaxosState): void {
@@ -19,7 +19,7 @@ export function commitNext(state: PaxosState): void {
   record(state, { kind: 'commit', slot })
   const value = state.durable.entries.get(slot)?.value
   if (value !== undefined) state.out.chosen.push({ slot, value })
-  if (configurations !== state.durable.configurations) checkPlace(state)
+  if (configurations !== state.durable.configurations) retireIfRemoved(state)
 }
 
 /** The leader of `ballot` knows all slots up to `commit` to be chosen. */
@@ -30,21 +30,21 @@ export function learnCommit(state: PaxosState, from: NodeId, ballot: Ballot, com
     if (next === undefined || !sameBallot(next.ballot, ballot)) break
     commitNext(state)
   }
-  if (durable.commit < commit) askToLearn(state, from)
+  if (durable.commit < commit) requestCatchUp(state, from)
 }
 
 /** Asks once per heartbeat at most. */
-export function askToLearn(state: PaxosState, from: NodeId): void {
+export function requestCatchUp(state: PaxosState, from: NodeId): void {
   if (state.nowMs < state.learnAtMs || state.download !== undefined) return
   state.learnAtMs = state.nowMs + state.options.heartbeatMs
   send(state, from, { kind: 'learn', start: state.durable.commit + 1 })
 }
 
 /** Sends as many chosen values from `start` on as fit into a message. */
-export function teach(state: PaxosState, to: NodeId, start: number): void {
+export function sendChosen(state: PaxosState, to: NodeId, start: number): void {
   const { durable, options } = state
   if (start < durable.firstSlot) {
-    sendPiece(state, to, 0)
+    sendSnapshotChunk(state, to, 0)
     return
   }
   const entries: PlacedEntry[] = []
@@ -63,28 +63,28 @@ export function onLearned(state: PaxosState, message: Message & { kind: 'learned
   const { durable } = state
   for (const entry of message.entries) {
     if (entry.slot !== durable.commit + 1) continue
-    takeChosen(state, entry)
+    recordChosen(state, entry)
     commitNext(state)
   }
   state.download = undefined
   state.learnAtMs = state.nowMs
-  if (durable.commit < message.commit) askToLearn(state, message.from)
+  if (durable.commit < message.commit) requestCatchUp(state, message.from)
   const { lead } = state
   if (lead === undefined || compareBallots(durable.promised, lead.ballot) <= 0) return
   stepDown(state)
-  restElection(state)
+  resetElectionTimer(state)
 }
 
-function takeChosen(state: PaxosState, { slot, ballot, value }: PlacedEntry): void {
-  const known = state.durable.entries.get(slot)
-  if (known === undefined || compareBallots(known.ballot, ballot) < 0) {
+function recordChosen(state: PaxosState, { slot, ballot, value }: PlacedEntry): void {
+  const existing = state.durable.entries.get(slot)
+  if (existing === undefined || compareBallots(existing.ballot, ballot) < 0) {
     record(state, { kind: 'accept', slot, ballot, value })
-  } else if (!sameValue(known.value, value)) {
+  } else if (!sameValue(existing.value, value)) {
     throw new Error(`two values for slot ${slot}: the disks of a quorum cannot be trusted`)
   }
 }
 
-export function sendPiece(state: PaxosState, to: NodeId, position: number): void {
+export function sendSnapshotChunk(state: PaxosState, to: NodeId, position: number): void {
   const { snapshot } = state.durable
   if (snapshot === undefined) return
   const { slot, configurations } = snapshot
@@ -99,7 +99,7 @@ export function onSnapshotAsk(
   state: PaxosState,
   { from, slot, position }: Message & { kind: 'snapshot-ask' },
 ): void {
-  sendPiece(state, from, state.durable.snapshot?.slot === slot ? position : 0)
+  sendSnapshotChunk(state, from, state.durable.snapshot?.slot === slot ? position : 0)
 }
 
 export function onSnapshotPiece(
@@ -118,14 +118,14 @@ export function onSnapshotPiece(
   download.position += bytes.length
   state.learnAtMs = state.nowMs + state.options.heartbeatMs
   if (download.position < sizeBytes) {
-    askForPiece(state)
+    requestSnapshotChunk(state)
   } else {
     state.download = undefined
-    install(state, { slot, configurations, state: joined(download.pieces) })
+    install(state, { slot, configurations, state: concatBytes(download.pieces) })
   }
 }
 
-export function askForPiece(state: PaxosState): void {
+export function requestSnapshotChunk(state: PaxosState): void {
   const { download } = state
   if (download === undefined) return
   const { from, slot, position } = download
@@ -139,10 +139,10 @@ function install(state: PaxosState, snapshot: Snapshot): void {
   state.out.chosen = []
   const { lead } = state
   for (const slot of lead?.votes.keys() ?? []) if (slot <= snapshot.slot) lead?.votes.delete(slot)
-  checkPlace(state)
+  retireIfRemoved(state)
 }
 
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0))
   let position = 0
   for (const piece of pieces) {

@@ -11,22 +11,22 @@ import type { Configuration, Value } from '../entry.ts'
 import type { Message } from '../message.ts'
 import {
   acceptors,
-  current,
+  currentConfiguration,
   type Leadership,
   type PaxosState,
   record,
-  restElection,
+  resetElectionTimer,
   sendDurably,
   stepDown,
 } from '../state.ts'
-import { askToLearn, commitNext } from './catch-up.ts'
+import { commitNext, requestCatchUp } from './catch-up.ts'
 import { endOfSlots } from './multi-acceptor.ts'
 
 /** Starts a ballot higher than any seen. The ballot and the promise are durable before it is sent. */
 export function campaign(state: PaxosState): void {
   const { durable, options } = state
   const { id } = options
-  if (!durable.admitted || !current(state).members.includes(id)) return
+  if (!durable.admitted || !currentConfiguration(state).members.includes(id)) return
   stepDown(state)
   const round = Math.max(durable.round, state.seenRound, durable.promised.round) + 1
   const ballot = { round, node: id }
@@ -62,12 +62,12 @@ export function onPromise(state: PaxosState, message: Message & { kind: 'promise
     lead.foundTo = Math.max(lead.foundTo, slot)
     // What is proposed or chosen is settled: it rests on a quorum already.
     if (slot < lead.next || slot <= durable.commit) continue
-    const known = lead.found.get(slot)
-    if (known !== undefined && compareBallots(known.ballot, acceptedIn) >= 0) continue
+    const highest = lead.found.get(slot)
+    if (highest !== undefined && compareBallots(highest.ballot, acceptedIn) >= 0) continue
     lead.found.set(slot, { ballot: acceptedIn, value })
   }
   lead.floor = Math.max(lead.floor, floor)
-  if (commit > durable.commit) askToLearn(state, from)
+  if (commit > durable.commit) requestCatchUp(state, from)
   if (end === endOfSlots) return
   sendDurably(state, from, { kind: 'prepare', ballot, start: end + 1 })
 }
@@ -98,7 +98,7 @@ export function onRefused(state: PaxosState, message: Message & { kind: 'refused
   if (compareBallots(message.promised, lead.ballot) <= 0) return
   stepDown(state)
   state.refusals++
-  restElection(state)
+  resetElectionTimer(state)
 }
 
 /** Proposes in as many slots as the window and the promises allow. */
@@ -135,8 +135,8 @@ export function hasPromises(
 }
 
 function nextValue(state: PaxosState, lead: Leadership, slot: number): Value | undefined {
-  const found = lead.found.get(slot)
-  if (found !== undefined) return found.value
+  const accepted = lead.found.get(slot)
+  if (accepted !== undefined) return accepted.value
   if (slot <= lead.foundTo) return { kind: 'nothing' }
   const waiting = lead.queue.shift()
   if (waiting !== undefined) return waiting.value

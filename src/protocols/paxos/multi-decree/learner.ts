@@ -27,10 +27,10 @@ export function learner<Value>(quorums: Quorums): Learner<Value> {
 export function learnerStep<Value>(state: Learner<Value>, message: Answer<Value>): Learner<Value> {
   if (message.kind !== 'accepted' || state.chosen !== undefined) return state
   const { ballot, value, from } = message
-  const known = state.tallies.find((one) => sameBallot(one.ballot, ballot))
-  if (known?.from.includes(from)) return state
-  const tally = { ballot, value, from: [...(known?.from ?? []), from] }
+  const existing = state.tallies.find((other) => sameBallot(other.ballot, ballot))
+  if (existing?.from.includes(from)) return state
+  const tally = { ballot, value, from: [...(existing?.from ?? []), from] }
   // Once it is chosen, how it came to be is of no interest.
   if (tally.from.length >= state.quorums.accept) return { ...state, tallies: [], chosen: { value } }
-  return { ...state, tallies: [...state.tallies.filter((one) => one !== known), tally] }
+  return { ...state, tallies: [...state.tallies.filter((other) => other !== existing), tally] }
 }

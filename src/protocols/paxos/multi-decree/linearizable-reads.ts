@@ -11,7 +11,7 @@
 import { sameBallot } from '../ballot.ts'
 import { configurationAt } from '../durable.ts'
 import type { Message } from '../message.ts'
-import type { PaxosState, Read } from '../state.ts'
+import type { PaxosState, PendingRead } from '../state.ts'
 import { hasPromises } from './leader.ts'
 
 export function onRead(state: PaxosState, id: string): void {
@@ -36,18 +36,21 @@ export function settleReads(state: PaxosState): void {
   if (lead === undefined || lead.reads.length === 0) return
   const slot = durable.commit
   const by = configurationAt(durable, slot + 1)
-  const knowsAll = slot >= lead.foundTo && slot >= lead.floor && hasPromises(lead, by, slot + 1)
-  if (knowsAll && lead.reads.some(({ sure }) => sure === undefined)) {
+  const isCaughtUp = slot >= lead.foundTo && slot >= lead.floor && hasPromises(lead, by, slot + 1)
+  if (isCaughtUp && lead.reads.some(({ sure }) => sure === undefined)) {
     const round = ++lead.round
     lead.mustBeat = true
     lead.confirmed.set(state.options.id, round)
     lead.reads = lead.reads.map((read) => ({ ...read, sure: read.sure ?? { slot, round, by } }))
   }
-  const waiting: Read[] = []
+  const waiting: PendingRead[] = []
   for (const read of lead.reads) {
     const { sure } = read
-    const yes = sure?.by.members.filter((one) => (lead.confirmed.get(one) ?? 0) >= sure.round)
-    if (sure === undefined || (yes?.length ?? 0) < sure.by.quorums.accept) waiting.push(read)
+    const confirmedBy = sure?.by.members.filter(
+      (member) => (lead.confirmed.get(member) ?? 0) >= sure.round,
+    )
+    if (sure === undefined || (confirmedBy?.length ?? 0) < sure.by.quorums.accept)
+      waiting.push(read)
     else state.out.reads.push({ id: read.id, slot: sure.slot })
   }
   lead.reads = waiting

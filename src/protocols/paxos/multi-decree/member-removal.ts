@@ -4,21 +4,28 @@
  * slots on disk.
  */
 import type { Message } from '../message.ts'
-import { current, type PaxosState, record, send, sendDurably, stepDown } from '../state.ts'
+import {
+  currentConfiguration,
+  type PaxosState,
+  record,
+  send,
+  sendDurably,
+  stepDown,
+} from '../state.ts'
 
 /** Starts to retire if this member is in no current or future configuration. */
-export function checkPlace(state: PaxosState): void {
+export function retireIfRemoved(state: PaxosState): void {
   const { id } = state.options
   const { configurations } = state.durable
   if (configurations.some(({ configuration }) => configuration.members.includes(id))) return
   stepDown(state)
-  state.isRetiring = current(state).retired.includes(id)
+  state.isRetiring = currentConfiguration(state).retired.includes(id)
 }
 
 /** Asks the remaining members to confirm that they have caught up. */
-export function takeLeave(state: PaxosState): void {
+export function sendLeave(state: PaxosState): void {
   const { commit } = state.durable
-  for (const to of current(state).members) {
+  for (const to of currentConfiguration(state).members) {
     if (!state.releasedBy.includes(to)) send(state, to, { kind: 'leave', commit })
   }
 }
@@ -26,11 +33,11 @@ export function takeLeave(state: PaxosState): void {
 export function onLeave(
   state: PaxosState,
   { from, commit }: Message & { kind: 'leave' },
-  askToLearn: (state: PaxosState, from: string) => void,
+  requestCatchUp: (state: PaxosState, from: string) => void,
 ): void {
   const { durable } = state
   if (durable.commit < commit) {
-    askToLearn(state, from)
+    requestCatchUp(state, from)
     return
   }
   // This record only forces a sync, because commit records alone are not synced.
@@ -43,7 +50,7 @@ export function onReleased(
   { from, commit }: Message & { kind: 'released' },
 ): void {
   if (!state.isRetiring || commit < state.durable.commit) return
-  const { members, quorums } = current(state)
+  const { members, quorums } = currentConfiguration(state)
   if (members.includes(from) && !state.releasedBy.includes(from)) state.releasedBy.push(from)
   if (state.releasedBy.length > members.length - quorums.prepare) state.out.ended = 'removed'
 }

@@ -10,7 +10,7 @@ import { sizeOf } from '../durable.ts'
 import type { PlacedEntry } from '../entry.ts'
 import type { Message } from '../message.ts'
 import { acceptors, follow, type PaxosState, record, send, sendDurably } from '../state.ts'
-import { askToLearn, learnCommit, teach } from './catch-up.ts'
+import { learnCommit, requestCatchUp, sendChosen } from './catch-up.ts'
 
 /** Beyond all slots. */
 export const endOfSlots: number = Number.MAX_SAFE_INTEGER
@@ -24,26 +24,28 @@ export function onPrepare(state: PaxosState, message: Message & { kind: 'prepare
   if (!durable.admitted) return
   if (!acceptors(state).includes(from)) {
     // One of us knows a later configuration than the other. Silence is always safe.
-    if (start > durable.commit + 1) askToLearn(state, from)
-    else teach(state, from, start)
+    if (start > durable.commit + 1) requestCatchUp(state, from)
+    else sendChosen(state, from, start)
     return
   }
-  if (refuses(state, message)) return
+  if (rejectIfStale(state, message)) return
   follow(state, ballot)
   if (!sameBallot(ballot, durable.promised)) record(state, { kind: 'promise', ballot })
   const { commit, firstSlot } = durable
-  const accepted = { ...page(state, start), floor: firstSlot - 1, commit }
+  const accepted = { ...acceptedPage(state, start), floor: firstSlot - 1, commit }
   sendDurably(state, from, { kind: 'promise', ballot, start, ...accepted })
 }
 
 /** What is accepted from `start` on, as much as one message may have. */
-function page(
+function acceptedPage(
   { durable, options }: PaxosState,
   start: number,
 ): { readonly entries: readonly PlacedEntry[]; readonly end: number } {
   const entries: PlacedEntry[] = []
   let bytes = 0
-  for (const slot of [...durable.entries.keys()].filter((one) => one >= start).sort(byNumber)) {
+  for (const slot of [...durable.entries.keys()]
+    .filter((candidate) => candidate >= start)
+    .sort(byNumber)) {
     const entry = durable.entries.get(slot)
     if (entry === undefined) continue
     bytes += sizeOf(entry.value)
@@ -53,15 +55,15 @@ function page(
   return { entries, end: endOfSlots }
 }
 
-export function byNumber(one: number, other: number): number {
-  return one - other
+export function byNumber(left: number, right: number): number {
+  return left - right
 }
 
 export function onAccept(state: PaxosState, message: Message & { kind: 'accept' }): void {
   const { durable } = state
   const { from, ballot, commit } = message
-  if (!durable.admitted || refuses(state, message)) return
-  hearLeader(state, message)
+  if (!durable.admitted || rejectIfStale(state, message)) return
+  onLeaderMessage(state, message)
   if (!sameBallot(ballot, durable.promised)) record(state, { kind: 'promise', ballot })
   const slots: number[] = []
   for (const { slot, value } of message.entries) {
@@ -69,8 +71,8 @@ export function onAccept(state: PaxosState, message: Message & { kind: 'accept' 
     slots.push(slot)
     // What is chosen stays: this value can only be the same.
     if (slot <= durable.commit) continue
-    const known = durable.entries.get(slot)
-    if (known !== undefined && sameBallot(known.ballot, ballot)) continue
+    const existing = durable.entries.get(slot)
+    if (existing !== undefined && sameBallot(existing.ballot, ballot)) continue
     record(state, { kind: 'accept', slot, ballot, value })
   }
   if (slots.length > 0) sendDurably(state, from, { kind: 'accepted', ballot, slots })
@@ -79,22 +81,22 @@ export function onAccept(state: PaxosState, message: Message & { kind: 'accept' 
 
 export function onHeartbeat(state: PaxosState, message: Message & { kind: 'heartbeat' }): void {
   const { from, ballot, round, commit } = message
-  if (refuses(state, message)) return
-  hearLeader(state, message)
+  if (rejectIfStale(state, message)) return
+  onLeaderMessage(state, message)
   if (state.durable.admitted) send(state, from, { kind: 'heartbeat-reply', ballot, round })
   learnCommit(state, from, ballot, commit)
 }
 
-function hearLeader(state: PaxosState, { from, ballot }: Ballots): void {
+function onLeaderMessage(state: PaxosState, { from, ballot }: BallotMessage): void {
   state.leader = from
   state.refusals = 0
   follow(state, ballot)
 }
 
-type Ballots = Message & { kind: 'prepare' | 'accept' | 'heartbeat' }
+type BallotMessage = Message & { kind: 'prepare' | 'accept' | 'heartbeat' }
 
 /** Rejects a ballot below the promise, and notifies its proposer. */
-function refuses(state: PaxosState, { from, ballot }: Ballots): boolean {
+function rejectIfStale(state: PaxosState, { from, ballot }: BallotMessage): boolean {
   const { promised } = state.durable
   if (compareBallots(ballot, promised) >= 0) return false
   send(state, from, { kind: 'refused', ballot, promised })

@@ -6,7 +6,7 @@ import { ConfigurationError } from '../../../errors.ts'
 import type { ConfigurationChange, Refusal } from '../contract.ts'
 import type { Configuration } from '../entry.ts'
 import { quorums } from '../quorum.ts'
-import { current, type PaxosState } from '../state.ts'
+import { currentConfiguration, type PaxosState } from '../state.ts'
 
 const retiredMax = 200
 
@@ -59,7 +59,7 @@ function tryChange(
     return 'change-under-way'
   }
   try {
-    const configuration = changed(current(state), change)
+    const configuration = changed(currentConfiguration(state), change)
     lead.queue.push({ id, value: { kind: 'configuration', configuration } })
     return undefined
   } catch (error) {

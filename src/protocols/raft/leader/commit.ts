@@ -3,7 +3,7 @@
  * Replicas of an earlier term's entry are not enough (paper, 5.4.2 and figure 8). The leader counts itself only once its own
  * write is durable.
  */
-import { inForce } from '../log/configurations.ts'
+import { activeConfiguration } from '../log/configurations.ts'
 import { entryAt, entryBytes, termAt } from '../log/log.ts'
 import { quorumValue } from '../quorum.ts'
 import type { RaftState } from '../state.ts'
@@ -14,7 +14,7 @@ import { startEarlyReads } from './reads.ts'
 export function advanceCommit(state: RaftState): void {
   const { lead, log, settings } = state
   if (lead === undefined) return
-  const index = quorumValue(inForce(state), (member) =>
+  const index = quorumValue(activeConfiguration(state), (member) =>
     member === settings.id ? log.durable : (lead.followers.get(member)?.match ?? 0),
   )
   if (index <= state.commit || termAt(log, index) !== state.term) return

@@ -2,15 +2,15 @@
  * Starts and ends leadership. A new leader appends an empty entry to learn the commit index and its followers' progress
  * (paper, section 8).
  */
-import { extend, inForce } from '../log/configurations.ts'
+import { activeConfiguration, appendEntry } from '../log/configurations.ts'
 import { entryAt, entryBytes, lastIndexOf } from '../log/log.ts'
 import { refuse } from '../outbox.ts'
 import { isVoter } from '../quorum.ts'
 import type { Leadership, RaftState } from '../state.ts'
-import { dropRemoved, followConfiguration } from './membership.ts'
+import { dropRemoved, trackNewMembers } from './membership.ts'
 import { endReads } from './reads.ts'
 import { sendToFollowers } from './replication.ts'
-import { askToLead } from './transfer.ts'
+import { sendTimeoutNow } from './transfer.ts'
 
 export function becomeLeader(state: RaftState): void {
   const { electionMs, id } = state.settings
@@ -37,9 +37,9 @@ export function becomeLeader(state: RaftState): void {
   state.leader = id
   state.lead = lead
   state.votes.clear()
-  followConfiguration(state, lead)
+  trackNewMembers(state, lead)
   const entry = { kind: 'empty', term: state.term, index } as const
-  extend(state, entry)
+  appendEntry(state, entry)
   lead.uncommittedBytes += entryBytes(entry)
 }
 
@@ -69,16 +69,16 @@ export function lead(state: RaftState, leadership: Leadership): boolean {
   sendToFollowers(state, leadership)
   if (!leadership.farewellDue) return true
   dropRemoved(state, leadership)
-  if (isVoter(inForce(state), state.settings.id)) return true
-  const heir = furthestVoter(state, leadership)
-  if (heir !== undefined) askToLead(state, heir)
+  if (isVoter(activeConfiguration(state), state.settings.id)) return true
+  const successor = furthestVoter(state, leadership)
+  if (successor !== undefined) sendTimeoutNow(state, successor)
   return false
 }
 
 function furthestVoter(state: RaftState, leadership: Leadership): string | undefined {
   let furthest: string | undefined
   let match = -1
-  for (const member of inForce(state).voters) {
+  for (const member of activeConfiguration(state).voters) {
     const progress = leadership.followers.get(member)
     if (progress === undefined || progress.match <= match) continue
     furthest = member

@@ -6,7 +6,12 @@
  */
 
 import type { ConfigurationChange, Refusal } from '../contract.ts'
-import { extend, inForce, isChanging, placedInForce } from '../log/configurations.ts'
+import {
+  activeConfiguration,
+  appendEntry,
+  isChanging,
+  lastConfiguration,
+} from '../log/configurations.ts'
 import type { Configuration, MemberId } from '../log/entry.ts'
 import { entryBytes, lastIndexOf } from '../log/log.ts'
 import { refuse } from '../outbox.ts'
@@ -19,7 +24,7 @@ import { newProgress } from './progress.ts'
 const retiredMax = 1_000
 const membersMax = 64
 
-export function change(state: RaftState, id: string, wanted: ConfigurationChange): void {
+export function proposeChange(state: RaftState, id: string, request: ConfigurationChange): void {
   const { lead } = state
   if (lead === undefined) {
     refuse(state, id, 'not-leader')
@@ -30,12 +35,12 @@ export function change(state: RaftState, id: string, wanted: ConfigurationChange
     return
   }
   // Until an entry of its own term is committed, a leader cannot know that no other change is under way.
-  const unsure = isChanging(state) || state.commit < lead.startIndex
-  if (unsure || lead.change !== undefined) {
+  const mayBeChanging = isChanging(state) || state.commit < lead.startIndex
+  if (mayBeChanging || lead.change !== undefined) {
     refuse(state, id, 'change-under-way')
     return
   }
-  const next = configurationAfter(state, lead, wanted)
+  const next = configurationAfter(state, lead, request)
   if (typeof next === 'string') {
     refuse(state, id, next)
     return
@@ -47,58 +52,58 @@ export function change(state: RaftState, id: string, wanted: ConfigurationChange
 function configurationAfter(
   state: RaftState,
   lead: Leadership,
-  wanted: ConfigurationChange,
+  request: ConfigurationChange,
 ): Configuration | Refusal {
-  const now = inForce(state)
-  const { voters, learners } = now
-  switch (wanted.kind) {
+  const current = activeConfiguration(state)
+  const { voters, learners } = current
+  switch (request.kind) {
     case 'add-learner': {
-      const { member, address } = wanted
-      const taken = isMember(now, member) || now.retired.includes(member)
-      if (taken || !isMemberId(member) || membersOf(now).length >= membersMax) {
+      const { member, address } = request
+      const taken = isMember(current, member) || current.retired.includes(member)
+      if (taken || !isMemberId(member) || membersOf(current).length >= membersMax) {
         return 'invalid-change'
       }
-      const addresses = { ...now.addresses, [member]: address }
-      return { ...now, learners: [...learners, member], addresses }
+      const addresses = { ...current.addresses, [member]: address }
+      return { ...current, learners: [...learners, member], addresses }
     }
     case 'promote': {
-      const { member } = wanted
+      const { member } = request
       if (!learners.includes(member)) return 'invalid-change'
-      return replaced(state, lead, [...voters, member], without(learners, member))
+      return withMembers(state, lead, [...voters, member], without(learners, member))
     }
     case 'remove': {
-      const { member } = wanted
-      if (!isMember(now, member)) return 'invalid-change'
-      return replaced(state, lead, without(voters, member), without(learners, member))
+      const { member } = request
+      if (!isMember(current, member)) return 'invalid-change'
+      return withMembers(state, lead, without(voters, member), without(learners, member))
     }
     case 'replace':
-      return replaced(state, lead, wanted.voters, wanted.learners)
+      return withMembers(state, lead, request.voters, request.learners)
   }
 }
 
-function replaced(
+function withMembers(
   state: RaftState,
   lead: Leadership,
   voters: readonly MemberId[],
   learners: readonly MemberId[],
 ): Configuration | Refusal {
-  const now = inForce(state)
+  const current = activeConfiguration(state)
   const named = [...voters, ...learners]
-  const known = named.every((member) => isMember(now, member))
-  if (voters.length === 0 || !known || new Set(named).size !== named.length) {
+  const areMembers = named.every((member) => isMember(current, member))
+  if (voters.length === 0 || !areMembers || new Set(named).size !== named.length) {
     return 'invalid-change'
   }
-  const added = voters.filter((member) => !now.voters.includes(member))
+  const added = voters.filter((member) => !current.voters.includes(member))
   if (!added.every((member) => hasCaughtUp(lead, member))) return 'not-caught-up'
-  const { addresses, retired } = now
-  const removed = without(now.voters, ...voters)
+  const { addresses, retired } = current
+  const removed = without(current.voters, ...voters)
   if (added.length === 0 && removed.length === 0) {
-    return left({ voters, outgoing: [], learners, addresses, retired }, membersOf(now))
+    return leaveJoint({ voters, outgoing: [], learners, addresses, retired }, membersOf(current))
   }
   // Learners do not vote, so omitted ones are retired immediately.
-  const dismissed = without(now.learners, ...named)
+  const dismissed = without(current.learners, ...named)
   const retiredNow = [...retired, ...dismissed].slice(-retiredMax)
-  return { ...now, voters, outgoing: now.voters, learners, retired: retiredNow }
+  return { ...current, voters, outgoing: current.voters, learners, retired: retiredNow }
 }
 
 /** It has all that was committed at the last heartbeat: one more round is shorter than an election. */
@@ -108,7 +113,7 @@ function hasCaughtUp(lead: Leadership, member: MemberId): boolean {
 }
 
 /** Returns the configuration of only the new members, and retires the others. */
-function left(joint: Configuration, before: readonly MemberId[]): Configuration {
+function leaveJoint(joint: Configuration, before: readonly MemberId[]): Configuration {
   const { voters, learners } = joint
   const gone = without(before, ...voters, ...learners)
   const addresses = Object.fromEntries(
@@ -127,15 +132,15 @@ function appendConfiguration(
 ): void {
   const index = lastIndexOf(state.log) + 1
   const entry = { kind: 'configuration', term: state.term, index, configuration } as const
-  extend(state, entry)
+  appendEntry(state, entry)
   lead.uncommittedBytes += entryBytes(entry)
   lead.sendDue = true
-  followConfiguration(state, lead)
+  trackNewMembers(state, lead)
 }
 
 /** The leader replicates to removed members until their removal is committed. */
-export function followConfiguration(state: RaftState, lead: Leadership): void {
-  for (const member of membersOf(inForce(state))) {
+export function trackNewMembers(state: RaftState, lead: Leadership): void {
+  for (const member of membersOf(activeConfiguration(state))) {
     if (member === state.settings.id || lead.followers.has(member)) continue
     lead.followers.set(member, newProgress(member, lastIndexOf(state.log) + 1))
   }
@@ -143,10 +148,10 @@ export function followConfiguration(state: RaftState, lead: Leadership): void {
 
 /** After each advance of the commit index: leave the joint configuration, or end the change. */
 export function settleChange(state: RaftState, lead: Leadership): void {
-  const { index, configuration } = placedInForce(state)
+  const { index, configuration } = lastConfiguration(state)
   if (index > state.commit) return
   if (configuration.outgoing.length > 0) {
-    appendConfiguration(state, lead, left(configuration, configuration.outgoing))
+    appendConfiguration(state, lead, leaveJoint(configuration, configuration.outgoing))
     return
   }
   if (lead.change !== undefined) state.outbox.ended.push({ id: lead.change, ok: true })
@@ -155,7 +160,7 @@ export function settleChange(state: RaftState, lead: Leadership): void {
 }
 
 function hasRemoved(state: RaftState, lead: Leadership): boolean {
-  const configuration = inForce(state)
+  const configuration = activeConfiguration(state)
   if (!isVoter(configuration, state.settings.id)) return true
   for (const member of lead.followers.keys()) if (!isMember(configuration, member)) return true
   return false
@@ -164,7 +169,7 @@ function hasRemoved(state: RaftState, lead: Leadership): boolean {
 /** After the last messages to them were built. */
 export function dropRemoved(state: RaftState, lead: Leadership): void {
   lead.farewellDue = false
-  const configuration = inForce(state)
+  const configuration = activeConfiguration(state)
   for (const member of lead.followers.keys()) {
     if (!isMember(configuration, member)) lead.followers.delete(member)
   }

@@ -24,7 +24,7 @@ export function newProgress(id: MemberId, next: number): Progress {
   }
 }
 
-export function probe(progress: Progress, next: number): void {
+export function becomeProbing(progress: Progress, next: number): void {
   progress.mode = 'probing'
   progress.next = Math.max(next, progress.match + 1)
   progress.waiting = false
@@ -33,7 +33,7 @@ export function probe(progress: Progress, next: number): void {
   forgetInflight(progress)
 }
 
-export function replicate(progress: Progress): void {
+export function becomeReplicating(progress: Progress): void {
   progress.mode = 'replicating'
   progress.next = progress.match + 1
   progress.waiting = false
@@ -48,7 +48,7 @@ export function awaitSnapshot(progress: Progress): void {
 }
 
 /** @returns Whether `match` advanced. */
-export function reach(progress: Progress, index: number): boolean {
+export function advanceMatch(progress: Progress, index: number): boolean {
   settleInflight(progress, index)
   if (index <= progress.match) return false
   progress.match = index

@@ -4,7 +4,7 @@
  */
 
 import type { Accepted, Refusal } from '../contract.ts'
-import { extend } from '../log/configurations.ts'
+import { appendEntry } from '../log/configurations.ts'
 import type { Entry } from '../log/entry.ts'
 import { entryBytes, lastIndexOf } from '../log/log.ts'
 import type { Message } from '../message.ts'
@@ -21,9 +21,9 @@ const seenMax = 65_536
 export function propose(state: RaftState, id: string, commands: readonly Uint8Array[]): void {
   const { lead, leader, forwarded, settings } = state
   if (lead !== undefined) {
-    const answer = append(state, lead, commands)
-    if (typeof answer === 'string') refuse(state, id, answer)
-    else state.outbox.accepted.push({ id, ...answer })
+    const result = append(state, lead, commands)
+    if (typeof result === 'string') refuse(state, id, result)
+    else state.outbox.accepted.push({ id, ...result })
   } else if (leader === undefined) {
     refuse(state, id, 'no-leader')
   } else if (forwarded.size >= forwardedMax) {
@@ -50,7 +50,7 @@ function append(
   const { uncommittedBytes } = lead
   const fits = uncommittedBytes + bytes <= state.settings.uncommittedBytesMax
   if (!fits && uncommittedBytes > 0) return 'full'
-  for (const entry of entries) extend(state, entry)
+  for (const entry of entries) appendEntry(state, entry)
   lead.uncommittedBytes += bytes
   lead.sendDue = true
   return { term, index }
@@ -65,17 +65,17 @@ export function onForward(state: RaftState, message: Forward): void {
   }
   if (commands.length === 0) return
   const key = `${from}/${id}`
-  const known = lead.seen.get(key)
-  if (known !== undefined) {
-    send(state, from, { kind: 'forward-accepted', id, index: known })
+  const seenIndex = lead.seen.get(key)
+  if (seenIndex !== undefined) {
+    send(state, from, { kind: 'forward-accepted', id, index: seenIndex })
     return
   }
-  const answer = append(state, lead, commands)
-  if (typeof answer === 'string') {
-    refuseForward(state, from, id, answer)
+  const result = append(state, lead, commands)
+  if (typeof result === 'string') {
+    refuseForward(state, from, id, result)
     return
   }
-  const { index } = answer
+  const { index } = result
   remember(lead, key, index)
   send(state, from, { kind: 'forward-accepted', id, index })
 }
@@ -103,7 +103,7 @@ export function onForwardRefused(state: RaftState, id: string, reason: Refusal):
 }
 
 /** Called when the leader changes. */
-export function loseForwarded(state: RaftState): void {
+export function failForwarded(state: RaftState): void {
   for (const id of state.forwarded.keys()) refuse(state, id, 'lost')
   state.forwarded.clear()
 }
@@ -129,6 +129,6 @@ const refusals: readonly Refusal[] = [
 ]
 
 /** A newer version may refuse for a reason that this one does not know: then nothing is known. */
-export function refusalOf(reason: string): Refusal {
-  return refusals.find((known) => known === reason) ?? 'lost'
+export function parseRefusal(reason: string): Refusal {
+  return refusals.find((refusal) => refusal === reason) ?? 'lost'
 }

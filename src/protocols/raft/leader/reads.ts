@@ -8,16 +8,16 @@
  */
 
 import type { Refusal } from '../contract.ts'
-import { inForce } from '../log/configurations.ts'
+import { activeConfiguration } from '../log/configurations.ts'
 import type { MemberId } from '../log/entry.ts'
 import type { Message } from '../message.ts'
 import { refuse, send } from '../outbox.ts'
 import { quorumValue } from '../quorum.ts'
 import type { Leadership, RaftState } from '../state.ts'
 
-type By = 'quorum' | 'lease'
+type ReadMode = 'quorum' | 'lease'
 
-export function read(state: RaftState, id: string, by: By): void {
+export function requestRead(state: RaftState, id: string, by: ReadMode): void {
   const { lead, leader, settings } = state
   if (lead !== undefined) {
     serve(state, lead, id, settings.id, by)
@@ -38,7 +38,7 @@ export function read(state: RaftState, id: string, by: By): void {
 export function onRead(state: RaftState, message: Extract<Message, { kind: 'read' }>): void {
   const { lead } = state
   const { id, from, by } = message
-  if (lead === undefined) answerRefused(state, id, from, 'not-leader')
+  if (lead === undefined) rejectRead(state, id, from, 'not-leader')
   else serve(state, lead, id, from, by)
 }
 
@@ -51,22 +51,22 @@ export function onReadRefused(state: RaftState, id: string, reason: Refusal): vo
   if (state.asked.delete(id)) refuse(state, id, reason === 'lost' ? 'no-leader' : reason)
 }
 
-function serve(state: RaftState, lead: Leadership, id: string, from: MemberId, by: By): void {
+function serve(state: RaftState, lead: Leadership, id: string, from: MemberId, by: ReadMode): void {
   const startKnown = state.commit >= lead.startIndex
   if (by === 'lease') {
-    if (startKnown && holdsLease(state, lead)) answer(state, id, from, state.commit)
-    else answerRefused(state, id, from, 'lease-unsure')
+    if (startKnown && holdsLease(state, lead)) replyWithIndex(state, id, from, state.commit)
+    else rejectRead(state, id, from, 'lease-unsure')
     return
   }
   if (lead.reads.length + lead.earlyReads.length >= state.settings.readsMax) {
-    answerRefused(state, id, from, 'full')
+    rejectRead(state, id, from, 'full')
     return
   }
-  if (startKnown) wait(state, lead, id, from)
+  if (startKnown) enqueueRead(state, lead, id, from)
   else lead.earlyReads.push({ id, from })
 }
 
-function wait(state: RaftState, lead: Leadership, id: string, from: MemberId): void {
+function enqueueRead(state: RaftState, lead: Leadership, id: string, from: MemberId): void {
   lead.reads.push({ id, from, index: state.commit, round: lead.round + 1 })
   lead.roundDue = true
 }
@@ -74,20 +74,21 @@ function wait(state: RaftState, lead: Leadership, id: string, from: MemberId): v
 /** Starts the reads that waited for the first commit of this term. */
 export function startEarlyReads(state: RaftState, lead: Leadership): void {
   if (lead.earlyReads.length === 0 || state.commit < lead.startIndex) return
-  for (const { id, from } of lead.earlyReads.splice(0)) wait(state, lead, id, from)
+  for (const { id, from } of lead.earlyReads.splice(0)) enqueueRead(state, lead, id, from)
 }
 
 /** Answers the reads whose round a quorum has answered. */
 export function confirmReads(state: RaftState, lead: Leadership): void {
   const [first] = lead.reads
   if (first === undefined) return
-  const confirmed = quorumValue(inForce(state), (member) =>
+  const confirmed = quorumValue(activeConfiguration(state), (member) =>
     member === state.settings.id ? lead.round : (lead.followers.get(member)?.round ?? 0),
   )
   if (first.round > confirmed) return
   const pending = lead.reads.findIndex(({ round }) => round > confirmed)
   const count = pending === -1 ? lead.reads.length : pending
-  for (const { id, from, index } of lead.reads.splice(0, count)) answer(state, id, from, index)
+  for (const { id, from, index } of lead.reads.splice(0, count))
+    replyWithIndex(state, id, from, index)
 }
 
 /**
@@ -97,35 +98,35 @@ export function confirmReads(state: RaftState, lead: Leadership): void {
 export function holdsLease(state: RaftState, lead: Leadership): boolean {
   const { electionMs, id, leaseDrift } = state.settings
   if (leaseDrift === undefined || lead.leaseGone) return false
-  const sentMs = quorumValue(inForce(state), (member) =>
+  const sentMs = quorumValue(activeConfiguration(state), (member) =>
     member === id ? state.nowMs : (lead.followers.get(member)?.roundSentMs ?? -Infinity),
   )
   return state.nowMs < sentMs + electionMs * (1 - leaseDrift)
 }
 
-function answer(state: RaftState, id: string, from: MemberId, index: number): void {
+function replyWithIndex(state: RaftState, id: string, from: MemberId, index: number): void {
   if (from === state.settings.id) state.outbox.reads.push({ id, index })
   else send(state, from, { kind: 'read-reply', id, index })
 }
 
-function answerRefused(state: RaftState, id: string, from: MemberId, reason: Refusal): void {
+function rejectRead(state: RaftState, id: string, from: MemberId, reason: Refusal): void {
   if (from === state.settings.id) refuse(state, id, reason)
   else send(state, from, { kind: 'read-refused', id, reason })
 }
 
 /** Rejects pending reads when the leader steps down. */
 export function endReads(state: RaftState, lead: Leadership): void {
-  for (const { id, from } of lead.reads) answerRefused(state, id, from, 'no-leader')
-  for (const { id, from } of lead.earlyReads) answerRefused(state, id, from, 'no-leader')
+  for (const { id, from } of lead.reads) rejectRead(state, id, from, 'no-leader')
+  for (const { id, from } of lead.earlyReads) rejectRead(state, id, from, 'no-leader')
 }
 
 /** Called when the leader changes or becomes unknown. */
-export function giveUpAsked(state: RaftState): void {
+export function failForwardedReads(state: RaftState): void {
   for (const id of state.asked.keys()) refuse(state, id, 'no-leader')
   state.asked.clear()
 }
 
-export function expireAsked(state: RaftState): void {
+export function expireForwardedReads(state: RaftState): void {
   for (const [id, deadlineMs] of state.asked) {
     if (deadlineMs > state.nowMs) break
     state.asked.delete(id)

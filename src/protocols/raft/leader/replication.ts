@@ -3,23 +3,23 @@
  * follower, up to `messageBytesMax`.
  */
 
-import { inForce } from '../log/configurations.ts'
+import { activeConfiguration } from '../log/configurations.ts'
 import {
-  agreementBefore,
   entriesBetween,
   entryAt,
   entryBytes,
   lastIndexOf,
+  lastPossibleMatch,
   termAt,
 } from '../log/log.ts'
 import type { Message } from '../message.ts'
 import { send } from '../outbox.ts'
-import { quorumOf } from '../quorum.ts'
+import { isQuorum } from '../quorum.ts'
 import type { Leadership, Progress, RaftState } from '../state.ts'
 import { advanceCommit } from './commit.ts'
-import { awaitSnapshot, probe, reach, replicate } from './progress.ts'
+import { advanceMatch, awaitSnapshot, becomeProbing, becomeReplicating } from './progress.ts'
 import { confirmReads } from './reads.ts'
-import { pursueTransfer } from './transfer.ts'
+import { advanceTransfer } from './transfer.ts'
 
 type AppendReply = Extract<Message, { kind: 'append-reply' }>
 
@@ -65,8 +65,8 @@ function sendAppends(state: RaftState, lead: Leadership, progress: Progress): bo
     if (progress.mode === 'probing') break
   }
   if (sent) return true
-  const tellsCommit = progress.mode === 'replicating' && progress.commitSent < state.commit
-  if (!tellsCommit && !progress.nudgeDue && progress.mode === 'replicating') return false
+  const hasNewCommit = progress.mode === 'replicating' && progress.commitSent < state.commit
+  if (!hasNewCommit && !progress.nudgeDue && progress.mode === 'replicating') return false
   sendAppend(state, lead, progress, 0)
   return true
 }
@@ -120,7 +120,7 @@ function beginSnapshot(state: RaftState, progress: Progress): boolean {
 }
 
 /** Any answer of this term shows that the follower is there, and that it still followed at that round. */
-function hear(state: RaftState, lead: Leadership, progress: Progress, round: number): void {
+function recordReply(state: RaftState, lead: Leadership, progress: Progress, round: number): void {
   progress.active = true
   if (round <= progress.round || round > lead.round) return
   progress.round = round
@@ -133,7 +133,7 @@ export function onHeartbeatReply(state: RaftState, from: string, round: number):
   const { lead } = state
   const progress = lead?.followers.get(from)
   if (lead === undefined || progress === undefined) return
-  hear(state, lead, progress, round)
+  recordReply(state, lead, progress, round)
   progress.waiting = false
   // What was sent and not answered may be lost: an append without entries finds out.
   if (progress.match < lastIndexOf(state.log)) {
@@ -146,7 +146,7 @@ export function onAppendReply(state: RaftState, reply: AppendReply): void {
   const { lead } = state
   const progress = lead?.followers.get(reply.from)
   if (lead === undefined || progress === undefined) return
-  hear(state, lead, progress, reply.round)
+  recordReply(state, lead, progress, reply.round)
   if (reply.accepted) onAccepted(state, lead, progress, reply.index)
   else onRefused(state, lead, progress, reply)
 }
@@ -154,20 +154,20 @@ export function onAppendReply(state: RaftState, reply: AppendReply): void {
 function onAccepted(state: RaftState, lead: Leadership, progress: Progress, index: number): void {
   if (index > lastIndexOf(state.log)) return
   const wasFull = isFull(state, progress)
-  const advanced = reach(progress, index)
+  const advanced = advanceMatch(progress, index)
   if (progress.mode === 'probing' && index >= progress.next - 1) {
-    replicate(progress)
+    becomeReplicating(progress)
     lead.sendDue = true
   } else if (progress.mode === 'snapshot' && termAt(state.log, progress.match) !== undefined) {
     // It has come far enough by other means.
-    replicate(progress)
+    becomeReplicating(progress)
     lead.sendDue = true
   }
   if (wasFull) lead.sendDue = true
   if (!advanced) return
   progress.matchRound = lead.round
   advanceCommit(state)
-  pursueTransfer(state)
+  advanceTransfer(state)
 }
 
 function onRefused(
@@ -182,30 +182,33 @@ function onRefused(
     if (reply.round <= progress.matchRound) return
     // This reply is not stale, so the member runs on an older copy of its disk. Without a reset it would never catch up.
     progress.match = 0
-    probe(progress, agreementBefore(state.log, Math.min(hintIndex, index - 1), hintTerm) + 1)
+    becomeProbing(
+      progress,
+      lastPossibleMatch(state.log, Math.min(hintIndex, index - 1), hintTerm) + 1,
+    )
   } else if (progress.mode === 'replicating') {
-    probe(progress, progress.match + 1)
+    becomeProbing(progress, progress.match + 1)
   } else {
     // An answer to an earlier probe says nothing new.
     if (index !== progress.next - 1) return
-    const agreed = agreementBefore(state.log, Math.min(hintIndex, index - 1), hintTerm)
-    probe(progress, agreed + 1)
+    const agreed = lastPossibleMatch(state.log, Math.min(hintIndex, index - 1), hintTerm)
+    becomeProbing(progress, agreed + 1)
   }
   lead.sendDue = true
 }
 
 export function onUnreachable(state: RaftState, member: string): void {
   const progress = state.lead?.followers.get(member)
-  if (progress?.mode === 'replicating') probe(progress, progress.match + 1)
+  if (progress?.mode === 'replicating') becomeProbing(progress, progress.match + 1)
 }
 
 /** A leader that a majority did not answer for an election timeout cannot know that it still leads. */
 export function hasQuorum(state: RaftState, lead: Leadership): boolean {
   const self = state.settings.id
-  const heard = quorumOf(
-    inForce(state),
+  const isActive = isQuorum(
+    activeConfiguration(state),
     (member) => member === self || lead.followers.get(member)?.active === true,
   )
   for (const progress of lead.followers.values()) progress.active = false
-  return heard
+  return isActive
 }

@@ -5,7 +5,7 @@
  * The target's candidacy overrides the promise that a lease rests on, and the message that starts it may be
  * late: once it is sent, this term has no lease any more.
  */
-import { inForce } from '../log/configurations.ts'
+import { activeConfiguration } from '../log/configurations.ts'
 import type { MemberId } from '../log/entry.ts'
 import { lastIndexOf } from '../log/log.ts'
 import { refuse, send } from '../outbox.ts'
@@ -21,7 +21,7 @@ export function transfer(state: RaftState, id: string, target: MemberId): void {
     refuse(state, id, 'transferring')
     return
   }
-  if (!inForce(state).voters.includes(target)) {
+  if (!activeConfiguration(state).voters.includes(target)) {
     refuse(state, id, 'invalid-change')
     return
   }
@@ -30,19 +30,19 @@ export function transfer(state: RaftState, id: string, target: MemberId): void {
     return
   }
   state.transfer = { id, target, deadlineMs: state.nowMs + settings.electionMs, asked: false }
-  pursueTransfer(state)
+  advanceTransfer(state)
 }
 
 /** Called whenever the target may have caught up. */
-export function pursueTransfer(state: RaftState): void {
+export function advanceTransfer(state: RaftState): void {
   const { lead, transfer } = state
   if (lead === undefined || transfer === undefined || transfer.asked) return
   if (lead.followers.get(transfer.target)?.match !== lastIndexOf(state.log)) return
   transfer.asked = true
-  askToLead(state, transfer.target)
+  sendTimeoutNow(state, transfer.target)
 }
 
-export function askToLead(state: RaftState, target: MemberId): void {
+export function sendTimeoutNow(state: RaftState, target: MemberId): void {
   if (state.lead !== undefined) state.lead.leaseGone = true
   send(state, target, { kind: 'timeout-now' })
 }

@@ -83,7 +83,7 @@ export interface ByteReader {
   /** Reads the length of a list whose items take at least one byte each. */
   count(subject: string, max: number): number
   /** @throws {FormatTooNewError} The version is above `versionMax`. */
-  version(subject: string, known: number): number
+  version(subject: string, versionMax: number): number
   left(): number
   /** Nothing may follow. */
   end(subject: string): void
@@ -149,11 +149,13 @@ export function byteReader(source: Uint8Array): ByteReader {
     count(subject, max) {
       return number(`the number of ${subject}`, Math.min(max, source.length - position))
     },
-    version(subject, known) {
+    version(subject, versionMax) {
       const version = byte(`the version of ${subject}`)
       if (version === 0) throw corrupt(`${subject} has version 0`)
-      if (version <= known) return version
-      throw new FormatTooNewError(`${subject} has version ${version}; this code knows ${known}`)
+      if (version <= versionMax) return version
+      throw new FormatTooNewError(
+        `${subject} has version ${version}; this code knows ${versionMax}`,
+      )
     },
     left: () => source.length - position,
     end(subject) {

@@ -7,24 +7,24 @@ import type { PlacedConfiguration, RaftState } from '../state.ts'
 import type { Configuration, Entry, SnapshotMark } from './entry.ts'
 import { cutFrom, lastIndexOf, termAt } from './log.ts'
 
-export function placedInForce(state: RaftState): PlacedConfiguration {
+export function lastConfiguration(state: RaftState): PlacedConfiguration {
   const placed = state.configurations[state.configurations.length - 1]
   if (placed === undefined) throw new Error('a member without a configuration')
   return placed
 }
 
-export function inForce(state: RaftState): Configuration {
-  return placedInForce(state).configuration
+export function activeConfiguration(state: RaftState): Configuration {
+  return lastConfiguration(state).configuration
 }
 
 /** Whether the last configuration is uncommitted or joint. */
 export function isChanging(state: RaftState): boolean {
-  const { index, configuration } = placedInForce(state)
+  const { index, configuration } = lastConfiguration(state)
   return index > state.commit || configuration.outgoing.length > 0
 }
 
 /** Puts an entry at the end of the log. It must fit there. */
-export function extend(state: RaftState, entry: Entry): void {
+export function appendEntry(state: RaftState, entry: Entry): void {
   if (entry.index !== lastIndexOf(state.log) + 1) {
     throw new Error(`entry ${entry.index} does not follow ${lastIndexOf(state.log)}`)
   }
@@ -35,12 +35,12 @@ export function extend(state: RaftState, entry: Entry): void {
 }
 
 /** Cuts the log's tail from `index` on, and goes back to the configuration before it. */
-export function rollBack(state: RaftState, index: number): void {
+export function truncateFrom(state: RaftState, index: number): void {
   if (index <= state.commit) {
     throw new Error(`committed entry ${index} would be cut: commit index ${state.commit}`)
   }
   cutFrom(state.log, index)
-  while (placedInForce(state).index >= index) state.configurations.pop()
+  while (lastConfiguration(state).index >= index) state.configurations.pop()
 }
 
 /** Keeps only the last of the configurations that the snapshot covers. */
@@ -54,6 +54,6 @@ export function markAt(state: RaftState, index: number): SnapshotMark | undefine
   const term = termAt(state.log, index)
   if (term === undefined || index > state.commit) return undefined
   if (index === state.log.snapshot.index) return state.log.snapshot
-  const placed = state.configurations.findLast((one) => one.index <= index)
+  const placed = state.configurations.findLast((entry) => entry.index <= index)
   return placed === undefined ? undefined : { index, term, configuration: placed.configuration }
 }

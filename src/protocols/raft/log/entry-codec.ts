@@ -24,7 +24,7 @@ export const entryLimits = {
 
 /** Version, number, first index, then each. @throws {InvalidArgumentError} they leave a gap. */
 export function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
-  atMost('entries', entries.length, entryLimits.entriesMax)
+  requireAtMost('entries', entries.length, entryLimits.entriesMax)
   writer.byte(version)
   writer.number(entries.length)
   const first = entries[0]?.index
@@ -75,12 +75,12 @@ export function writeConfiguration(writer: ByteWriter, configuration: Configurat
   writer.byte(version)
   for (const ids of [voters, outgoing, learners]) writeIds(writer, ids, entryLimits.membersMax)
   writeIds(writer, retired, entryLimits.retiredMax)
-  const known = Object.keys(addresses).sort()
-  atMost('addresses', known.length, addressesMax)
-  writer.number(known.length)
-  for (const id of known) {
+  const addressIds = Object.keys(addresses).sort()
+  requireAtMost('addresses', addressIds.length, addressesMax)
+  writer.number(addressIds.length)
+  for (const id of addressIds) {
     const address = addresses[id] ?? ''
-    atMost('the length of an address', address.length, entryLimits.addressLengthMax)
+    requireAtMost('the length of an address', address.length, entryLimits.addressLengthMax)
     writeId(writer, id)
     writer.text(address)
   }
@@ -122,7 +122,7 @@ export function readMark(reader: ByteReader): SnapshotMark {
 /** 1 to 64 characters. */
 export function writeId(writer: ByteWriter, id: MemberId): void {
   if (id === '') throw new InvalidArgumentError('a member id is empty')
-  atMost('the length of a member id', id.length, entryLimits.idLengthMax)
+  requireAtMost('the length of a member id', id.length, entryLimits.idLengthMax)
   writer.text(id)
 }
 
@@ -133,36 +133,36 @@ export function readId(reader: ByteReader): MemberId {
 }
 
 export function encodeEntries(entries: readonly Entry[]): Uint8Array<ArrayBuffer> {
-  return encoded((writer) => writeEntries(writer, entries))
+  return encodeWith((writer) => writeEntries(writer, entries))
 }
 
 export function decodeEntries(bytes: Uint8Array): Entry[] {
-  return decoded(bytes, 'the list of entries', readEntries)
+  return decodeWith(bytes, 'the list of entries', readEntries)
 }
 
 export function encodeConfiguration(configuration: Configuration): Uint8Array<ArrayBuffer> {
-  return encoded((writer) => writeConfiguration(writer, configuration))
+  return encodeWith((writer) => writeConfiguration(writer, configuration))
 }
 
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
-  return decoded(bytes, 'the configuration', readConfiguration)
+  return decodeWith(bytes, 'the configuration', readConfiguration)
 }
 
 export function encodeMark(mark: SnapshotMark): Uint8Array<ArrayBuffer> {
-  return encoded((writer) => writeMark(writer, mark))
+  return encodeWith((writer) => writeMark(writer, mark))
 }
 
 export function decodeMark(bytes: Uint8Array): SnapshotMark {
-  return decoded(bytes, 'the snapshot mark', readMark)
+  return decodeWith(bytes, 'the snapshot mark', readMark)
 }
 
-function encoded(write: (writer: ByteWriter) => void): Uint8Array<ArrayBuffer> {
+function encodeWith(write: (writer: ByteWriter) => void): Uint8Array<ArrayBuffer> {
   const writer = byteWriter()
   write(writer)
   return writer.take()
 }
 
-function decoded<Value>(
+function decodeWith<Value>(
   bytes: Uint8Array,
   subject: string,
   read: (reader: ByteReader) => Value,
@@ -174,7 +174,7 @@ function decoded<Value>(
 }
 
 function writeIds(writer: ByteWriter, ids: readonly MemberId[], max: number): void {
-  atMost('members', ids.length, max)
+  requireAtMost('members', ids.length, max)
   writer.number(ids.length)
   for (const id of ids) writeId(writer, id)
 }
@@ -183,6 +183,6 @@ function readIds(reader: ByteReader, subject: string, max: number): MemberId[] {
   return Array.from({ length: reader.count(subject, max) }, () => readId(reader))
 }
 
-function atMost(subject: string, value: number, max: number): void {
+function requireAtMost(subject: string, value: number, max: number): void {
   if (value > max) throw new InvalidArgumentError(`${subject}: ${value}; expected at most ${max}`)
 }

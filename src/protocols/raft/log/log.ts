@@ -56,13 +56,13 @@ export function entriesBetween(log: Log, from: number, to: number): Entry[] {
 /** Forgets the entries from `index` on, here and in what is on its way to the disk. */
 export function cutFrom(log: Log, index: number): void {
   log.entries.length = index - log.baseIndex - 1
-  takeBack(log, index - 1)
+  rewindWrites(log, index - 1)
   log.cutDue = true
   log.cuts += 1
 }
 
 /** Nothing beyond `index` counts as written any more. */
-function takeBack(log: Log, index: number): void {
+function rewindWrites(log: Log, index: number): void {
   log.taken = Math.min(log.taken, index)
   log.durable = Math.min(log.durable, index)
   for (const write of log.writes) write.lastIndex = Math.min(write.lastIndex, index)
@@ -83,7 +83,7 @@ export function confirmWrites(log: Log, ticket: number): void {
  * Finds the largest index up to `index` whose term is at most `term`. Terms never decrease along a log, which allows a binary
  * search.
  */
-export function agreementBefore(log: Log, index: number, term: number): number {
+export function lastPossibleMatch(log: Log, index: number, term: number): number {
   let low = log.baseIndex
   let high = Math.min(index, lastIndexOf(log))
   if (high < low) return high
@@ -96,7 +96,7 @@ export function agreementBefore(log: Log, index: number, term: number): number {
 }
 
 /** Forgets entries before `keepFrom`; they are in the snapshot. */
-export function forgetBefore(log: Log, keepFrom: number): void {
+export function compactBefore(log: Log, keepFrom: number): void {
   if (keepFrom <= log.baseIndex + 1) return
   const baseTerm = termAt(log, keepFrom - 1)
   if (baseTerm === undefined) return
@@ -108,7 +108,7 @@ export function forgetBefore(log: Log, keepFrom: number): void {
 /** The whole log is void; a snapshot stands in its place. */
 export function resetTo(log: Log, mark: SnapshotMark): void {
   log.entries.length = 0
-  takeBack(log, 0)
+  rewindWrites(log, 0)
   log.baseIndex = mark.index
   log.baseTerm = mark.term
   log.snapshot = mark

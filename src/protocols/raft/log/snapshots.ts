@@ -1,14 +1,14 @@
 /**
  * Log compaction and snapshot installation. The host stores and transfers the data, and the protocol sees only its mark. The
- * log changes only after the host reports the snapshot as durable (`compact`, `installed`).
+ * log changes only after the host reports the snapshot as durable (`compact`, `onInstalled`).
  */
 
-import { probe } from '../leader/progress.ts'
+import { becomeProbing } from '../leader/progress.ts'
 import { sendAccepted } from '../outbox.ts'
 import type { RaftState } from '../state.ts'
 import { forgetConfigurations, markAt } from './configurations.ts'
 import type { MemberId, SnapshotMark } from './entry.ts'
-import { forgetBefore, lastIndexOf, resetTo, termAt } from './log.ts'
+import { compactBefore, lastIndexOf, resetTo, termAt } from './log.ts'
 
 /** This member's own snapshot is durable. An older one than the last changes nothing. */
 export function compact(state: RaftState, mark: SnapshotMark, keepFrom: number): void {
@@ -19,7 +19,7 @@ export function compact(state: RaftState, mark: SnapshotMark, keepFrom: number):
   }
   log.snapshot = mark
   forgetConfigurations(state, mark)
-  forgetBefore(log, Math.min(keepFrom, mark.index + 1))
+  compactBefore(log, Math.min(keepFrom, mark.index + 1))
 }
 
 /** Another member's snapshot lies whole on this member's disk. */
@@ -41,7 +41,7 @@ export function receiveSnapshot(state: RaftState, from: MemberId, mark: Snapshot
 }
 
 /** The received snapshot is the member's state now, durably. */
-export function installed(state: RaftState, index: number): void {
+export function onInstalled(state: RaftState, index: number): void {
   const { installing } = state
   if (installing === undefined || installing.index !== index) return
   state.installing = undefined
@@ -55,7 +55,7 @@ export function installed(state: RaftState, index: number): void {
 }
 
 /** Whether or not the snapshot arrived, the leader resumes probing at the next heartbeat reply. */
-export function snapshotSent(
+export function onSnapshotSent(
   state: RaftState,
   to: MemberId,
   index: number,
@@ -63,7 +63,10 @@ export function snapshotSent(
 ): void {
   const progress = state.lead?.followers.get(to)
   if (progress?.mode !== 'snapshot') return
-  probe(progress, arrived ? Math.min(index, lastIndexOf(state.log)) + 1 : progress.match + 1)
+  becomeProbing(
+    progress,
+    arrived ? Math.min(index, lastIndexOf(state.log)) + 1 : progress.match + 1,
+  )
   progress.waiting = true
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Answer, Request } from '../../../protocols/keyspace/contract.ts'
 import { covers } from '../../../protocols/keyspace/vector.ts'
-import { chanceFrom, fractionOf, nextChance } from '../../../protocols/raft/seeded-random.ts'
+import { nextRandom, seedRandom, toFraction } from '../../../protocols/raft/seeded-random.ts'
 import { checkConvergence } from '../../../verification/checks/convergence.ts'
 import {
   causalViolation,
@@ -39,10 +39,10 @@ const isHarsh = (kind: Kind): boolean =>
 
 /** @param steps each is a call or a fault. */
 export function live(seed: number, steps: number = seed % 200 === 0 ? 150 : 8): Life {
-  let chance = chanceFrom(seed)
+  let chance = seedRandom(seed)
   const below: Below = (bound) => {
-    chance = nextChance(chance)
-    return Math.floor(fractionOf(chance) * bound)
+    chance = nextRandom(chance)
+    return Math.floor(toFraction(chance) * bound)
   }
   const kind = kinds[seed % kinds.length] as Kind
   const members = ['a', 'b', 'c', 'd', 'e'].slice(0, [2, 2, 4, 5][below(24)] ?? 3)

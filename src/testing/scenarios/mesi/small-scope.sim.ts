@@ -10,7 +10,7 @@ import {
 } from '../../../protocols/mesi/cache.ts'
 import type { CacheEvent, DirectoryEvent, MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory, type MesiDirectoryState } from '../../../protocols/mesi/directory.ts'
-import { incoherence } from '../../../protocols/mesi/invariants.ts'
+import { findIncoherence } from '../../../protocols/mesi/invariants.ts'
 import type { Action, Exploration } from '../../simulator/exploration/explore.ts'
 
 export type Member = MesiCache<string> | MesiDirectory<string>
@@ -116,7 +116,7 @@ export class SmallScope implements Exploration<World> {
 
   invariant({ members, nowMs, written }: World): true | string {
     const caches = members.flatMap(({ view }) => (view ? { nowMs, view } : []))
-    return incoherence(caches, (key) => written[key]) ?? true
+    return findIncoherence(caches, (key) => written[key]) ?? true
   }
 
   key({ members, packets, positions, written, duplicates, nowMs }: World): string {

@@ -7,7 +7,7 @@
 import type { RaftOutputs } from '../../../../protocols/raft/contract.ts'
 import { advanceCommit } from '../../../../protocols/raft/leader/commit.ts'
 import { settleChange } from '../../../../protocols/raft/leader/membership.ts'
-import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
 import type { Configuration } from '../../../../protocols/raft/log/entry.ts'
 import { cutFrom, entryAt, lastIndexOf, termAt } from '../../../../protocols/raft/log/log.ts'
 import { quorumValue } from '../../../../protocols/raft/quorum.ts'
@@ -104,7 +104,7 @@ export const planted: readonly Planted[] = [
         soundCore.step(state, input, nowMs)
         const { lead, log, settings } = state
         if (lead === undefined) return
-        const index = quorumValue(inForce(state), (member) =>
+        const index = quorumValue(activeConfiguration(state), (member) =>
           member === settings.id ? log.durable : (lead.followers.get(member)?.match ?? 0),
         )
         if (index > state.commit && index <= lastIndexOf(log)) state.commit = index

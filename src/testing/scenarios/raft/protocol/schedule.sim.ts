@@ -5,10 +5,10 @@
  */
 
 import type { ConfigurationChange } from '../../../../protocols/raft/contract.ts'
-import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
 import type { MemberId } from '../../../../protocols/raft/log/entry.ts'
 import { membersOf } from '../../../../protocols/raft/quorum.ts'
-import { chanceFrom, fractionOf, nextChance } from '../../../../protocols/raft/seeded-random.ts'
+import { nextRandom, seedRandom, toFraction } from '../../../../protocols/raft/seeded-random.ts'
 import { Broken, type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 
 export interface ScheduleOptions {
@@ -55,11 +55,11 @@ interface Dice {
 }
 
 function diceOf(seed: number): Dice {
-  let chance = chanceFrom(seed)
-  for (let warmUp = 0; warmUp < 4; warmUp++) chance = nextChance(chance)
+  let chance = seedRandom(seed)
+  for (let warmUp = 0; warmUp < 4; warmUp++) chance = nextRandom(chance)
   function fraction(): number {
-    chance = nextChance(chance)
-    return fractionOf(chance)
+    chance = nextRandom(chance)
+    return toFraction(chance)
   }
   const below = (limit: number): number => Math.floor(fraction() * limit)
   return {
@@ -291,7 +291,7 @@ function fateOf(world: Group, dice: Dice, weights: Weights): Fate {
     } else if (share < weights.read + weights.churn + weights.snapshot) {
       world.compact(at, dice.below(4))
     } else if (share < weights.read + weights.churn + weights.snapshot + weights.transfer) {
-      const target = dice.pick(inForce(at.state).voters)
+      const target = dice.pick(activeConfiguration(at.state).voters)
       if (target !== undefined)
         world.input(at, { kind: 'transfer', id: `transfer${serial}`, target })
     } else if (share < 0.9) {
@@ -305,7 +305,7 @@ function fateOf(world: Group, dice: Dice, weights: Weights): Fate {
 
   function someChange(at: Member): ConfigurationChange | undefined {
     if (at.state === undefined) return undefined
-    const { voters, learners } = inForce(at.state)
+    const { voters, learners } = activeConfiguration(at.state)
     const member = dice.pick(members)?.id ?? 'x'
     switch (dice.below(4)) {
       case 0:
@@ -368,7 +368,7 @@ function fateOf(world: Group, dice: Dice, weights: Weights): Fate {
 
   function agreed(at: Member): boolean {
     if (at.state === undefined || at.state.configurations.length === 0) return false
-    const configuration = inForce(at.state)
+    const configuration = activeConfiguration(at.state)
     if (configuration.outgoing.length > 0) return false
     return membersOf(configuration).every((id) => world.member(id).applied === at.applied)
   }

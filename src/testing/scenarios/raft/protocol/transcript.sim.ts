@@ -7,7 +7,7 @@
  */
 
 import type { RaftInput, RaftOutputs } from '../../../../protocols/raft/contract.ts'
-import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
 import type { Entry, MemberId } from '../../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import { type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
@@ -245,7 +245,7 @@ function hear(stage: Stage, { id, state }: Member, outputs: RaftOutputs): void {
 
 function shown({ id, state }: Member): string {
   if (state === undefined) return `${id}: down`
-  const { voters, outgoing, learners } = inForce(state)
+  const { voters, outgoing, learners } = activeConfiguration(state)
   const joint = outgoing.length > 0 ? ` from ${outgoing.join('')}` : ''
   const learning = learners.length > 0 ? ` learners ${learners.join('')}` : ''
   const terms = state.log.entries.map(({ term }) => term).join(' ')
