@@ -7,7 +7,7 @@ import type {
   KeyspaceMessage,
   Request,
   Version,
-} from '../../protocols/keyspace/contract.ts'
+} from '../../protocols/keyspace/types.ts'
 import { includes, isVector } from '../../protocols/keyspace/vector.ts'
 
 const isText = (value: unknown): boolean => typeof value === 'string'

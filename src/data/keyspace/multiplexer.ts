@@ -6,7 +6,7 @@ import type {
   KeyspaceEvent,
   KeyspaceMachine,
   KeyspaceMessage,
-} from '../../protocols/keyspace/contract.ts'
+} from '../../protocols/keyspace/types.ts'
 import type { Machine, Outgoing } from '../../protocols/machine.ts'
 import { isMessage } from './message-shape.ts'
 import { encodeLayout, type ReplicaPlacement } from './placement.ts'

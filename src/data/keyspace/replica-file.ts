@@ -4,8 +4,8 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Entry, Stored } from '../../protocols/keyspace/contract.ts'
 import { splitIntoPages } from '../../protocols/keyspace/exchange.ts'
+import type { Entry, Stored } from '../../protocols/keyspace/types.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 
 export interface ReplicaFile {

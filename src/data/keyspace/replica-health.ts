@@ -5,7 +5,7 @@
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Peer } from '../../primitives/peers/types.ts'
-import type { KeyspaceMachine } from '../../protocols/keyspace/contract.ts'
+import type { KeyspaceMachine } from '../../protocols/keyspace/types.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { StoreDefinition } from './store-definition.ts'

@@ -6,7 +6,7 @@ import { cacheStore, valueMaxBytes } from '../../drivers/shared/cache/cache-stor
 import type { Changes } from '../../drivers/shared/cache/change-log.ts'
 import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Request } from '../../protocols/keyspace/contract.ts'
+import type { Request } from '../../protocols/keyspace/types.ts'
 import { join, type Vector } from '../../protocols/keyspace/vector.ts'
 import type { ReplicaPlacement } from './placement.ts'
 import { getReplicatedStore } from './replicated-store.ts'

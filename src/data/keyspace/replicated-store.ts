@@ -10,7 +10,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import type { Answer, Request } from '../../protocols/keyspace/contract.ts'
+import type { Answer, Request } from '../../protocols/keyspace/types.ts'
 import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'

@@ -1,7 +1,7 @@
 /**
  * The definition of a replicated store, which its part and its host share.
  */
-import type { KeyspaceSettings } from '../../protocols/keyspace/contract.ts'
+import type { KeyspaceSettings } from '../../protocols/keyspace/types.ts'
 import type { ReplicaPlacement } from './placement.ts'
 
 export interface StoreDefinition

@@ -3,7 +3,7 @@
  * over size.
  */
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
-import type { DurableState } from '../../protocols/paxos/contract.ts'
+import type { DurableState } from '../../protocols/paxos/types.ts'
 
 const format = 1
 const encoder = new TextEncoder()

@@ -6,7 +6,6 @@
  * next start.
  */
 import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { PaxosInput, PaxosOutputs } from '../../protocols/paxos/contract.ts'
 import type { Message } from '../../protocols/paxos/message.ts'
 import { changed } from '../../protocols/paxos/multi-decree/reconfiguration.ts'
 import {
@@ -17,6 +16,7 @@ import {
   step,
   take,
 } from '../../protocols/paxos/paxos.ts'
+import type { PaxosInput, PaxosOutputs } from '../../protocols/paxos/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { encode } from './codec.ts'

@@ -7,7 +7,7 @@ import type {
   PaxosInput,
   PaxosOutputs,
   Refusal,
-} from '../../protocols/paxos/contract.ts'
+} from '../../protocols/paxos/types.ts'
 import { encode } from './codec.ts'
 import type { ClientAnswer, ClientMessage, ClientRequest } from './types.ts'
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import type { DurableRecord } from '../../protocols/paxos/contract.ts'
 import { quorums } from '../../protocols/paxos/quorum.ts'
+import type { DurableRecord } from '../../protocols/paxos/types.ts'
 import { inVirtualTime } from '../../testing/world.ts'
 import { paxosStorage } from './storage.ts'
 

@@ -2,8 +2,9 @@
  * Stores a member's durable state in a write-ahead log. Each segment starts with the full state, so older segments can simply
  * be deleted.
  */
-import type { DurableState, Genesis, PaxosWrite } from '../../protocols/paxos/contract.ts'
+
 import { applyRecord, newMember } from '../../protocols/paxos/durable.ts'
+import type { DurableState, Genesis, PaxosWrite } from '../../protocols/paxos/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { openLog } from '../wal/index.ts'
 import { decode, decodeState, encode, encodeState } from './codec.ts'

@@ -4,14 +4,15 @@
  * They communicate by datagrams that are neither encrypted nor signed, so only members and clients may have access to the
  * network.
  */
+
+import type { PaxosState } from '../../protocols/paxos/paxos.ts'
 import type {
   ConfigurationChange,
   Genesis,
   PaxosInput,
   PaxosOutputs,
   PaxosStatus,
-} from '../../protocols/paxos/contract.ts'
-import type { PaxosState } from '../../protocols/paxos/paxos.ts'
+} from '../../protocols/paxos/types.ts'
 import type { PaxosStorage } from './storage.ts'
 
 export interface PaxosMachine {

@@ -1,7 +1,7 @@
 /**
  * Group commit: writes that arrive while the disk is busy are stored together, in order, with one sync.
  */
-import type { PaxosWrite } from '../../protocols/paxos/contract.ts'
+import type { PaxosWrite } from '../../protocols/paxos/types.ts'
 import type { PaxosStorage } from './storage.ts'
 
 export interface Writer {

@@ -3,9 +3,9 @@
  * proposals becomes one write and one message to each follower. An idle member sleeps until its next deadline.
  */
 import { asError } from '../../errors/describe-error.ts'
-import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
 import { deadlineMs, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
+import type { RaftInput, RaftOutputs } from '../../protocols/raft/types.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 

@@ -6,12 +6,12 @@
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
-import type { RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { lastIndexOf } from '../../protocols/raft/log/log.ts'
 import { snapshotMark } from '../../protocols/raft/log/snapshots.ts'
 import { status, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
+import type { RaftOutputs } from '../../protocols/raft/types.ts'
 import { type Applier, createApplier } from './applier.ts'
 import { createBootstrap } from './bootstrap.ts'
 import { createEventLoop } from './event-loop.ts'

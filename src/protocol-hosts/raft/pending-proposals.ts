@@ -11,7 +11,7 @@ import {
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
-import type { Accepted, Refusal } from '../../protocols/raft/contract.ts'
+import type { Accepted, Refusal } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
 import type { WaitOptions } from './types.ts'

@@ -3,7 +3,7 @@
  * began. Reads have no effect, so a failed request is retried.
  */
 import { CancelledError, LimitExceededError, UnavailableError } from '../../errors.ts'
-import type { Refusal } from '../../protocols/raft/contract.ts'
+import type { Refusal } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CancellableWait, cancellableWait } from './cancellable-wait.ts'
 import type { WaitOptions } from './types.ts'

@@ -2,7 +2,7 @@
  * The pending proposals, reads and admin requests of a member. They become inputs of the next tick, and the protocol's outputs
  * settle them.
  */
-import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
+import type { RaftInput, RaftOutputs } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { HostLimits } from './options.ts'
 import { type AdminRequests, pendingAdminRequests } from './pending-admin-requests.ts'

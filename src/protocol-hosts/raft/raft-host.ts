@@ -4,9 +4,9 @@
 
 import { silentObserver } from '../../observability/observer.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { RaftOutputs } from '../../protocols/raft/contract.ts'
 import { raft } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
+import type { RaftOutputs } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import { runMember } from './member.ts'

@@ -2,8 +2,9 @@
  * The types of a Raft host, which stores the log, communicates with peers and applies commands to a replicated state machine.
  * That machine must be deterministic: it must not depend on clocks, randomness or unspecified ordering.
  */
-import type { ConfigurationChange, RaftStatus } from '../../protocols/raft/contract.ts'
+
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
+import type { ConfigurationChange, RaftStatus } from '../../protocols/raft/types.ts'
 
 export interface ReplicatedMachine {
   /**

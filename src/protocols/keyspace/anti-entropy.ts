@@ -6,8 +6,8 @@
  * member that is still counting its confirmations.
  */
 import type { Context } from './context.ts'
-import type { Sync, SyncReply } from './contract.ts'
 import { createExchange, type Rounds } from './exchange.ts'
+import type { Sync, SyncReply } from './types.ts'
 import { covers, meet, type Vector } from './vector.ts'
 
 export interface AntiEntropy {

@@ -3,7 +3,7 @@
  * position (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
  */
 import { type Context, leaderOf } from './context.ts'
-import type { Answer, Reply, Request } from './contract.ts'
+import type { Answer, Reply, Request } from './types.ts'
 import { join, type Vector, zeroVector } from './vector.ts'
 
 export interface Caller {

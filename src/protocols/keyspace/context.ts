@@ -1,8 +1,9 @@
 /**
  * The context that the pieces of one keyspace machine share.
  */
-import type { KeyspaceMessage, KeyspaceSettings } from './contract.ts'
+
 import type { Replica } from './replica.ts'
+import type { KeyspaceMessage, KeyspaceSettings } from './types.ts'
 import type { Vector } from './vector.ts'
 
 export interface Context {

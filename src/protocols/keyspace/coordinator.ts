@@ -7,8 +7,8 @@
  */
 import type { AntiEntropy } from './anti-entropy.ts'
 import { type Context, leaderOf } from './context.ts'
-import type { Answer, CallMessage, Commit, KeyspaceSettings } from './contract.ts'
 import { createOperations } from './operations.ts'
+import type { Answer, CallMessage, Commit, KeyspaceSettings } from './types.ts'
 import { covers } from './vector.ts'
 
 export interface Coordinator {

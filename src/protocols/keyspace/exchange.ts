@@ -3,7 +3,7 @@
  * last. A large delta comes in pages, and is merged only when it is complete.
  */
 import type { Context } from './context.ts'
-import type { Delta, Entry, Header, Sync, SyncReply } from './contract.ts'
+import type { Delta, Entry, Header, Sync, SyncReply } from './types.ts'
 import { covers, join, type Vector, zeroVector } from './vector.ts'
 import { sizeOf } from './versions.ts'
 

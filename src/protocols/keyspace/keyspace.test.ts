@@ -4,8 +4,8 @@ import {
   groupOf,
   type Participant,
 } from '../../testing/scenarios/keyspace/group.sim.ts'
-import type { Answer, Request } from './contract.ts'
 import { keyspaceMachine } from './keyspace.ts'
+import type { Answer, Request } from './types.ts'
 
 function fixture(settings: Partial<GroupSettings> = {}) {
   const group = groupOf({ members: ['a', 'b', 'c'], ...settings }, ['client'], () => 2)

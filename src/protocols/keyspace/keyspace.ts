@@ -6,6 +6,8 @@ import type { Outgoing } from '../machine.ts'
 import { antiEntropy } from './anti-entropy.ts'
 import { createCaller } from './caller.ts'
 import type { Context } from './context.ts'
+import { createCoordinator } from './coordinator.ts'
+import { createReplica, emptyHeader } from './replica.ts'
 import type {
   KeyspaceEvent,
   KeyspaceMachine,
@@ -13,9 +15,7 @@ import type {
   KeyspaceSettings,
   KeyspaceStatus,
   Stored,
-} from './contract.ts'
-import { createCoordinator } from './coordinator.ts'
-import { createReplica, emptyHeader } from './replica.ts'
+} from './types.ts'
 import { covers, type Vector } from './vector.ts'
 import { valuesOf } from './versions.ts'
 

@@ -3,7 +3,7 @@
  * when it runs and when its answer counts.
  */
 import type { Context } from './context.ts'
-import type { Answer, CallMessage, Version } from './contract.ts'
+import type { Answer, CallMessage, Version } from './types.ts'
 import { covers, includes, join, type Vector, withDot } from './vector.ts'
 import { sizeOf, valuesOf, visibleVersions } from './versions.ts'
 

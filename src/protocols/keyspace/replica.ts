@@ -3,7 +3,7 @@
  * an effect without its cause, whichever keys the two have.
  */
 import { type Change, changeIndex } from './change-index.ts'
-import type { Delta, Entry, Header, Stored, Version } from './contract.ts'
+import type { Delta, Entry, Header, Stored, Version } from './types.ts'
 import { covers, type Dot, includes, join, type Vector, withDot, zeroVector } from './vector.ts'
 import { hasDot, mergeVersions, sizeOf, visibleVersions } from './versions.ts'
 

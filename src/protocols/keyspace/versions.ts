@@ -2,7 +2,7 @@
  * A multi-value register: the concurrent versions of one key, how two copies of them merge, and what a reader sees. The
  * vector of the whole copy is the causal context (Almeida, Shoker, Baquero, "Delta State Replicated Data Types", 2018).
  */
-import type { Version } from './contract.ts'
+import type { Version } from './types.ts'
 import { type Dot, includes, type Vector } from './vector.ts'
 
 export function hasDot(versions: readonly Version[], { member, time }: Dot): boolean {

@@ -5,6 +5,7 @@
  * With `isWritingBack`, I is MI and S is MS. A line never has both: a request waits until the write-back has arrived.
  */
 import type { Machine, Outgoing, Outputs } from '../machine.ts'
+import { secondChance } from './second-chance.ts'
 import type {
   CacheEvent,
   Grant,
@@ -13,8 +14,7 @@ import type {
   MesiMessage,
   Recall,
   ToDirectory,
-} from './contract.ts'
-import { secondChance } from './second-chance.ts'
+} from './types.ts'
 
 export interface MesiCacheOptions {
   /** New with every start of every cache. */

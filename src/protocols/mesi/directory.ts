@@ -6,8 +6,8 @@
  * over: see `holdUntil` and `close`.
  */
 import type { Machine, Outgoing, Outputs } from '../machine.ts'
-import type { Acquire, DirectoryEvent, MesiMessage, Release, Renew, ToCache } from './contract.ts'
 import { secondChance } from './second-chance.ts'
+import type { Acquire, DirectoryEvent, MesiMessage, Release, Renew, ToCache } from './types.ts'
 
 export interface MesiDirectoryOptions {
   /** New with every directory. */

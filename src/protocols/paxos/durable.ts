@@ -3,8 +3,8 @@
  * disagree.
  */
 import { compareBallots, noBallot } from './ballot.ts'
-import type { DurableRecord, DurableState, Genesis } from './contract.ts'
 import type { Configuration, PlacedConfiguration, Value } from './entry.ts'
+import type { DurableRecord, DurableState, Genesis } from './types.ts'
 
 /**
  * The durable state of a member that starts for the first time.

@@ -1,18 +1,5 @@
 export { type Acceptor, type AcceptorStep, acceptor, acceptorStep } from './acceptor.ts'
 export { type Ballot, compareBallots, type NodeId, noBallot, sameBallot } from './ballot.ts'
-export type {
-  ConfigurationChange,
-  DurableRecord,
-  DurableState,
-  Genesis,
-  PaxosInput,
-  PaxosOptions,
-  PaxosOutputs,
-  PaxosStatus,
-  PaxosWrite,
-  Refusal,
-  Snapshot,
-} from './contract.ts'
 export { applyRecord, newMember } from './durable.ts'
 export type { Configuration, Entry, PlacedConfiguration, PlacedEntry, Value } from './entry.ts'
 export type { Message, MessageBody } from './message.ts'
@@ -31,3 +18,16 @@ export {
 } from './proposer.ts'
 export { type Quorums, quorums } from './quorum.ts'
 export type { Acceptance, Answer, Proposal, SingleDecreeMessage } from './single-decree.ts'
+export type {
+  ConfigurationChange,
+  DurableRecord,
+  DurableState,
+  Genesis,
+  PaxosInput,
+  PaxosOptions,
+  PaxosOutputs,
+  PaxosStatus,
+  PaxosWrite,
+  Refusal,
+  Snapshot,
+} from './types.ts'

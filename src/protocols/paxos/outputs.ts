@@ -1,7 +1,7 @@
 /**
  * Builds a member's outputs. A leader batches the proposals of one tick into one message per member and one sync.
  */
-import type { PaxosOutputs } from './contract.ts'
+
 import { configurationAt, sizeOf } from './durable.ts'
 import type { Message } from './message.ts'
 import {
@@ -12,6 +12,7 @@ import {
   send,
   sendDurably,
 } from './state.ts'
+import type { PaxosOutputs } from './types.ts'
 
 /** Resends the messages that have no reply yet. */
 export function retransmit(state: PaxosState, lead: Leadership): void {

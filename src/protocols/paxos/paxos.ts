@@ -3,7 +3,6 @@
  * results into one write and few messages.
  */
 
-import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './contract.ts'
 import type { Message } from './message.ts'
 import { onAdmit, onAdmitReply, requestAdmission } from './multi-decree/admission.ts'
 import {
@@ -27,6 +26,7 @@ import {
   record,
   resetElectionTimer,
 } from './state.ts'
+import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './types.ts'
 
 export { take } from './outputs.ts'
 export type { PaxosState } from './state.ts'

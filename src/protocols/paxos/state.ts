@@ -3,16 +3,10 @@
  * messages.
  */
 import { type Ballot, compareBallots, type NodeId } from './ballot.ts'
-import type {
-  DurableRecord,
-  DurableState,
-  PaxosOptions,
-  PaxosOutputs,
-  Snapshot,
-} from './contract.ts'
 import { applyRecord, configurationAt } from './durable.ts'
 import type { Configuration, Entry, Value } from './entry.ts'
 import type { Message, MessageBody } from './message.ts'
+import type { DurableRecord, DurableState, PaxosOptions, PaxosOutputs, Snapshot } from './types.ts'
 
 export interface PaxosState {
   readonly options: Required<PaxosOptions>

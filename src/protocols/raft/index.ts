@@ -1,16 +1,3 @@
-export type {
-  Accepted,
-  ConfigurationChange,
-  FollowerStatus,
-  RaftInput,
-  RaftOptions,
-  RaftOutputs,
-  RaftStatus,
-  RaftWrite,
-  Refusal,
-  RestoredState,
-  Role,
-} from './contract.ts'
 export { type RaftInvariants, raftInvariants } from './invariants.ts'
 export type { Configuration, Entry, MemberId, SnapshotMark } from './log/entry.ts'
 export type { Message, MessageBody } from './message.ts'
@@ -24,3 +11,16 @@ export {
   step,
   take,
 } from './raft.ts'
+export type {
+  Accepted,
+  ConfigurationChange,
+  FollowerStatus,
+  RaftInput,
+  RaftOptions,
+  RaftOutputs,
+  RaftStatus,
+  RaftWrite,
+  Refusal,
+  RestoredState,
+  Role,
+} from './types.ts'

@@ -2,11 +2,12 @@
  * Collects outputs. Each message declares whether it depends on the term and vote, or also on the log. `drain` turns that into
  * the ticket of the write that must be durable first.
  */
-import type { RaftOutputs, RaftWrite, Refusal } from './contract.ts'
+
 import type { MemberId } from './log/entry.ts'
 import { entriesBetween, lastIndexOf } from './log/log.ts'
 import type { Message, MessageBody } from './message.ts'
 import type { Outbox, RaftState, WriteDependency } from './state.ts'
+import type { RaftOutputs, RaftWrite, Refusal } from './types.ts'
 
 export function emptyOutbox(): Outbox {
   return {

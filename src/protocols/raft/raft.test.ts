@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { InvalidArgumentError } from '../../errors.ts'
 import { configurationOf } from '../../testing/scenarios/raft/protocol/group.sim.ts'
-import type { RaftInput, RaftOptions, RaftOutputs } from './contract.ts'
 import type { Configuration, Entry } from './log/entry.ts'
 import type { Message, MessageBody } from './message.ts'
 import {
@@ -14,6 +13,7 @@ import {
   step,
   take,
 } from './raft.ts'
+import type { RaftInput, RaftOptions, RaftOutputs } from './types.ts'
 
 const command = new Uint8Array([1, 2, 3])
 

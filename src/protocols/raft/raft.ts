@@ -2,7 +2,6 @@
  * The entry points of Raft. `step` dispatches inputs, and `take` collects outputs.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { RaftInput, RaftOutputs, RaftStatus } from './contract.ts'
 import {
   becomeCandidate,
   becomeFollower,
@@ -26,6 +25,7 @@ import { compact, onInstalled, onSnapshotSent, receiveSnapshot } from './log/sna
 import { drain } from './outbox.ts'
 import { receive } from './receive.ts'
 import type { RaftState } from './state.ts'
+import type { RaftInput, RaftOutputs, RaftStatus } from './types.ts'
 
 export { snapshotMark } from './log/snapshots.ts'
 export { raft } from './start.ts'

@@ -2,8 +2,8 @@
  * The options with every default filled in and every range checked: what the rest of the machine reads.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { RaftOptions } from './contract.ts'
 import type { MemberId } from './log/entry.ts'
+import type { RaftOptions } from './types.ts'
 
 export interface Settings {
   readonly id: MemberId

@@ -2,13 +2,13 @@
  * Restores a member from its stored state.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { RaftOptions, RestoredState } from './contract.ts'
 import { resetElectionTimer } from './election.ts'
 import { type Log, lastIndexOf } from './log/log.ts'
 import { emptyOutbox } from './outbox.ts'
 import { seedRandom } from './seeded-random.ts'
 import { resolveSettings } from './settings.ts'
 import type { PlacedConfiguration, RaftState } from './state.ts'
+import type { RaftOptions, RestoredState } from './types.ts'
 
 /**
  * Creates the state of a new or restarted member. `nowMs` is the host's monotonic clock.

@@ -2,11 +2,12 @@
  * All that one member knows, as plain data: it can be copied, compared and hashed, and nothing hides in a
  * closure. What only a leader needs lives under `lead` and is gone when it stops leading.
  */
-import type { Accepted, Refusal, Role } from './contract.ts'
+
 import type { Configuration, MemberId, SnapshotMark } from './log/entry.ts'
 import type { Log } from './log/log.ts'
 import type { Message } from './message.ts'
 import type { Settings } from './settings.ts'
+import type { Accepted, Refusal, Role } from './types.ts'
 
 export interface RaftState {
   readonly settings: Settings

@@ -3,13 +3,13 @@
  */
 import type { Machine, Outputs } from '../../../protocols/machine.ts'
 import type { MesiCache } from '../../../protocols/mesi/cache.ts'
+import type { MesiDirectory } from '../../../protocols/mesi/directory.ts'
 import {
   type CacheEvent,
   type DirectoryEvent,
   isForDirectory,
   type MesiMessage,
-} from '../../../protocols/mesi/contract.ts'
-import type { MesiDirectory } from '../../../protocols/mesi/directory.ts'
+} from '../../../protocols/mesi/types.ts'
 import type { Handover, HandoverMessage } from './handover.ts'
 
 export type ProcessEvent<Value> = CacheEvent<Value> | DirectoryEvent

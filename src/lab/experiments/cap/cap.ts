@@ -1,7 +1,7 @@
 /**
  * CAP in the Lab: one keyspace with three copies and two clients, and what each consistency answers.
  */
-import type { Consistency, KeyspaceMessage, Stored } from '../../../protocols/keyspace/contract.ts'
+import type { Consistency, KeyspaceMessage, Stored } from '../../../protocols/keyspace/types.ts'
 import type { Text } from '../../world/appearance.ts'
 import type { Cell, Experiment } from '../../world/experiment.ts'
 import { linksBetween } from '../../world/goals.ts'

@@ -2,14 +2,15 @@
  * Hosts the production keyspace machine in the Lab: as a copy with a disk, or as a client without one. A read asks for
  * the key x at all four consistencies at once.
  */
+
+import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
 import type {
   Consistency,
   KeyspaceEvent,
   KeyspaceMessage,
   Request,
   Stored,
-} from '../../../protocols/keyspace/contract.ts'
-import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
+} from '../../../protocols/keyspace/types.ts'
 import { adapt } from '../../world/adapt.ts'
 import type { Note, Text } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'

@@ -2,8 +2,8 @@
  * Hosts the production cache controller and directory of MESI in the Lab, for one key.
  */
 import { MesiCache } from '../../../protocols/mesi/cache.ts'
-import type { CacheEvent, LineState, MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
+import type { CacheEvent, LineState, MesiMessage } from '../../../protocols/mesi/types.ts'
 import { adapt } from '../../world/adapt.ts'
 import type { Note } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'

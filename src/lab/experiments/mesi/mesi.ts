@@ -1,7 +1,7 @@
 /**
  * MESI in the Lab: three caches and their directory. Colour is the value.
  */
-import type { MesiMessage } from '../../../protocols/mesi/contract.ts'
+import type { MesiMessage } from '../../../protocols/mesi/types.ts'
 import type { Fill, Text } from '../../world/appearance.ts'
 import type { Experiment } from '../../world/experiment.ts'
 import { lastNote, linksBetween } from '../../world/goals.ts'

@@ -1,15 +1,11 @@
 /**
  * Hosts the production Raft machine in the Lab. A write takes 2 ms, and a kill loses what is not written yet.
  */
-import type {
-  RaftOutputs,
-  RaftWrite,
-  RestoredState,
-  Role,
-} from '../../../protocols/raft/contract.ts'
+
 import type { Entry } from '../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import { deadlineMs, raft, step, take } from '../../../protocols/raft/raft.ts'
+import type { RaftOutputs, RaftWrite, RestoredState, Role } from '../../../protocols/raft/types.ts'
 import type { Note, Text } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'

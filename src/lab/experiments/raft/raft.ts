@@ -1,8 +1,9 @@
 /**
  * Raft in the Lab: five members and their logs. Colour is the term.
  */
-import type { RestoredState } from '../../../protocols/raft/contract.ts'
+
 import type { Message } from '../../../protocols/raft/message.ts'
+import type { RestoredState } from '../../../protocols/raft/types.ts'
 import type { Text } from '../../world/appearance.ts'
 import type { Chip, Experiment } from '../../world/experiment.ts'
 import { firstSeen } from '../../world/goals.ts'

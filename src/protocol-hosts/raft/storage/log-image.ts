@@ -3,8 +3,8 @@
  * restores it. Entries are kept only during recovery, and only those after the snapshot.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
-import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Entry, MemberId } from '../../../protocols/raft/log/entry.ts'
+import type { RaftWrite } from '../../../protocols/raft/types.ts'
 import type { OpeningRecord, ResetRecord, StoredRecord, WriteRecord } from './record-codec.ts'
 
 export interface LogImage {

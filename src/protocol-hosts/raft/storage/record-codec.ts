@@ -3,7 +3,6 @@
  * the log. An `opening` starts a segment, and repeats the vote and other state so that earlier segments can be deleted.
  */
 
-import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import {
   type ByteReader,
   type ByteWriter,
@@ -17,6 +16,7 @@ import {
   writeEntries,
   writeId,
 } from '../../../protocols/raft/log/entry-codec.ts'
+import type { RaftWrite } from '../../../protocols/raft/types.ts'
 
 export type StoredRecord = OpeningRecord | WriteRecord | ResetRecord
 

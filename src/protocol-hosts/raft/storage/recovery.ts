@@ -3,8 +3,8 @@
  * vote or an acknowledged entry endangers the whole group, while one that stays down does not.
  */
 import { CorruptDataError } from '../../../errors.ts'
-import type { RestoredState } from '../../../protocols/raft/contract.ts'
 import type { Entry, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
+import type { RestoredState } from '../../../protocols/raft/types.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { openLog } from '../../wal/log.ts'

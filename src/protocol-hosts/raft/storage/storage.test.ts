@@ -3,8 +3,8 @@
  */
 import { expect, it } from 'vitest'
 import { OutcomeUnknownError } from '../../../errors.ts'
-import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Configuration, Entry, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
+import type { RaftWrite } from '../../../protocols/raft/types.ts'
 import type { Runtime } from '../../../runtime/index.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
 import { crc32c } from '../../wal/checksum.ts'

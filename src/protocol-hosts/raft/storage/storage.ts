@@ -3,8 +3,8 @@
  * log discards only entries that a durable snapshot covers.
  */
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
+import type { RaftWrite } from '../../../protocols/raft/types.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { WriteAheadLog } from '../../wal/types.ts'

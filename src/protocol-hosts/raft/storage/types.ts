@@ -2,8 +2,9 @@
  * The durable storage of a member: a write-ahead log for votes and entries, and snapshot files for the state. After a failed
  * write the state of the disk is unknown, and the member stops.
  */
-import type { RaftWrite, RestoredState } from '../../../protocols/raft/contract.ts'
+
 import type { Configuration, MemberId, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
+import type { RaftWrite, RestoredState } from '../../../protocols/raft/types.ts'
 
 export interface RaftStorage {
   readonly restored: RestoredState

@@ -3,8 +3,8 @@
  * messages until the writes that they depend on are durable.
  */
 import { asError } from '../../../errors/describe-error.ts'
-import type { RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
+import type { RaftWrite } from '../../../protocols/raft/types.ts'
 import type { Tasks } from '../../../runtime/tasks.ts'
 import type { RaftStorage } from './types.ts'
 

@@ -5,11 +5,11 @@
  * A chosen value keeps the highest ballot under which it was seen. Otherwise a new leader could prefer a value that lost.
  */
 import { type Ballot, compareBallots, type NodeId, sameBallot } from '../ballot.ts'
-import type { Snapshot } from '../contract.ts'
 import { sameValue, sizeOf } from '../durable.ts'
 import type { PlacedEntry } from '../entry.ts'
 import type { Message } from '../message.ts'
 import { type PaxosState, record, resetElectionTimer, send, stepDown } from '../state.ts'
+import type { Snapshot } from '../types.ts'
 import { retireIfRemoved } from './member-removal.ts'
 
 /** The next slot is chosen, and its value is here. */

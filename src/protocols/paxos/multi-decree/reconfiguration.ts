@@ -3,10 +3,10 @@
  * proposer for that slot has learned of it.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { ConfigurationChange, Refusal } from '../contract.ts'
 import type { Configuration } from '../entry.ts'
 import { quorums } from '../quorum.ts'
 import { currentConfiguration, type PaxosState } from '../state.ts'
+import type { ConfigurationChange, Refusal } from '../types.ts'
 
 const retiredMax = 200
 

@@ -5,7 +5,6 @@
  * Only one change runs at a time. Removed ids are never reused, because a member with an empty disk would have lost its votes.
  */
 
-import type { ConfigurationChange, Refusal } from '../contract.ts'
 import {
   activeConfiguration,
   appendEntry,
@@ -18,6 +17,7 @@ import { refuse } from '../outbox.ts'
 import { isMember, isVoter, membersOf } from '../quorum.ts'
 import { isMemberId } from '../settings.ts'
 import type { Leadership, RaftState } from '../state.ts'
+import type { ConfigurationChange, Refusal } from '../types.ts'
 import { newProgress } from './progress.ts'
 
 /** The oldest ids beyond this are forgotten; each removal adds one. */

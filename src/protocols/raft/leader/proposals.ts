@@ -3,13 +3,13 @@
  * reply is `lost`, and may still be applied.
  */
 
-import type { Accepted, Refusal } from '../contract.ts'
 import { appendEntry } from '../log/configurations.ts'
 import type { Entry } from '../log/entry.ts'
 import { entryBytes, lastIndexOf } from '../log/log.ts'
 import type { Message } from '../message.ts'
 import { refuse, send } from '../outbox.ts'
 import type { Leadership, RaftState } from '../state.ts'
+import type { Accepted, Refusal } from '../types.ts'
 
 type Forward = Extract<Message, { kind: 'forward' }>
 

@@ -7,13 +7,13 @@
  * new leader commits an entry of its term, quorum reads wait and lease reads are rejected.
  */
 
-import type { Refusal } from '../contract.ts'
 import { activeConfiguration } from '../log/configurations.ts'
 import type { MemberId } from '../log/entry.ts'
 import type { Message } from '../message.ts'
 import { refuse, send } from '../outbox.ts'
 import { quorumValue } from '../quorum.ts'
 import type { Leadership, RaftState } from '../state.ts'
+import type { Refusal } from '../types.ts'
 
 type ReadMode = 'quorum' | 'lease'
 

@@ -1,7 +1,7 @@
 /**
  * The calls on a keyspace, translated for the checkers of `verification`. Every written value is unique.
  */
-import type { Answer } from '../../../protocols/keyspace/contract.ts'
+import type { Answer } from '../../../protocols/keyspace/types.ts'
 import { checkCausal } from '../../../verification/checks/causal.ts'
 import { checkSession } from '../../../verification/checks/session.ts'
 import type { Operation, Value } from '../../../verification/history.ts'

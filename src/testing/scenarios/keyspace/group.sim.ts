@@ -2,6 +2,8 @@
  * A group of pure keyspace machines over a model of network and disks. Messages are lost, doubled and overtaken, and
  * outlive their senders; a crash loses the write that was under way.
  */
+
+import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
 import type {
   Answer,
   Header,
@@ -11,8 +13,7 @@ import type {
   Request,
   Stored,
   Version,
-} from '../../../protocols/keyspace/contract.ts'
-import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
+} from '../../../protocols/keyspace/types.ts'
 
 export interface Participant {
   readonly name: string

@@ -2,7 +2,7 @@
  * Random lives of the pure keyspace machine: calls under splits, delays, crashes and lost disks, and then a healed
  * network. The history must keep its consistency, all copies must converge, and every tombstone must go.
  */
-import type { Answer, Request } from '../../../protocols/keyspace/contract.ts'
+import type { Answer, Request } from '../../../protocols/keyspace/types.ts'
 import { covers } from '../../../protocols/keyspace/vector.ts'
 import { nextRandom, seedRandom, toFraction } from '../../../protocols/raft/seeded-random.ts'
 import { checkConvergence } from '../../../verification/checks/convergence.ts'

@@ -8,9 +8,9 @@ import {
   type MesiCacheState,
   type MesiCacheView,
 } from '../../../protocols/mesi/cache.ts'
-import type { CacheEvent, DirectoryEvent, MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory, type MesiDirectoryState } from '../../../protocols/mesi/directory.ts'
 import { findIncoherence } from '../../../protocols/mesi/invariants.ts'
+import type { CacheEvent, DirectoryEvent, MesiMessage } from '../../../protocols/mesi/types.ts'
 import type { Action, Exploration } from '../../simulator/exploration/explore.ts'
 
 export type Member = MesiCache<string> | MesiDirectory<string>

@@ -3,8 +3,8 @@
  */
 import { decode, encode } from '../../../protocol-hosts/paxos/codec.ts'
 import type { PaxosHostOptions } from '../../../protocol-hosts/paxos/types.ts'
-import type { PaxosInput } from '../../../protocols/paxos/contract.ts'
 import { step, take } from '../../../protocols/paxos/paxos.ts'
+import type { PaxosInput } from '../../../protocols/paxos/types.ts'
 import type { PaxosTrial } from './paxos.sim.ts'
 import { type PlantedBug, plantedBugs } from './protocol/planted-bugs.sim.ts'
 

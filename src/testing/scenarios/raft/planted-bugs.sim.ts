@@ -4,7 +4,7 @@
  */
 import { raftStorage } from '../../../protocol-hosts/raft/storage/storage.ts'
 import type { RaftStorage } from '../../../protocol-hosts/raft/storage/types.ts'
-import type { RaftOutputs, RaftWrite } from '../../../protocols/raft/contract.ts'
+import type { RaftOutputs, RaftWrite } from '../../../protocols/raft/types.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'

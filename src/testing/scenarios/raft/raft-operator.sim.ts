@@ -3,8 +3,8 @@
  * happens to lead. He knows which disks are lost, and never removes so many that the rest cannot decide.
  */
 import { isHoldfastError } from '../../../errors.ts'
-import type { ConfigurationChange } from '../../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
+import type { ConfigurationChange } from '../../../protocols/raft/types.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { RunningMember, Trial } from './raft-contract.sim.ts'
 

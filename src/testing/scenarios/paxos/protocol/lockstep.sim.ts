@@ -3,15 +3,15 @@
  * otherwise. For rules that need no misfortune, or exactly one.
  */
 import type { NodeId } from '../../../../protocols/paxos/ballot.ts'
+import { applyRecord, newMember } from '../../../../protocols/paxos/durable.ts'
+import type { Message } from '../../../../protocols/paxos/message.ts'
+import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/paxos.ts'
 import type {
   DurableState,
   Genesis,
   PaxosInput,
   PaxosOutputs,
-} from '../../../../protocols/paxos/contract.ts'
-import { applyRecord, newMember } from '../../../../protocols/paxos/durable.ts'
-import type { Message } from '../../../../protocols/paxos/message.ts'
-import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/paxos.ts'
+} from '../../../../protocols/paxos/types.ts'
 
 export interface Lockstep {
   readonly messages: Message[]

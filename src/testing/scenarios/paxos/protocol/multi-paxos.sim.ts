@@ -10,12 +10,12 @@
  * somebody's command or nothing at all.
  */
 import type { NodeId } from '../../../../protocols/paxos/ballot.ts'
-import type { DurableState } from '../../../../protocols/paxos/contract.ts'
 import { applyRecord, newMember } from '../../../../protocols/paxos/durable.ts'
 import type { Value } from '../../../../protocols/paxos/entry.ts'
 import type { Message } from '../../../../protocols/paxos/message.ts'
 import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/paxos.ts'
 import { quorums } from '../../../../protocols/paxos/quorum.ts'
+import type { DurableState } from '../../../../protocols/paxos/types.ts'
 import type { Action, Exploration } from '../../../simulator/exploration/explore.ts'
 import type { PlantedBug } from './planted-bugs.sim.ts'
 

@@ -6,15 +6,11 @@
  * were lost. `single-decree.test.ts` has it, where proposers have no such memory.
  */
 import type { NodeId } from '../../../../protocols/paxos/ballot.ts'
-import type {
-  DurableRecord,
-  PaxosInput,
-  PaxosOutputs,
-} from '../../../../protocols/paxos/contract.ts'
 import type { Message } from '../../../../protocols/paxos/message.ts'
 import { type PaxosState, step, take } from '../../../../protocols/paxos/paxos.ts'
 import type { Quorums } from '../../../../protocols/paxos/quorum.ts'
 import { record } from '../../../../protocols/paxos/state.ts'
+import type { DurableRecord, PaxosInput, PaxosOutputs } from '../../../../protocols/paxos/types.ts'
 
 export interface PlantedBug {
   readonly protocol?: Protocol

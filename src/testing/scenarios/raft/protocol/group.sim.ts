@@ -3,12 +3,7 @@
  * that lie about until somebody delivers them, late, twice, in any order or never. Nothing here waits; the
  * test says what happens next. One event touches one member, and the judges look at that one.
  */
-import type {
-  RaftInput,
-  RaftOutputs,
-  RaftWrite,
-  RestoredState,
-} from '../../../../protocols/raft/contract.ts'
+
 import { type RaftInvariants, raftInvariants } from '../../../../protocols/raft/invariants.ts'
 import type {
   Configuration,
@@ -25,6 +20,12 @@ import {
   step,
   take,
 } from '../../../../protocols/raft/raft.ts'
+import type {
+  RaftInput,
+  RaftOutputs,
+  RaftWrite,
+  RestoredState,
+} from '../../../../protocols/raft/types.ts'
 
 /** The machine on trial; a planted bug is another one. */
 export interface Core {

@@ -4,7 +4,6 @@
  * between; nothing of this is within a user's reach.
  */
 
-import type { RaftOutputs } from '../../../../protocols/raft/contract.ts'
 import { advanceCommit } from '../../../../protocols/raft/leader/commit.ts'
 import { settleChange } from '../../../../protocols/raft/leader/membership.ts'
 import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
@@ -12,6 +11,7 @@ import type { Configuration } from '../../../../protocols/raft/log/entry.ts'
 import { cutFrom, entryAt, lastIndexOf, termAt } from '../../../../protocols/raft/log/log.ts'
 import { quorumValue } from '../../../../protocols/raft/quorum.ts'
 import type { PlacedConfiguration, RaftState } from '../../../../protocols/raft/state.ts'
+import type { RaftOutputs } from '../../../../protocols/raft/types.ts'
 import { type Core, soundCore } from './group.sim.ts'
 import type { Weights } from './schedule.sim.ts'
 

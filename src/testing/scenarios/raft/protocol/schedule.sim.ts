@@ -4,11 +4,11 @@
  * happen and nothing may break; then all is healed, and the group must agree again.
  */
 
-import type { ConfigurationChange } from '../../../../protocols/raft/contract.ts'
 import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
 import type { MemberId } from '../../../../protocols/raft/log/entry.ts'
 import { membersOf } from '../../../../protocols/raft/quorum.ts'
 import { nextRandom, seedRandom, toFraction } from '../../../../protocols/raft/seeded-random.ts'
+import type { ConfigurationChange } from '../../../../protocols/raft/types.ts'
 import { Broken, type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 
 export interface ScheduleOptions {

@@ -6,12 +6,13 @@
  * Time is left out: whoever may stand can do so at once, asks nobody first, and nobody is sticky. That is
  * more than a real group allows, so what holds here holds there.
  */
-import type { RaftInput } from '../../../../protocols/raft/contract.ts'
+
 import type { Entry, MemberId } from '../../../../protocols/raft/log/entry.ts'
 import { lastIndexOf, termAt } from '../../../../protocols/raft/log/log.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import { emptyOutbox } from '../../../../protocols/raft/outbox.ts'
 import type { RaftState } from '../../../../protocols/raft/state.ts'
+import type { RaftInput } from '../../../../protocols/raft/types.ts'
 import { type Core, configurationOf, soundCore } from './group.sim.ts'
 
 export interface Scope {

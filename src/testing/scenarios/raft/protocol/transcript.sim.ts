@@ -6,10 +6,10 @@
  * else does one thing. Times do not pass by themselves.
  */
 
-import type { RaftInput, RaftOutputs } from '../../../../protocols/raft/contract.ts'
 import { activeConfiguration } from '../../../../protocols/raft/log/configurations.ts'
 import type { Entry, MemberId } from '../../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
+import type { RaftInput, RaftOutputs } from '../../../../protocols/raft/types.ts'
 import { type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 
 interface Stage {
