@@ -8,7 +8,7 @@
 import type { RandomSource } from './random.ts'
 
 export interface Backoff {
-  /** The first delay, before jitter. 1 to 3_600_000. */
+  /** The first delay, before jitter. 1 to 3_600_000; for jobs, up to 100 years. */
   readonly baseMs: number
   /** The longest delay, unless the server asks for more. `baseMs` to 86_400_000. */
   readonly capMs: number

@@ -11,37 +11,10 @@ import type {
 } from '../ports/work-store.ts'
 import { followHints } from './link/hints.ts'
 import type { Link } from './link/link.ts'
-import type { LinkService } from './link/link-server.ts'
 
 export interface ServedDelivery extends Omit<Delivery, 'validUntilMs'> {
   /** Until its end by the server's clock. */
   readonly validForMs: number
-}
-
-/** What a model of a work store does on the server's side. */
-export interface ServedWork extends Omit<WorkStore, 'capabilities' | 'claim'> {
-  claim(
-    queue: string,
-    request: Parameters<WorkStore['claim']>[1],
-  ): Promise<readonly ServedDelivery[]>
-}
-
-export function workService(work: ServedWork): LinkService {
-  return {
-    calls: {
-      'work.declare': work.declare,
-      'work.publish': work.publish,
-      'work.claim': work.claim,
-      'work.settle': work.settle,
-      'work.extend': work.extend,
-      'work.stats': work.stats,
-      'work.deadLetters': work.deadLetters,
-      'work.redrive': work.redrive,
-    },
-    sources: {
-      'work.watch': ({ news }, queue: string) => work.watch(queue, () => news(0)),
-    },
-  }
 }
 
 export function remoteWork(

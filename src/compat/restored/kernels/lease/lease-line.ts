@@ -86,11 +86,6 @@ export function joinLine(
   }
 }
 
-/** How many calls of this process wait now; for tests and gauges. */
-export function waitersNow(runtime: Runtime): number {
-  return halls.get(runtime)?.waiting ?? 0
-}
-
 function ownLine(store: LeaseStore, name: string, attemptId: string, waiter: Waiter): Line {
   return { waiters: new Set(), stop: store.watch(name, () => tell(waiter), attemptId) }
 }
