@@ -117,8 +117,8 @@ export function natsQueues(
         client,
         streams,
         context,
-        managed,
-        external,
+        own: managed,
+        theirs: external,
         options,
         receiver,
       })

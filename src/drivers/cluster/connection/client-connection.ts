@@ -46,7 +46,7 @@ interface PendingRequest {
   resolve(value: unknown): void
   fail(error: Error): void
   news(value: unknown): void
-  readonly isSubscription: boolean
+  readonly follows: boolean
 }
 
 interface Connection {
@@ -74,7 +74,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
     connection.stream.destroy()
     for (const pending of [...connection.pending.values()]) {
       pending.fail(
-        pending.isSubscription
+        pending.follows
           ? new UnavailableError(reason)
           : new OutcomeUnknownError(`no answer: ${reason}`),
       )
@@ -148,7 +148,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
     return new Promise<Answer>((resolve, reject) => {
       let timer: Timer | undefined
       const pending: PendingRequest = {
-        isSubscription: false,
+        follows: false,
         resolve(value) {
           timer?.cancel()
           resolve(value as Answer)
@@ -168,9 +168,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
 
   /** Keeps pinging while the connection has subscribers. */
   function ping(connection: Connection): void {
-    const hasSubscribers = [...connection.pending.values()].some(
-      (pending) => pending.isSubscription,
-    )
+    const hasSubscribers = [...connection.pending.values()].some((pending) => pending.follows)
     connection.pinging = hasSubscribers && !connection.broken
     if (!connection.pinging) return
     const next = (): void => ping(connection)
@@ -195,7 +193,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
       const begin = (connection: Connection): void => {
         if (subscription.stopped) return
         const pending: PendingRequest = {
-          isSubscription: true,
+          follows: true,
           resolve() {},
           fail: over,
           news: (news) => subscription.stopped || subscriber.news(news),

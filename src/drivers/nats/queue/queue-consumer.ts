@@ -22,8 +22,8 @@ export interface QueueConsumerOptions {
   readonly client: NatsClient
   readonly streams: NatsStreams
   readonly context: DriverContext
-  readonly managed: QueueStreams
-  readonly external: Destination | undefined
+  readonly own: QueueStreams
+  readonly theirs: Destination | undefined
   readonly options: ReceiveOptions
   readonly receiver: Receiver
 }
@@ -46,7 +46,7 @@ const isLastDelivery = ({ deliveries, source }: PulledMessage): boolean =>
   deliveries >= source.deliveriesMax
 
 export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer {
-  const { client, streams, managed, external, options, receiver } = params
+  const { client, streams, own: managed, theirs: external, options, receiver } = params
   const { runtime, observer } = params.context
   const { clock, timers } = runtime
   const stream = external?.stream ?? managed.ready

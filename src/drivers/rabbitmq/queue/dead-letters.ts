@@ -99,7 +99,7 @@ export function createDeadLetters(broker: Broker, queue: OpenedQueue): DeadLette
       if (ids?.has(message.id) === false || (await queue.depth.isFull())) return false
       const stored = await publishToRoute(broker, ready, redrivenCopy(received, clock.wallMs()))
       if (stored === 'full') return false
-      await stored.durable
+      await stored.lasting
       moved += 1
       return true
     }).catch((cause: unknown) => {

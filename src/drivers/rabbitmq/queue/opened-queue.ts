@@ -142,8 +142,8 @@ export function openQueue(broker: Broker, params: OpenQueueOptions): OpenedQueue
         return 'full'
       }
       sending.recovered()
-      if (stepMs !== undefined) await Promise.all([stored.durable, recordStep(route, stepMs)])
-      else if (stored.durable !== undefined) await stored.durable
+      if (stepMs !== undefined) await Promise.all([stored.lasting, recordStep(route, stepMs)])
+      else if (stored.lasting !== undefined) await stored.lasting
       return 'stored'
     },
     async move(move) {

@@ -15,7 +15,7 @@ import type { Route } from './topology.ts'
 
 export interface StoredMessage {
   /** Resolves when the message would survive a server crash. It is absent if that is already so. */
-  readonly durable?: Promise<void>
+  readonly lasting?: Promise<void>
 }
 
 const stored: StoredMessage = {}
@@ -45,14 +45,14 @@ export async function publishToRoute(
   if (retried === 'rejected') return classifyRejection(broker, route)
   if (retried === 'missing')
     throw new UnavailableError(`another client is deleting the queue "${queue}" in RabbitMQ`)
-  const durable = commands.whenDurable(queue).then(async () => {
+  const lasting = commands.whenDurable(queue).then(async () => {
     // If it cannot be opened, the old connection is gone as well.
     if ((await publisher.connection.get().catch(() => undefined)) === connection) return
     throw new OutcomeUnknownError(
       `RabbitMQ disconnected while the queue "${queue}" was being created`,
     )
   })
-  return { durable }
+  return { lasting }
 }
 
 /** RabbitMQ gives no reason. A queue that still answers has not crashed with the message. */

@@ -113,10 +113,10 @@ export function createSettler(
 
   function acknowledge(
     entry: PendingDelivery,
-    { durable }: StoredMessage,
+    { lasting }: StoredMessage,
   ): Promise<Result> | Result {
-    if (durable === undefined) return sendAck(entry, 'ack')
-    void durable.then(
+    if (lasting === undefined) return sendAck(entry, 'ack')
+    void lasting.then(
       () => sendAck(entry, 'ack'),
       () => sendAck(entry, 'requeue'),
     )
