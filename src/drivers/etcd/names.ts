@@ -1,13 +1,13 @@
 /**
- * Names of keys in etcd, and the number on which tokens, versions and incarnations stand. All of it is a format.
+ * The key layout in etcd, which is a stored format.
  *
- *     holdfast/4:shop:base                       that number
- *     holdfast/4:shop:leases/NAME NUL ATTEMPT    an entry in the line of a name: its share, a blank and the holder
+ *     holdfast/4:shop:base                       the offset of tokens, versions and incarnations
+ *     holdfast/4:shop:leases/NAME NUL ATTEMPT    a holder or waiter: its share, a space and the holder
  *     holdfast/4:shop:sessions/LEASE             a session of the registry: its owner
- *     holdfast/4:shop:registry/KEY               an incarnation, a blank and the value
- *     holdfast/4:shop:records/SPACE NUL KEY      when the record ends, in ms since 1970 (0: never), a blank and the value
- *     holdfast/4:shop:additions/SPACE NUL KEY NUL ID    the same for the answer to an addition
- *     holdfast/4:shop:wakes/SPACE                written to wake those who watch a space
+ *     holdfast/4:shop:registry/KEY               an incarnation, a space and the value
+ *     holdfast/4:shop:records/SPACE NUL KEY      the expiry in ms since 1970 (0: never), a space and the value
+ *     holdfast/4:shop:additions/SPACE NUL KEY NUL ID    the same for the result of an addition
+ *     holdfast/4:shop:wakes/SPACE                written to notify the watchers of a space
  */
 
 import { OutcomeUnknownError } from '../../errors.ts'

@@ -35,7 +35,7 @@ const capabilities: CacheCapabilities = {
 }
 
 export function memcachedCache(
-  { request, serverOf }: Pick<MemcachedServers, 'ask' | 'serverOf'>,
+  { request, serverOf }: Pick<MemcachedServers, 'request' | 'serverOf'>,
   {
     runtime,
     namespace,

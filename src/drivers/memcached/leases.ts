@@ -59,7 +59,7 @@ interface ItemMetadata {
 }
 
 export function memcachedLeases(
-  connection: Pick<MemcachedConnection, 'ask'>,
+  connection: Pick<MemcachedConnection, 'request'>,
   { namespace, runtime }: MemcachedLeasesOptions,
 ): LeaseStore {
   const { clock, random } = runtime

@@ -1,15 +1,15 @@
 /**
- * Paths in ZooKeeper, and the number on which tokens, versions and incarnations stand. All of it is a format; names are
- * written as in URLs. A chroot comes before all of them.
+ * The path layout in ZooKeeper, which is a stored format.
+ * Names are URL-encoded, and all paths are relative to the chroot.
  *
- *     /holdfast/shop/base                              that number
- *     /holdfast/shop/leases/NAME/SHARE.ATTEMPT.NUMBER  an entry in the line of a name: the holder
+ *     /holdfast/shop/base                              the offset of tokens, versions and incarnations
+ *     /holdfast/shop/leases/NAME/SHARE.ATTEMPT.NUMBER  a holder or waiter: the holder
  *     /holdfast/shop/sessions/NUMBER                   a session of the registry: its owner
- *     /holdfast/shop/registry/KEY                      an incarnation, a blank and the value
- *     /holdfast/shop/records/SPACE/KEY                 when the record ends, in ms since 1970 (0: never), a blank, the value
- *     /holdfast/shop/additions/SPACE NUL KEY NUL ID    the same for the answer to an addition
- *     /holdfast/shop/ends/HOUR/NUMBER                  the path of something that has ended by then
- *     /holdfast/shop/wakes/SPACE                       written to wake those who watch a space
+ *     /holdfast/shop/registry/KEY                      an incarnation, a space and the value
+ *     /holdfast/shop/records/SPACE/KEY                 the expiry in ms since 1970 (0: never), a space, the value
+ *     /holdfast/shop/additions/SPACE NUL KEY NUL ID    the same for the result of an addition
+ *     /holdfast/shop/ends/HOUR/NUMBER                  the path of a znode that expires by then
+ *     /holdfast/shop/wakes/SPACE                       written to notify the watchers of a space
  */
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { Clock } from '../../runtime/clock.ts'

@@ -32,7 +32,7 @@ export const belowChroot = (chroot: string, path: string): string =>
   chroot !== '' && path === '/' ? chroot : chroot + path
 
 export function sessionChanges(
-  session: Pick<ZookeeperSession, 'ask'>,
+  session: Pick<ZookeeperSession, 'request'>,
   chroot: string,
   isLoggedIn: boolean,
 ): Changes {
