@@ -37,7 +37,7 @@ export function createSingleFlight<Result>(stopped: AbortSignal): SingleFlight<R
     const controller = new AbortController()
     running.add(controller)
     const result = work(controller.signal).finally(() => running.delete(controller))
-    const flight = { result, unwanted: controller, callers: 0 }
+    const flight = { result, controller, callers: 0 }
     const end = () => joinable.get(key) === flight && joinable.delete(key)
     controller.signal.addEventListener('abort', end)
     result.then(end, end)

@@ -182,9 +182,9 @@ function createProjectionPart<Tx, Event>(
     ttlMs,
     store,
     model,
-    over: stopped,
+    stopped,
     health,
-    moved: progress.notify,
+    onAdvanced: progress.notify,
   }
   const waitForPosition = createPositionWaiter(projector, progress)
   let leases: LeaseHolder | undefined

@@ -113,7 +113,7 @@ export async function moveGroups(
       broadcast,
       page,
       buckets: group.buckets,
-      rest: createThrottle(mover),
+      throttle: createThrottle(mover),
     }
     await moveGroup(mover, copy, group, syncAuxiliary)
   }
@@ -149,8 +149,8 @@ async function moveGroup(
   const startMs = clock.monotonicMs()
   await transition(source, { ...move, from: 'leaving', state: 'frozen', pauseMaxMs })
   try {
-    const paused = { ...copy, rest: createThrottle(mover, startMs + pauseMaxMs) }
-    while (!(await copyChanges(paused))) await paused.rest(true)
+    const paused = { ...copy, throttle: createThrottle(mover, startMs + pauseMaxMs) }
+    while (!(await copyChanges(paused))) await paused.throttle(true)
     await syncAuxiliary(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
     await transition(source, { ...move, from: 'frozen', state: 'left', pauseMaxMs }, leave(copy))
   } catch (error) {
