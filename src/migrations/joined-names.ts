@@ -1,6 +1,6 @@
 /**
- * The names of the schemas that join a user's database. Apart from the catalogue, so that the command line's help does
- * not load every feature.
+ * The names of the schemas that join a user's database. They are kept apart from the catalogue, so that the command line's
+ * help does not load every feature.
  */
 export const joinedNames = [
   'fence',

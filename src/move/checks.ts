@@ -1,5 +1,5 @@
 /**
- * The refusals of a move, and what it skips. They only read.
+ * The read-only checks that can reject a move, and that find what it skips.
  */
 import { ConfigurationError, LimitExceededError, StoreBusyError } from '../errors.ts'
 import type { TransferItem } from '../ports/transfer/collection.ts'
@@ -141,7 +141,7 @@ export async function requireOwnNames({ namespace, source, target, kinds }: Stor
   }
 }
 
-/** The queues and topics that `namesOf` skips in the source. */
+/** Finds the queues and topics that `listNames` skips in the source. */
 export async function foreignLeftovers({
   namespace,
   source,
@@ -207,14 +207,14 @@ export async function requireValuesFit(
 }
 
 const pollMs = 250
-/** For the connections of a process that has just ended. */
+/** The time allowed for the connections of a process that has just exited to close. */
 const closingMs = 1_500
 /** Two readings of an expiry on Redis can differ a little. */
 const jitterMs = 50
 
 /**
- * A running process renews what it holds, and a crashed one does not. So this waits until that has expired, for at most `watchMs`.
- * @param earlier what an earlier call returned. It does not wait for that again.
+ * A running process renews its leases and a crashed one does not, so this waits up to `watchMs` for them to expire.
+ * @param earlier the result of an earlier call, which is not waited for again.
  * @returns what crashed processes have left.
  * @throws {StoreBusyError}
  */

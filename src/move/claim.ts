@@ -1,6 +1,6 @@
 /**
- * Keeps a second process out of a move. The one that works on it rewrites the target's mark twice a second, always by
- * compare-and-set. Another takes over only after the mark has stayed the same for a while, and the first then fails at its next write.
+ * Keeps a second process out of a move. The active process rewrites the target's mark twice a second by compare-and-set.
+ * Another takes over only after the mark has stayed unchanged for a while, and the first then fails at its next write.
  */
 import { StoreBusyError } from '../errors.ts'
 import { parseMark } from '../ports/transfer/move-mark.ts'
@@ -30,7 +30,7 @@ export async function idleMark(
 }
 
 export interface Claim {
-  /** The last that was stored. */
+  /** Returns the mark that was stored last. */
   mark(): TargetMark
   /** @throws {StoreBusyError} another process has taken over. After any failure, all later calls fail too. */
   update(change: (mark: TargetMark) => TargetMark): Promise<void>
@@ -40,7 +40,10 @@ export interface Claim {
   release(): Promise<void>
 }
 
-/** The first `update` takes the claim. @param text what `idleMark` returned. */
+/**
+ * The first `update` acquires the claim.
+ * @param text the result of `waitForIdleMark`.
+ */
 export function claimOf(
   { clock, timers, random }: Runtime,
   target: Store,
@@ -86,7 +89,7 @@ export function claimOf(
     async release() {
       isReleased = true
       timer.cancel()
-      // If this fails, the next process waits for the silence.
+      // If this fails, the next process waits for `silenceMs`.
       await (writes === 0 ? last : update((mark) => mark)).catch(() => {})
     },
   }

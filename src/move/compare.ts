@@ -18,7 +18,7 @@ export interface KindSummary {
 
 export interface Comparison {
   readonly summaries: readonly KindSummary[]
-  /** The first, if the sides differ. */
+  /** The first difference, if the sides differ. */
   readonly difference?: string | undefined
 }
 
@@ -29,7 +29,7 @@ interface Sum {
 
 /** Items that expire later share one sum, which bounds the memory. No name takes so long to read. */
 const horizonMs = 86_400_000
-/** Two such digests add up exactly. */
+/** Small enough that two digests add up without rounding. */
 const modulus = 2 ** 48
 
 export async function compareAll(

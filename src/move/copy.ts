@@ -11,7 +11,7 @@ export interface CopyOptions {
   readonly from: Position | undefined
   /** Subtracted from the versions of records, because nodes add it again. */
   readonly gap: bigint
-  /** Comes before each write. */
+  /** Confirms the claim before each write. */
   confirm(): Promise<void>
   save(position: Position): Promise<void>
   copied(kind: CollectionKind, name: string, count: number): void
@@ -54,7 +54,10 @@ function lowered(item: TransferItem, gap: bigint): RecordItem {
   return { ...record, local: { version: String(version > 0n ? version : 1n) } }
 }
 
-/** It has no checkpoint: a crash repeats all of it. @returns when the last of them expires, or 0. */
+/**
+ * Copies the remembered ids of additions. There is no checkpoint, so a crash repeats all of it.
+ * @returns when the last of them expires, or 0.
+ */
 export async function copyAdditions(
   { source, target }: Stores,
   confirm: CopyOptions['confirm'],

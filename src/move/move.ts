@@ -56,7 +56,7 @@ export interface MoveOptions {
   readonly progress?: ((text: string) => void) | undefined
   /** How long the leases of a process that may have crashed are watched. Default: 15_000. */
   readonly watchMs?: number | undefined
-  /** After so long without a heartbeat, another move counts as crashed. Default: 3_000. */
+  /** Another move counts as crashed after this long without a heartbeat. Default: 3_000. */
   readonly silenceMs?: number | undefined
 }
 
@@ -67,9 +67,9 @@ export interface MoveReport {
   /** What the target had, and `replace` has deleted in this call. */
   readonly replaced: readonly string[]
   readonly leftovers: readonly Leftover[]
-  /** Those that only the source offers. */
+  /** The ports that only the source offers. */
   readonly missingPorts: readonly string[]
-  /** Features that have moved records, and refuse the target's engine. */
+  /** Features whose records were moved, but which do not support the target's engine. */
   readonly unsupported: readonly string[]
   /** The target's clock minus the source's. */
   readonly skewMs: number
@@ -82,10 +82,10 @@ interface Move extends Stores {
   progress(text: string): void
 }
 
-/** A target whose clock is behind by less is waited for, so that its numbers need no offset. */
+/** If the target's clock is behind by at most this, the move waits for it, so that versions and fencing tokens need no offset. */
 const waitMsMax = 2_000n
 
-/** @throws {OutcomeUnknownError} it has begun, and is unfinished. Any other error is a refusal, after which no data has changed. */
+/** @throws {OutcomeUnknownError} if the move has started and is unfinished. After any other error, no data has changed. */
 export async function moveNamespace(options: MoveOptions): Promise<MoveReport> {
   const source = await openStore('the source', options.from, options)
   try {
@@ -256,7 +256,7 @@ async function markSource(move: Move, state: 'leaving' | 'left'): Promise<void> 
   throw new ConfigurationError(`${source.title} was unlocked during the move`)
 }
 
-/** No node starts on the source any more, so its numbers are final. */
+/** No node can start on the source any more, so its versions and fencing tokens are final. */
 async function markTarget(move: Move, claim: Claim): Promise<void> {
   const { source, target, options } = move
   const sourceMark = parseMark(await source.readMark())

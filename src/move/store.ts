@@ -13,7 +13,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 
 export interface StoreAddress {
   readonly driver: Driver<never>
-  /** For messages and marks, so it must have no credentials. */
+  /** The location as it appears in messages and marks, so it must contain no credentials. */
   readonly place: string
 }
 
@@ -30,14 +30,14 @@ export interface TargetMark extends MoveMark {
 export interface Run {
   readonly id: string
   readonly ports: readonly MovablePort[]
-  /** Changes with every write of a process that works on the move. Absent: none does. */
+  /** Changes with every write of the process that works on the move. Absent if no process does. */
   readonly heartbeat?: string | undefined
   /** Absent until both sides are marked. */
   readonly checkpoint?: Checkpoint | undefined
 }
 
 export interface Checkpoint {
-  /** The highest number of the source, and how much of it the ports' offsets make up for. */
+  /** The source's highest version or fencing token, and how much of it the ports' offsets make up for. */
   readonly highest: string
   readonly gap: string
   /** Whether the target's data must be deleted first. */
@@ -49,7 +49,7 @@ export interface Checkpoint {
 export interface Position {
   readonly kind: CollectionKind
   readonly name: string
-  /** Of the next page. Absent: the name is complete. */
+  /** The cursor of the next page. Absent if the name is complete. */
   readonly after?: string | undefined
   readonly state?: string | undefined
 }
@@ -103,7 +103,7 @@ export async function foreignAmong(
   return names.filter((name) => isForeign?.(kind, name))
 }
 
-/** Sorted, which is the order of copying. */
+/** Returns the names sorted, which is the order of copying. */
 export async function namesOf(store: Store, kind: CollectionKind): Promise<readonly string[]> {
   const names = new Set(await collectionOf(store, kind).names())
   for (const name of await foreignAmong(store, kind, [...names])) names.delete(name)

@@ -17,7 +17,7 @@ export interface ClientAddressOptions {
 
 /** What a framework knows of the other side. */
 export interface Peer {
-  /** Of the connection. Absent on a Unix socket, and once the client has disconnected. */
+  /** The remote address of the connection. Absent on a Unix socket, and once the client has disconnected. */
   readonly address: string | undefined
   /** What the framework has derived from its own proxy setting. It may include a port. */
   readonly trusted?: string | undefined

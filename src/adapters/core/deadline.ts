@@ -1,6 +1,6 @@
 /**
- * Request deadline: aborts the handler's signal when the client has gone or the time is over, and answers 504.
- * A response that has begun in time, such as a download, may take as long as it needs.
+ * The request deadline aborts the handler's signal when the client disconnects or the time runs out, and responds with 504. A
+ * response that has started in time, such as a download, may take as long as it needs.
  */
 
 import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
@@ -35,7 +35,7 @@ export function deadlineStep(options: DeadlineOptions): Step {
       return handled
     }
     exchange.answer(jsonReply(problemOf(late)))
-    // The answer leaves first: in Hono an error of the aborted handler would replace it.
+    // Send the response first, because in Hono an error from the aborted handler would replace it.
     setImmediate(() => over.abort(late))
   }
 }

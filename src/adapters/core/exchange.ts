@@ -1,16 +1,16 @@
 /**
- * The HTTP exchange as middleware sees it, in any framework. Each rule is written once, as a step over this
- * contract, and each adapter translates its framework into it.
+ * The HTTP exchange as middleware sees it in any framework. Each middleware is written once, as a step over this interface,
+ * and each adapter implements the interface for its framework.
  */
 import type { Problem } from '../../services/http/problem.ts'
 import type { Peer } from './client-address.ts'
 import type { RequestSession } from './request-session.ts'
 
-/** Calls `proceed` or `answer`, or both. It throws only before either. */
+/** A step calls `proceed`, `respond` or both. It may throw only before it calls either. */
 export type Step<Request = unknown> = (exchange: Exchange<Request>) => Promise<void>
 
 export interface Exchange<Request = unknown> {
-  /** The framework's own, for the functions of the user. */
+  /** The framework's own request, which is passed to the user's callbacks. */
   readonly request: Request
   readonly method: string
   /** Path and query. */
@@ -21,21 +21,21 @@ export interface Exchange<Request = unknown> {
   header(name: string): string | undefined
   /** The connection, and the user that the application's authentication has left on the request. */
   sender(): { readonly peer: Peer; readonly user: unknown }
-  /** Equal for equal bodies. The handler can still read the body. */
+  /** Returns bytes that are equal for equal bodies. The handler can still read the body. */
   body(): Promise<Uint8Array | 'too-large' | 'not-parsed'>
-  /** Adds to the response, also to that of an error. */
+  /** Sets a header on the response, even if that is an error response. */
   setHeader(name: string, value: string): void
   /** Adds a `Set-Cookie` line in place of an earlier one of its name, and forbids caching. No handler can undo either. */
   setCookie(line: string): void
-  /** The client has gone before the response was complete. */
+  /** Calls the listener if the client disconnects before the response is complete. */
   onGone(listener: () => void): void
-  /** Runs the handler. Resolves when it has answered or the client has gone. */
+  /** Runs the handler. Resolves when it has responded or the client has disconnected. */
   proceed(): Promise<void>
-  /** Runs the handler and holds its response back, even if the client goes. `answer` must follow. */
+  /** Runs the handler and buffers its response, even if the client disconnects. `respond` must follow. */
   capture(): Promise<Reply | 'too-large'>
-  /** Answers in place of the handler, whose later response is dropped. */
+  /** Responds instead of the handler, whose later response is dropped. */
   answer(reply: Reply): void
-  /** The handler has begun to send its response. */
+  /** Returns whether the handler has started to send its response. */
   hasBegun(): boolean
 }
 
@@ -64,7 +64,7 @@ export interface ExchangeState extends Partial<RequestValues> {
 
 export const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/** Runs a step, and notes its error: that one is known to come before the handler. */
+/** Runs a step and records its error, which is known to have happened before the handler ran. */
 export async function runStep<Request>(
   step: Step<Request>,
   exchange: Exchange<Request>,
@@ -84,7 +84,7 @@ export interface Reply {
   readonly body: Uint8Array
 }
 
-/** Of a request that is compared, and of a response that is held back. */
+/** The size limit of a request body that is compared, and of a response that is buffered. */
 export const bodyBytesMax: number = 8 * 1_048_576
 
 export function jsonReply(reply: Omit<Problem, 'body'> & { readonly body: object }): Reply {
@@ -96,7 +96,7 @@ export function addSignal(state: ExchangeState, signal: AbortSignal): void {
   state.signal = state.signal === undefined ? signal : AbortSignal.any([state.signal, signal])
 }
 
-/** The work goes on after the time is over. */
+/** A timeout does not cancel the work. */
 export async function within<Value>(
   timeoutMs: number,
   work: Promise<Value>,
@@ -108,7 +108,7 @@ export async function within<Value>(
   return Promise.race([work, timeout]).finally(() => clearTimeout(timer))
 }
 
-/** They describe one body, so they go when another takes its place. */
+/** These headers describe one body, so they are removed when the body is replaced. */
 export const representationHeaders: readonly string[] = [
   'content-disposition',
   'content-encoding',

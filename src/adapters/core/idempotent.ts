@@ -1,9 +1,8 @@
 /**
- * The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the response is stored before it is
- * sent, and a repeat gets its status, headers and body without the handler.
+ * Implements the `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header). The response is stored before it is
+ * sent, and a retry gets the same status, headers and body without running the handler.
  *
- * Not promised: that the handler runs once. After a server error or the death of its process it runs again, with
- * the same `requestId`.
+ * After a server error or a crash, the handler runs again with the same `requestId`.
  */
 
 import { OutcomeUnknownError } from '../../errors.ts'
@@ -51,7 +50,7 @@ export interface IdempotentOptions<Request> {
   readonly holdMaxMs?: number
 }
 
-/** A format: the body is in base64. */
+/** The stored format of a response, with the body in Base64. */
 type StoredReply = Omit<Reply, 'body'> & { readonly body: string }
 
 type Attempt = Pick<IdempotentAttempt, 'signal' | 'attempt'> & { readonly requestId?: string }
@@ -71,7 +70,7 @@ const names = optionNames<IdempotentOptions<unknown>>(
 /** Like server errors, these say nothing final about the request. */
 const transientStatuses = new Set([401, 403, 408, 425, 429])
 const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
-/** What an idempotency keeps of a response. */
+/** The longest response that an idempotency stores. */
 const storedLengthMax = 65_536
 
 const invalid = (status: number, code: string, detail: string): Reply =>
@@ -156,7 +155,7 @@ async function runOnce(
     const marked = { ...headers, 'idempotent-replayed': 'true' }
     return { status, headers: marked, body: Buffer.from(body, 'base64') }
   } catch (error) {
-    // Once the handler has run, the store's `not-applied` would be a lie about the request.
+    // Once the handler has run, the store's `not-applied` would misdescribe the request.
     if (own !== undefined) return own
     if (!isReused(error)) throw error
     return invalid(
@@ -168,8 +167,8 @@ async function runOnce(
 }
 
 /**
- * 0.2 keeps the keys of all callers without an owner under one id. A request takes that id too, unless another caller has
- * it, so that its retry is recognised by either release.
+ * Release 0.2 stores the keys of all callers without an owner under one id. A request also claims that id, unless another
+ * caller has it, so that either release recognises its retry.
  */
 function alsoShared(run: Run, sharedId: string): Run {
   return async (id, work) => {

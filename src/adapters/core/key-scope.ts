@@ -30,7 +30,7 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   }
   const scope = Object.entries(scopes).find(([, value]) => value !== undefined) ?? []
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
-  // The scope is in it, because the request also takes the id that 0.2 gives to all callers.
+  // The proof includes the scope, because the request also claims the id that release 0.2 gives to all callers.
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
   return { id: storedId(undefined, key, ...scope), proof }
 }

@@ -33,7 +33,7 @@ export interface WrappedResponse {
 
 export type NodeResponse = ServerResponse | WrappedResponse
 
-/** @returns whether the handler is to run. If not, the step has answered. */
+/** Resolves with whether the handler should run. If not, the step has responded. */
 export function passes<Request extends NodeRequest>(
   step: Step<Request>,
   request: Request,

@@ -69,7 +69,7 @@ export function isHttpError(error: unknown): boolean {
   return !isHoldfastError(error) && ownStatus(error) !== undefined
 }
 
-/** In the order in which Express reads them. */
+/** Checks the fields in the same order as Express. */
 function ownStatus(error: unknown): number | undefined {
   return [fieldOf(error, 'status'), fieldOf(error, 'statusCode')].find(
     (status): status is number =>

@@ -7,7 +7,7 @@ import { bodyBytesMax, type Exchange } from './exchange.ts'
 
 interface BodyRequest extends Pick<IncomingMessage, 'headers'> {
   readonly body?: unknown
-  /** Fastify's. */
+  /** The underlying request in Fastify. */
   readonly raw?: unknown
 }
 
@@ -35,7 +35,7 @@ function isUnread(raw: unknown): raw is IncomingMessage {
   )
 }
 
-/** Reads to the last byte and puts all back in the same turn, so the stream does not end. */
+/** Reads the whole body and pushes it back in the same tick, so that the stream does not end. */
 function peek(stream: IncomingMessage): Promise<Uint8Array | 'too-large'> {
   const chunks: Buffer[] = []
   let sizeBytes = 0

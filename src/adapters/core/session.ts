@@ -47,7 +47,7 @@ const names = optionNames<SessionCookieOptions>(
   { name: 'cookie', cookieName: 'cookie' },
 )
 
-/** @param isChecked the caller has checked the names of the options, among which are its own. */
+/** @param isChecked whether the caller has already checked the option names, which include its own. */
 export function sessionStep<Data>(
   sessions: Sessions<Data>,
   options?: SessionCookieOptions,

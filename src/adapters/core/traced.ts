@@ -1,6 +1,6 @@
 /**
- * The server span of a request over `node:http`. It is no step: the handler must be called from within the span, or it
- * would not inherit its context.
+ * The server span of a request over `node:http`. It cannot be a step, because the handler must be called inside the span to
+ * inherit its context.
  */
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { requireNode } from '../../ports/arguments.ts'
@@ -9,9 +9,9 @@ import { closed, type NodeRequest, type NodeResponse } from './node-exchange.ts'
 
 interface RoutedRequest extends NodeRequest {
   readonly protocol?: string
-  /** Express's: the pattern within its router. The path at which that is mounted may hold ids, so it is left out. */
+  /** The route pattern within an Express router. The mount path may contain ids, so it is left out. */
   readonly route?: { readonly path: unknown }
-  /** Fastify's. */
+  /** The route pattern in Fastify. */
   readonly routeOptions?: { readonly url?: string | undefined }
 }
 

@@ -41,7 +41,7 @@ export async function replaceError(context: Context): Promise<void> {
   replace(context, errorReply(context.error, states.get(context) ?? {}, request))
 }
 
-/** Only for an error that may be about it, and only if the handler has read it. */
+/** Reads the body only if the error may be about it and the handler has already read it. */
 async function parsedBody({ req, error }: Context): Promise<unknown> {
   if (!isHoldfastError(error) || error.code !== 'schema-mismatch' || !req.raw.bodyUsed) return
   // A body that is not JSON cannot be the value, and the handler's error is answered in any case.

@@ -7,7 +7,7 @@ import type { Features } from './features.ts'
 
 export interface ApplicationPlan {
   readonly features: Features
-  /** Of all providers. */
+  /** The tokens of all providers. */
   readonly tokens: ReadonlySet<unknown>
   readonly drainMs: number
   readonly runsWorkers: boolean

@@ -9,7 +9,7 @@ import type { ProcessorOptions } from './processor.ts'
 import { getWorkflowToken, tokenOf } from './tokens.ts'
 
 export interface NamedHandler {
-  /** For errors. */
+  /** Describes the handler in error messages. */
   readonly subject: string
   readonly name: string
   readonly options: ProcessorOptions

@@ -19,7 +19,7 @@ const events: readonly EventName[] = [
 ]
 
 /**
- * Makes the method a listener of a job's `on`: it hears the workers of this process, and gets one of `JobEvents`.
+ * Makes the method a listener of a job's `on`. It receives one of `JobEvents` from the workers of this process.
  * @param options `job` is a registered name. It defaults to that of the class's `@Processor`.
  */
 export function OnWorkerEvent(
@@ -43,8 +43,8 @@ export function OnWorkerEvent(
 }
 
 /**
- * Calls the method with each `JobChange` of a job's `watchAll`, one at a time: the progress and the end of its jobs, in whichever
- * process they run. Every replica hears all of them, from its start on.
+ * Calls the method with each `JobChange` of a job's `watchAll`, one at a time. These report the progress and the end of its
+ * jobs, in whichever process they run. Every replica receives all changes from its start on.
  */
 export function OnJobChange(name: string): MethodDecorator {
   requireText('name of the job of OnJobChange', name, 200)

@@ -227,7 +227,7 @@ function middlewareOf(node: HoldfastNode, options: Options): Middleware {
   return traced ? [tracedMiddleware(node), ...middleware] : middleware
 }
 
-/** On the server itself, so that a global prefix does not move the probes. */
+/** Adds the middleware to the server itself, so that a global prefix does not move the probes. */
 function middlewareModule(): DynamicModule {
   class HoldfastMiddleware {
     readonly #host: HttpAdapterHost
@@ -298,7 +298,7 @@ function problemFilter(
   const hasOnlyStatus = (error: unknown): boolean =>
     isHttpError(error) && !(error instanceof HttpException) && !Object(error).statusCode
   Catch(Object.defineProperty(class {}, Symbol.hasInstance, { value: hasOnlyStatus }))(StatusFilter)
-  // NestJS asks the filter that was added first last, and adds those of providers after all factories have run.
+  // NestJS tries filters in reverse order, and adds those of providers after all factories have run.
   if (problems) config.addGlobalFilter(new StatusFilter())
   // A provider cannot be left out once the options are known, so this one then catches a class that nobody throws.
   Catch(problems ? HoldfastError : class {})(ProblemFilter)

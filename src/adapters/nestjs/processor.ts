@@ -43,7 +43,7 @@ export function optionsOf(
   )
 }
 
-/** By the instance of the processor. */
+/** The worker of each processor instance. */
 export const hostedWorkers: WeakMap<object, Running> = processWide(
   'nestjs.workers',
   () => new WeakMap(),
