@@ -20,11 +20,11 @@ const privilegesOn = (table: string): readonly string[] =>
   readOnly.includes(table) ? ['SELECT'] : ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
 
 /** @throws {InvalidArgumentError} the role is not a plain name, or the engine has no roles. */
-export function grantsOf(
+export function grantStatements(
   dialect: Dialect,
   schemas: readonly SqlSchema[],
   role: string,
-  within?: string,
+  schemaName?: string,
 ): readonly string[] {
   if (dialect === 'sqlite') {
     throw new InvalidArgumentError('grant was given; expected none on SQLite, which has no roles')
@@ -35,25 +35,25 @@ export function grantsOf(
     )
   }
   const objects = findCreatedObjects(schemas.flatMap((schema) => schemaStatements(schema, dialect)))
-  const named = (kind: SqlObject['kind']): string[] => [
-    ...new Set(objects.filter((one) => one.kind === kind).map(({ name }) => name)),
+  const namesOfKind = (kind: SqlObject['kind']): string[] => [
+    ...new Set(objects.filter((object) => object.kind === kind).map(({ name }) => name)),
   ]
   const grantee = dialect === 'postgres' ? `"${role}"` : mysqlAccount(role)
-  const onTables = named('table').map(
+  const onTables = namesOfKind('table').map(
     (table) => `GRANT ${privilegesOn(table).join(', ')} ON ${table} TO ${grantee}`,
   )
   const onRoutines = (['function', 'procedure'] as const).flatMap((kind) =>
-    named(kind).map((name) => `GRANT EXECUTE ON ${kind.toUpperCase()} ${name} TO ${grantee}`),
+    namesOfKind(kind).map((name) => `GRANT EXECUTE ON ${kind.toUpperCase()} ${name} TO ${grantee}`),
   )
   const onSequences =
     dialect === 'postgres'
-      ? [postgresUsage(role, within), postgresCheck(role, named('table'), within)]
-      : named('sequence').map((name) => `GRANT SELECT, INSERT ON ${name} TO ${grantee}`)
-  return [...onTables, ...onRoutines, ...onSequences].map((text) => inSchema(text, within))
+      ? [postgresUsage(role, schemaName), postgresCheck(role, namesOfKind('table'), schemaName)]
+      : namesOfKind('sequence').map((name) => `GRANT SELECT, INSERT ON ${name} TO ${grantee}`)
+  return [...onTables, ...onRoutines, ...onSequences].map((text) => inSchema(text, schemaName))
 }
 
-const schemaOf = (within: string | undefined): string =>
-  within === undefined ? 'current_schema()' : `'${within}'`
+const schemaSql = (schemaName: string | undefined): string =>
+  schemaName === undefined ? 'current_schema()' : `'${schemaName}'`
 
 function mysqlAccount(role: string): string {
   const at = role.lastIndexOf('@')
@@ -63,10 +63,10 @@ function mysqlAccount(role: string): string {
 /** Postgres names the sequences of serial columns itself, so they are looked up. */
 const postgresUsage = (
   role: string,
-  within: string | undefined,
+  schemaName: string | undefined,
 ): string => `DO $holdfast$ DECLARE found regclass; BEGIN
-IF NOT has_schema_privilege('${role}', ${schemaOf(within)}, 'USAGE') THEN
-  EXECUTE format('GRANT USAGE ON SCHEMA %I TO %I', ${schemaOf(within)}, '${role}');
+IF NOT has_schema_privilege('${role}', ${schemaSql(schemaName)}, 'USAGE') THEN
+  EXECUTE format('GRANT USAGE ON SCHEMA %I TO %I', ${schemaSql(schemaName)}, '${role}');
 END IF;
 FOR found IN SELECT oid FROM pg_class
   WHERE relkind = 'S' AND starts_with(relname, 'holdfast_') AND pg_table_is_visible(oid)
@@ -79,17 +79,17 @@ END $holdfast$`
 function postgresCheck(
   role: string,
   tables: readonly string[],
-  within: string | undefined,
+  schemaName: string | undefined,
 ): string {
   const wanted = tables.map(
-    (table) => `('${inSchema(table, within)}', '{${privilegesOn(table)}}'::text[])`,
+    (table) => `('${inSchema(table, schemaName)}', '{${privilegesOn(table)}}'::text[])`,
   )
   return `DO $holdfast$ DECLARE missing text; BEGIN
 SELECT privilege || ' on ' || name INTO missing
   FROM (VALUES ${wanted.join(',\n    ') || '(NULL, NULL::text[])'}) AS wanted (name, privileges), unnest(privileges) AS privilege
   WHERE NOT has_table_privilege('${role}', name, privilege);
-IF NOT has_schema_privilege('${role}', ${schemaOf(within)}, 'USAGE') THEN
-  missing := 'USAGE on schema ' || ${schemaOf(within)};
+IF NOT has_schema_privilege('${role}', ${schemaSql(schemaName)}, 'USAGE') THEN
+  missing := 'USAGE on schema ' || ${schemaSql(schemaName)};
 END IF;
 IF missing IS NOT NULL THEN
   RAISE EXCEPTION 'user % may not grant % to %; run this as its owner', current_user, missing, '${role}';

@@ -23,9 +23,9 @@ import { sqlTarget } from '../runtime/migrations/sql-target.ts'
 import { nodeRuntime } from '../runtime/nodejs/index.ts'
 import { requireSchemaName } from '../runtime/text/sql-schema-names.ts'
 import { joinedSchemas, storeSchemas } from './catalogue.ts'
-import { grantsOf } from './grants.ts'
+import { grantStatements } from './grants.ts'
 import { type JoinedTables, joinedNames } from './joined-names.ts'
-import { type ScriptSection, scriptOf, sectionOf } from './script.ts'
+import { buildScript, buildSection, type ScriptSection } from './script.ts'
 
 export interface MigrateOptions {
   /**
@@ -114,22 +114,24 @@ export async function migrationSql(
   options: MigrationSqlOptions = {},
 ): Promise<string> {
   requireMigrateOptions(options)
-  const { delimiter = true, grant, schema: within } = options
+  const { delimiter = true, grant, schema: schemaName } = options
   const script = (dialect: Dialect, sections: ScriptSection[], statements: readonly string[]) => {
     const grants = statements.length === 0 ? [] : [{ title: `privileges of ${grant}`, statements }]
-    return scriptOf(dialect, [...sections, ...grants], delimiter)
+    return buildScript(dialect, [...sections, ...grants], delimiter)
   }
   if (typeof source === 'string') {
     requireOneOf('engine', source, ['postgres', 'mariadb', 'mysql', 'sqlite'])
     const dialect = source === 'mariadb' ? 'mysql' : source
     const stores = source === 'sqlite' ? [] : storeSchemas[source]
-    requireSchemaName(within)
-    if (within !== undefined && dialect !== 'postgres') {
+    requireSchemaName(schemaName)
+    if (schemaName !== undefined && dialect !== 'postgres') {
       throw new InvalidArgumentError(`schema was given; expected none for ${source}`)
     }
-    const { schemas, grants } = chosen(dialect, stores, options, within)
+    const { schemas, grants } = selectSchemas(dialect, stores, options, schemaName)
     const sections = schemas.flatMap((schema) =>
-      migrationNames(schema, dialect).map((name) => sectionOf(schema, dialect, name, within)),
+      migrationNames(schema, dialect).map((name) =>
+        buildSection(schema, dialect, name, schemaName),
+      ),
     )
     return script(dialect, sections, grants)
   }
@@ -142,24 +144,24 @@ export async function migrationSql(
     for (const schema of schemas) {
       const pending = await sqlTarget(context, database, schema).pending()
       sections.push(
-        ...pending.map((name) => sectionOf(schema, database.dialect, name, database.schema)),
+        ...pending.map((name) => buildSection(schema, database.dialect, name, database.schema)),
       )
     }
     return script(database.dialect, sections, grants)
   })
 }
 
-interface Chosen {
+interface SchemaSelection {
   readonly schemas: readonly SqlSchema[]
   readonly grants: readonly string[]
 }
 
-function chosen(
+function selectSchemas(
   dialect: Dialect,
-  ofDriver: readonly SqlSchema[],
+  driverSchemas: readonly SqlSchema[],
   options: MigrateOptions,
-  within: string | undefined,
-): Chosen {
+  schemaName: string | undefined,
+): SchemaSelection {
   const { tables, stores = true, grant } = options
   const isSupported = (name: JoinedTables) =>
     migrationNames(joinedSchemas[name], dialect).length > 0
@@ -168,14 +170,17 @@ function chosen(
     throw new CapabilityMissingError(`the tables "${unsupported}" do not exist for ${dialect}`)
   }
   const names = joinedNames.filter((name) => tables?.includes(name) ?? isSupported(name))
-  const schemas = [...(stores ? ofDriver : []), ...names.map((name) => joinedSchemas[name])]
-  return { schemas, grants: grant === undefined ? [] : grantsOf(dialect, schemas, grant, within) }
+  const schemas = [...(stores ? driverSchemas : []), ...names.map((name) => joinedSchemas[name])]
+  return {
+    schemas,
+    grants: grant === undefined ? [] : grantStatements(dialect, schemas, grant, schemaName),
+  }
 }
 
 interface Store {
   readonly context: MigrationContext
   readonly targets: readonly MigrationTarget[]
-  readonly sql?: Chosen & { readonly database: DatabaseStore }
+  readonly sql?: SchemaSelection & { readonly database: DatabaseStore }
 }
 
 async function withStore<Result>(
@@ -213,7 +218,12 @@ async function withStore<Result>(
       throw new InvalidArgumentError(`grant was given; expected none for ${driver.name}`)
     }
     const sql = {
-      ...chosen(database.dialect, await storesOf(database), options, database.schema),
+      ...selectSchemas(
+        database.dialect,
+        await detectStoreSchemas(database),
+        options,
+        database.schema,
+      ),
       database,
     }
     const targets = sql.schemas.map((schema) => sqlTarget(context, database, schema))
@@ -225,14 +235,14 @@ async function withStore<Result>(
 }
 
 /** A user's own SQLite database has only the tables that join transactions. */
-async function storesOf({ dialect, run }: DatabaseStore): Promise<readonly SqlSchema[]> {
+async function detectStoreSchemas({ dialect, run }: DatabaseStore): Promise<readonly SqlSchema[]> {
   if (dialect === 'postgres') return storeSchemas.postgres
-  const finds = async (text: string) => (await run({ text, values: [] })).rows.length > 0
+  const hasRows = async (text: string) => (await run({ text, values: [] })).rows.length > 0
   if (dialect === 'mysql') {
-    const isMariadb = await finds("SELECT 1 FROM DUAL WHERE version() LIKE '%MariaDB%'")
+    const isMariadb = await hasRows("SELECT 1 FROM DUAL WHERE version() LIKE '%MariaDB%'")
     return isMariadb ? storeSchemas.mariadb : storeSchemas.mysql
   }
-  const isOwn = await finds("SELECT 1 FROM sqlite_master WHERE name = 'holdfast_format'")
+  const isOwn = await hasRows("SELECT 1 FROM sqlite_master WHERE name = 'holdfast_format'")
   return isOwn ? storeSchemas.sqlite : []
 }
 

@@ -13,20 +13,20 @@ export interface ScriptSection {
   readonly statements: readonly string[]
 }
 
-export function sectionOf(
+export function buildSection(
   schema: SqlSchema,
   dialect: Dialect,
   name: string,
-  within?: string,
+  schemaName?: string,
 ): ScriptSection {
-  const statements = qualifyStatements(within, migrationStatements(schema, dialect, name))
+  const statements = qualifyStatements(schemaName, migrationStatements(schema, dialect, name))
   const isOnline = statements.some((text) => text.startsWith('CREATE INDEX CONCURRENTLY'))
   const note = isOnline ? ': run these statements one by one, outside a transaction' : ''
   return { title: `${schema.name}/${name}${note}`, statements }
 }
 
 /** @param delimiter whether to wrap MySQL procedures in `DELIMITER`, which is a command of the client and not SQL. */
-export function scriptOf(
+export function buildScript(
   dialect: Dialect,
   sections: readonly ScriptSection[],
   delimiter: boolean,
@@ -34,11 +34,11 @@ export function scriptOf(
   if (sections.length === 0) return ''
   // A procedure keeps the character set of the session that creates it.
   const session = { title: 'session', statements: ['SET NAMES utf8mb4', mysqlSession] }
-  const ended = (statement: string): string =>
+  const terminate = (statement: string): string =>
     delimiter && dialect === 'mysql' && /^create (or replace )?procedure/i.test(statement)
       ? `DELIMITER $$\n${statement}$$\nDELIMITER ;\n`
       : `${statement};\n`
   return [...(dialect === 'mysql' ? [session] : []), ...sections]
-    .map(({ title, statements }) => `-- ${title}\n${statements.map(ended).join('')}`)
+    .map(({ title, statements }) => `-- ${title}\n${statements.map(terminate).join('')}`)
     .join('\n')
 }

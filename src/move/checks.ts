@@ -10,30 +10,30 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { portsIn } from './plan.ts'
 import {
-  collectionOf,
-  foreignAmong,
+  findForeignNames,
+  getCollection,
   isAdditionSpace,
-  namesOf,
-  pagesOf,
+  listNames,
+  readPages,
   type Store,
 } from './store.ts'
 
 const shownMax = 10
-const listed = (names: readonly string[]): string =>
+const formatList = (names: readonly string[]): string =>
   names.slice(0, shownMax).join(', ') +
   (names.length > shownMax ? ` and ${names.length - shownMax} more` : '')
 
 /** @returns for example `jobs (mail, report)`, for each kind that has data. */
-async function contentsOf(
+async function describeContents(
   store: Store,
   kinds: readonly CollectionKind[],
 ): Promise<ReadonlyMap<CollectionKind, string>> {
-  const found = new Map<CollectionKind, string>()
+  const contents = new Map<CollectionKind, string>()
   for (const kind of kinds) {
-    const names = (await namesOf(store, kind)).filter((name) => !isAdditionSpace(kind, name))
-    if (names.length > 0) found.set(kind, `${kind} (${listed(names)})`)
+    const names = (await listNames(store, kind)).filter((name) => !isAdditionSpace(kind, name))
+    if (names.length > 0) contents.set(kind, `${kind} (${formatList(names)})`)
   }
-  return found
+  return contents
 }
 
 export interface Stores {
@@ -44,12 +44,14 @@ export interface Stores {
 }
 
 export async function requireSourceData({ namespace, source, kinds }: Stores): Promise<void> {
-  if ((await contentsOf(source, kinds)).size > 0) return
+  if ((await describeContents(source, kinds)).size > 0) return
   const all = await source.namespaces()
   if (kinds.length === 0 && all.includes(namespace)) return
-  const others = [...new Set(all)].filter((one) => one !== namespace).sort()
+  const others = [...new Set(all)].filter((name) => name !== namespace).sort()
   const hint =
-    others.length > 0 ? `it has the namespaces ${listed(others)}` : 'check its address and schema'
+    others.length > 0
+      ? `it has the namespaces ${formatList(others)}`
+      : 'check its address and schema'
   const what = kinds.length === 0 ? 'data' : kinds.join(', ').replace(/, (?=\w+$)/, ' or ')
   throw new ConfigurationError(
     `${source.title} has no ${what} of the namespace "${namespace}"; ${hint}`,
@@ -61,10 +63,10 @@ const countedPagesMax = 20
 /** A lower bound of the unfinished jobs, runs and messages, from the first pages of each name. */
 async function countUnfinished(store: Store, kinds: readonly CollectionKind[]): Promise<number> {
   let count = 0
-  for (const kind of kinds.filter((one) => one === 'jobs' || one === 'queues')) {
-    for (const name of await namesOf(store, kind)) {
+  for (const kind of kinds.filter((candidate) => candidate === 'jobs' || candidate === 'queues')) {
+    for (const name of await listNames(store, kind)) {
       let pages = 0
-      for await (const page of pagesOf((after) => collectionOf(store, kind).read(name, after))) {
+      for await (const page of readPages((after) => getCollection(store, kind).read(name, after))) {
         count += page.items.filter(isUnfinished).length
         pages += 1
         if (pages === countedPagesMax) break
@@ -78,15 +80,15 @@ const isUnfinished = (item: TransferItem): boolean =>
   item.type === 'message' || (item.type === 'job' && (item as StoredJobItem).state !== 'ended')
 
 /** @returns the data that `replace` deletes. */
-export async function requireFreeTarget(
+export async function requireEmptyTarget(
   stores: Stores,
   replace: boolean,
 ): Promise<readonly string[]> {
   const { namespace, source, target, kinds } = stores
-  const occupied = await contentsOf(target, kinds)
+  const occupied = await describeContents(target, kinds)
   if (occupied.size === 0 || replace) return [...occupied.values()]
-  const own = [...(await contentsOf(source, kinds)).keys()]
-  const free = own.filter((kind) => !occupied.has(kind))
+  const sourceKinds = [...(await describeContents(source, kinds)).keys()]
+  const free = sourceKinds.filter((kind) => !occupied.has(kind))
   const part =
     free.length > 0 ? ` To move only what it does not have, add --ports ${free.join(',')}.` : ''
   const unfinished = await countUnfinished(target, [...occupied.keys()])
@@ -107,7 +109,7 @@ export async function requireOnlyOldCopy(
 ): Promise<void> {
   const old = [...portsIn(targetMark, 'left'), ...portsIn(targetMark, 'arriving')]
   if (old.length === 0) return
-  const current = await contentsOf(
+  const current = await describeContents(
     target,
     kinds.filter((kind) => !old.includes(kind)),
   )
@@ -122,20 +124,25 @@ const messageKinds = (kinds: readonly CollectionKind[]): readonly CollectionKind
   kinds.filter((kind) => kind === 'queues' || kind === 'logs')
 
 /** SQL servers store the queue `eu:orders` of `shop` as they store `orders` of `shop:eu`. Redis does so for `shop:queue` and `shop:log`. */
-export async function requireOwnNames({ namespace, source, target, kinds }: Stores): Promise<void> {
+export async function requireUnambiguousNames({
+  namespace,
+  source,
+  target,
+  kinds,
+}: Stores): Promise<void> {
   for (const kind of messageKinds(kinds)) {
-    const names = await namesOf(source, kind)
-    const taken = await foreignAmong(target, kind, names)
-    const doubtful = (await namesOf(target, kind)).filter(
+    const names = await listNames(source, kind)
+    const taken = await findForeignNames(target, kind, names)
+    const ambiguous = (await listNames(target, kind)).filter(
       (name) => name.includes(':') && !names.includes(name),
     )
     const canShare = async (): Promise<boolean> =>
       target.foreignTest !== undefined ||
-      (await target.namespaces()).some((one) => one.startsWith(`${namespace}:`))
-    const shared = doubtful.length > 0 && (await canShare()) ? [...taken, ...doubtful] : taken
+      (await target.namespaces()).some((other) => other.startsWith(`${namespace}:`))
+    const shared = ambiguous.length > 0 && (await canShare()) ? [...taken, ...ambiguous] : taken
     if (shared.length === 0) continue
     throw new ConfigurationError(
-      `in ${target.title}, the ${kind} (${listed(shared)}) of "${namespace}" cannot be told from those of another namespace, ` +
+      `in ${target.title}, the ${kind} (${formatList(shared)}) of "${namespace}" cannot be told from those of another namespace, ` +
         `which the move could damage; use another database or schema`,
     )
   }
@@ -147,17 +154,17 @@ export async function foreignLeftovers({
   source,
   kinds,
 }: Stores): Promise<readonly Leftover[]> {
-  const found: Leftover[] = []
+  const leftovers: Leftover[] = []
   for (const kind of messageKinds(kinds)) {
-    const names = await foreignAmong(source, kind, await collectionOf(source, kind).names())
+    const names = await findForeignNames(source, kind, await getCollection(source, kind).names())
     if (names.length === 0) continue
-    found.push({
-      what: `${kind} of other namespaces (${listed(names.map((name) => `${namespace}:${name}`))})`,
+    leftovers.push({
+      what: `${kind} of other namespaces (${formatList(names.map((name) => `${namespace}:${name}`))})`,
       count: names.length,
       consequence: 'they move with those namespaces',
     })
   }
-  return found
+  return leftovers
 }
 
 /** The features that need records which are never forgotten, by their spaces. */
@@ -170,7 +177,7 @@ const needLastingRecords = new Map([
 
 export async function unsupportedFeatures({ target, kinds }: Stores): Promise<readonly string[]> {
   const spaces =
-    target.forgetsRecords && kinds.includes('records') ? await namesOf(target, 'records') : []
+    target.forgetsRecords && kinds.includes('records') ? await listNames(target, 'records') : []
   return spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
 }
 
@@ -188,9 +195,9 @@ export async function requireValuesFit(
   const encoder = new TextEncoder()
   const sizeOf = (text: unknown): number =>
     typeof text === 'string' && text.length * 3 > limitBytes ? encoder.encode(text).length : 0
-  for (const name of await namesOf(source, kind)) {
-    for await (const { items } of pagesOf((after) =>
-      collectionOf(source, kind).read(name, after),
+  for (const name of await listNames(source, kind)) {
+    for await (const { items } of readPages((after) =>
+      getCollection(source, kind).read(name, after),
     )) {
       for (const item of items) {
         const sizeBytes = Math.max(...Object.values(item).map(sizeOf))

@@ -11,11 +11,11 @@ import type { Store, TargetMark } from './store.ts'
 const heartbeatMs = 500
 const pollMs = 100
 
-const busy = ({ title }: Store): StoreBusyError =>
+const busyError = ({ title }: Store): StoreBusyError =>
   new StoreBusyError(`another "holdfast move" is writing to ${title}; wait until it has ended`)
 
 /** @returns the target's mark, once no process works on it. @throws {StoreBusyError} */
-export async function idleMark(
+export async function waitForIdleMark(
   { timers }: Runtime,
   target: Store,
   silenceMs: number,
@@ -24,7 +24,7 @@ export async function idleMark(
   if ((parseMark(text) as TargetMark).run?.heartbeat === undefined) return text
   for (let waitedMs = 0; waitedMs < silenceMs; waitedMs += pollMs) {
     await sleep(timers, pollMs)
-    if ((await target.readMark()) !== text) throw busy(target)
+    if ((await target.readMark()) !== text) throw busyError(target)
   }
   return text
 }
@@ -44,7 +44,7 @@ export interface Claim {
  * The first `update` acquires the claim.
  * @param text the result of `waitForIdleMark`.
  */
-export function claimOf(
+export function createClaim(
   { clock, timers, random }: Runtime,
   target: Store,
   text: string | undefined,
@@ -65,7 +65,7 @@ export function claimOf(
       const next = JSON.stringify({ ...rest, run: run && { ...run, heartbeat } })
       if (next === stored) return
       const sentAtMs = clock.wallMs()
-      if (!(await target.swapMark(stored, next))) throw busy(target)
+      if (!(await target.swapMark(stored, next))) throw busyError(target)
       renewedAtMs = sentAtMs
       stored = next
     })
@@ -75,9 +75,9 @@ export function claimOf(
   function beat(): void {
     const renewing = writes === 0 ? last : update((mark) => mark)
     // The next checkpoint reports a failure.
-    renewing.then(later, () => {})
+    renewing.then(scheduleBeat, () => {})
   }
-  function later(): void {
+  function scheduleBeat(): void {
     if (!isReleased) timer = timers.schedule(heartbeatMs, beat, { background: true })
   }
   let timer = timers.schedule(heartbeatMs, beat, { background: true })

@@ -7,7 +7,7 @@
 import type { TransferItem } from '../ports/transfer/collection.ts'
 import type { CollectionKind } from '../ports/transfer/transfer.ts'
 import type { Stores } from './checks.ts'
-import { collectionOf, isAdditionSpace, namesOf, pagesOf, type Store } from './store.ts'
+import { getCollection, isAdditionSpace, listNames, readPages, type Store } from './store.ts'
 
 export interface KindSummary {
   readonly kind: CollectionKind
@@ -34,32 +34,32 @@ const modulus = 2 ** 48
 
 export async function compareAll(
   { source, target, kinds }: Stores,
-  compared: (kind: CollectionKind, name: string, count: number) => void,
+  onCompared: (kind: CollectionKind, name: string, count: number) => void,
 ): Promise<Comparison> {
   const summaries: KindSummary[] = []
   const latestMs = async (): Promise<number> =>
     Math.max(...(await Promise.all([source.nowMs(), target.nowMs()])))
   for (const kind of kinds) {
-    const all = new Set([...(await namesOf(source, kind)), ...(await namesOf(target, kind))])
+    const all = new Set([...(await listNames(source, kind)), ...(await listNames(target, kind))])
     const names = [...all].filter((name) => !isAdditionSpace(kind, name))
     const counts: Record<string, number> = {}
     for (const name of names) {
       const lastMs = (await latestMs()) + horizonMs
-      const [ofSource, ofTarget] = await Promise.all([
-        sumsOf(source, kind, name, lastMs, () => {}),
-        sumsOf(target, kind, name, lastMs, (items) => {
+      const [sourceSums, targetSums] = await Promise.all([
+        readSums(source, kind, name, lastMs, () => {}),
+        readSums(target, kind, name, lastMs, (items) => {
           for (const { type } of items) counts[type] = (counts[type] ?? 0) + 1
-          compared(kind, name, items.length)
+          onCompared(kind, name, items.length)
         }),
       ])
       const endMs = await latestMs()
-      const [one, other] = [totalAfter(ofSource, endMs), totalAfter(ofTarget, endMs)]
-      if (one.count === other.count && one.digest === other.digest) continue
-      const how =
-        one.count === other.count ? 'with other contents' : `and the target ${other.count}`
+      const [expected, actual] = [totalAfter(sourceSums, endMs), totalAfter(targetSums, endMs)]
+      if (expected.count === actual.count && expected.digest === actual.digest) continue
+      const detail =
+        expected.count === actual.count ? 'with other contents' : `and the target ${actual.count}`
       return {
         summaries,
-        difference: `of ${kind} "${name}", the source has ${one.count} items ${how}`,
+        difference: `of ${kind} "${name}", the source has ${expected.count} items ${detail}`,
       }
     }
     summaries.push({ kind, names: names.length, counts })
@@ -67,22 +67,24 @@ export async function compareAll(
   return { summaries }
 }
 
-async function sumsOf(
+async function readSums(
   store: Store,
   kind: CollectionKind,
   name: string,
   lastMs: number,
-  seen: (items: readonly TransferItem[]) => void,
+  onPage: (items: readonly TransferItem[]) => void,
 ): Promise<ReadonlyMap<number, Sum>> {
   const sums = new Map<number, Sum>()
-  for await (const { items } of pagesOf((after) => collectionOf(store, kind).read(name, after))) {
+  for await (const { items } of readPages((after) =>
+    getCollection(store, kind).read(name, after),
+  )) {
     for (const { local: _, ...item } of items) {
       const secondMs = Math.floor(Math.min(item.expiresAtMs ?? lastMs, lastMs) / 1_000) * 1_000
       const sum = sums.get(secondMs) ?? { count: 0, digest: 0 }
       sums.set(secondMs, sum)
-      add(sum, 1, hashOf(canonical(item)))
+      add(sum, 1, hashText(canonicalText(item)))
     }
-    seen(items)
+    onPage(items)
   }
   return sums
 }
@@ -99,19 +101,19 @@ function totalAfter(sums: ReadonlyMap<number, Sum>, endMs: number): Sum {
 }
 
 /** The same text for equal JSON, whatever the order of its keys. */
-function canonical(value: unknown): string {
+function canonicalText(value: unknown): string {
   if (typeof value === 'string') return `"${value.length}:${value}`
   if (typeof value !== 'object' || value === null) return `${value};`
   let text = '{'
   for (const key of Object.keys(value).sort()) {
     const field: unknown = Reflect.get(value, key)
-    if (field !== undefined) text += canonical(key) + canonical(field)
+    if (field !== undefined) text += canonicalText(key) + canonicalText(field)
   }
   return `${text}}`
 }
 
 /** 48 bits, from two multiplicative hashes with a final mix. It finds accidents; nobody chooses the data to collide. */
-function hashOf(text: string): number {
+function hashText(text: string): number {
   let [high, low] = [0x811c_9dc5, 0x2545_f491]
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at)

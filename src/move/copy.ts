@@ -5,7 +5,7 @@ import type { TransferItem } from '../ports/transfer/collection.ts'
 import { additionSpace } from '../ports/transfer/move-mark.ts'
 import type { CollectionKind, RecordItem } from '../ports/transfer/transfer.ts'
 import type { Stores } from './checks.ts'
-import { allKinds, collectionOf, namesOf, type Position, pagesOf } from './store.ts'
+import { allKinds, getCollection, listNames, type Position, readPages } from './store.ts'
 
 export interface CopyOptions {
   readonly from: Position | undefined
@@ -14,7 +14,7 @@ export interface CopyOptions {
   /** Confirms the claim before each write. */
   confirm(): Promise<void>
   save(position: Position): Promise<void>
-  copied(kind: CollectionKind, name: string, count: number): void
+  onCopied(kind: CollectionKind, name: string, count: number): void
 }
 
 export async function copyAll(
@@ -24,31 +24,31 @@ export async function copyAll(
   const { from, gap } = options
   for (const kind of kinds) {
     if (from && allKinds.indexOf(kind) < allKinds.indexOf(from.kind)) continue
-    const [reader, writer] = [collectionOf(source, kind), collectionOf(target, kind)]
-    for (const name of await namesOf(source, kind)) {
-      const begun = from?.kind === kind && name <= from.name ? from : undefined
-      if (begun && (name < begun.name || begun.after === undefined)) continue
-      let state = begun?.state
-      for await (const { items, next } of pagesOf(
+    const [reader, writer] = [getCollection(source, kind), getCollection(target, kind)]
+    for (const name of await listNames(source, kind)) {
+      const resumeAt = from?.kind === kind && name <= from.name ? from : undefined
+      if (resumeAt && (name < resumeAt.name || resumeAt.after === undefined)) continue
+      let state = resumeAt?.state
+      for await (const { items, next } of readPages(
         (after) => reader.read(name, after),
-        begun?.after,
+        resumeAt?.after,
       )) {
         await options.confirm()
         if (kind !== 'records') state = await writer.write(name, items, state)
         else if (items.length > 0)
           await writer.write(
             name,
-            items.map((item) => lowered(item, gap)),
+            items.map((item) => subtractGap(item, gap)),
             undefined,
           )
         await options.save(next === undefined ? { kind, name } : { kind, name, after: next, state })
-        options.copied(kind, name, items.length)
+        options.onCopied(kind, name, items.length)
       }
     }
   }
 }
 
-function lowered(item: TransferItem, gap: bigint): RecordItem {
+function subtractGap(item: TransferItem, gap: bigint): RecordItem {
   const record = item as RecordItem
   const version = BigInt(record.local.version) - gap
   return { ...record, local: { version: String(version > 0n ? version : 1n) } }
@@ -64,7 +64,7 @@ export async function copyAdditions(
 ): Promise<number> {
   const nowMs = await source.nowMs()
   let untilMs = 0
-  for await (const page of pagesOf(source.additions)) {
+  for await (const page of readPages(source.additions)) {
     const items = page.items
       .filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       .map(({ digest, answer, expiresAtMs }): RecordItem => {
@@ -73,7 +73,7 @@ export async function copyAdditions(
       })
     await confirm()
     if (items.length > 0)
-      await collectionOf(target, 'records').write(additionSpace, items, undefined)
+      await getCollection(target, 'records').write(additionSpace, items, undefined)
   }
   return untilMs
 }

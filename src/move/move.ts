@@ -21,19 +21,19 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import {
   foreignLeftovers,
-  requireFreeTarget,
+  requireEmptyTarget,
   requireOnlyOldCopy,
-  requireOwnNames,
   requireSourceData,
   requireStopped,
+  requireUnambiguousNames,
   requireValuesFit,
   type Stores,
   unsupportedFeatures,
 } from './checks.ts'
-import { type Claim, claimOf, idleMark } from './claim.ts'
+import { type Claim, createClaim, waitForIdleMark } from './claim.ts'
 import { compareAll, type KindSummary } from './compare.ts'
 import { copyAdditions, copyAll } from './copy.ts'
-import { type Plan, planOf, portsIn } from './plan.ts'
+import { type Plan, planMove, portsIn } from './plan.ts'
 import {
   type Checkpoint,
   kindsOf,
@@ -102,14 +102,14 @@ async function moveBetween(
   options: MoveOptions,
 ): Promise<MoveReport> {
   const { runtime, namespace, replace = false, silenceMs = 3_000, progress = () => {} } = options
-  if (source.identity === target.identity) throw sameStore()
-  const targetText = await idleMark(runtime, target, silenceMs)
+  if (source.identity === target.identity) throw sameStoreError()
+  const targetText = await waitForIdleMark(runtime, target, silenceMs)
   const sourceText = await source.readMark()
   const marks = {
     sourceMark: parseMark(sourceText),
     targetMark: parseMark(targetText) as TargetMark,
   }
-  const plan = planOf({ namespace, source, target, ...marks, ports: options.ports, replace })
+  const plan = planMove({ namespace, source, target, ...marks, ports: options.ports, replace })
   const { ports } = plan
   const id = 'id' in plan ? plan.id : runtime.random.id('move')
   const move: Move = {
@@ -131,7 +131,7 @@ async function moveBetween(
     const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
     if (!hasBegun) replaced = await checkData(move, marks.targetMark)
     const checkSourceAgain = await checkProcesses(move, hasBegun)
-    const claim = claimOf(runtime, target, targetText)
+    const claim = createClaim(runtime, target, targetText)
     summaries = await run(move, plan, claim, sourceText, checkSourceAgain).finally(claim.release)
   }
   const { offers } = target.driver
@@ -148,7 +148,7 @@ async function moveBetween(
   }
 }
 
-const sameStore = (): Error =>
+const sameStoreError = (): Error =>
   new InvalidArgumentError('the source and the target are the same store; expected two')
 
 /** @returns what `replace` will delete. */
@@ -156,8 +156,8 @@ async function checkData(move: Move, targetMark: MoveMark): Promise<readonly str
   const { replace = false, ports } = move.options
   move.progress('checking both sides')
   await requireSourceData(move)
-  const replaced = await requireFreeTarget(move, replace)
-  await requireOwnNames(move)
+  const replaced = await requireEmptyTarget(move, replace)
+  await requireUnambiguousNames(move)
   if (replace && ports === undefined) await requireOnlyOldCopy(move, targetMark)
   if (move.kinds.includes('records')) await requireValuesFit(move, 'records')
   return replaced
@@ -169,12 +169,12 @@ async function checkProcesses(move: Move, hasBegun: boolean): Promise<() => Prom
   const { runtime, watchMs = 15_000 } = options
   const watch = { namespace, watchMs, waiting: progress }
   const watched = hasBegun ? [source] : [source, target]
-  const verdicts = await Promise.allSettled(
+  const results = await Promise.allSettled(
     watched.map((store) => requireStopped(runtime, store, watch)),
   )
-  const [ofSource, ofTarget] = verdicts.map((verdict) => {
-    if (verdict.status === 'rejected') throw verdict.reason
-    return verdict.value
+  const [sourceActivity, targetActivity] = results.map((result) => {
+    if (result.status === 'rejected') throw result.reason
+    return result.value
   })
   // It creates no tables of jobs in a source without jobs.
   const hasJobs =
@@ -183,8 +183,8 @@ async function checkProcesses(move: Move, hasBegun: boolean): Promise<() => Prom
   for (const kind of kinds) if (!hasBegun && kind !== 'records') await requireValuesFit(move, kind)
   await target.prepare(kinds)
   // The waits and migrations above leave a process time to start.
-  if (!hasBegun) await requireStopped(runtime, target, watch, ofTarget)
-  return () => requireStopped(runtime, source, watch, ofSource)
+  if (!hasBegun) await requireStopped(runtime, target, watch, targetActivity)
+  return () => requireStopped(runtime, source, watch, sourceActivity)
 }
 
 async function run(
@@ -207,7 +207,7 @@ async function run(
       const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
       await claim.update((mark) => ({ ...mark, run: before }))
       throw isSame
-        ? sameStore()
+        ? sameStoreError()
         : new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
     }
     // A process that started since the first check has not read the mark.
@@ -291,7 +291,7 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
       ...mark,
       run: run && { ...run, checkpoint: { ...(run.checkpoint as Checkpoint), ...change } },
     }))
-  function counting(verb: string) {
+  function createCounter(verb: string) {
     let total = 0
     return (kind: CollectionKind, name: string, count: number): void => {
       total += count
@@ -310,11 +310,11 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     gap,
     confirm: claim.confirm,
     save: (position) => save({ position }),
-    copied: counting('copied'),
+    onCopied: createCounter('copied'),
   })
   const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
 
-  const { summaries, difference } = await compareAll(move, counting('compared'))
+  const { summaries, difference } = await compareAll(move, createCounter('compared'))
   if (difference !== undefined) {
     await save({ mustClear: true, position: undefined })
     throw new CorruptDataError(

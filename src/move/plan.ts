@@ -15,7 +15,7 @@ export type Plan =
     }
   | { readonly step: 'none'; readonly ports: readonly MovablePort[] }
 
-export interface Situation {
+export interface PlanInput {
   readonly namespace: string
   readonly source: Store
   readonly target: Store
@@ -29,9 +29,9 @@ export const portsIn = (mark: MoveMark, state: string): readonly MovablePort[] =
   movablePorts.filter((port) => mark.ports[port]?.state === state)
 
 /** @throws {ConfigurationError | CapabilityMissingError} */
-export function planOf(situation: Situation): Plan {
-  const { namespace, source, target, sourceMark, targetMark, replace } = situation
-  const wanted = wantedPorts(situation)
+export function planMove(input: PlanInput): Plan {
+  const { namespace, source, target, sourceMark, targetMark, replace } = input
+  const wanted = wantedPorts(input)
   const peerOf = (mark: MoveMark, port: MovablePort): string => mark.ports[port]?.peer ?? ''
   const hasArrived = (port: MovablePort): boolean =>
     targetMark.ports[port]?.state === 'arrived' &&
@@ -46,9 +46,8 @@ export function planOf(situation: Situation): Plan {
   const leaving = portsIn(sourceMark, 'leaving')
   if (leaving[0] !== undefined) {
     const id = sourceMark.ports[leaving[0]]?.id ?? ''
-    const isSame = situation.ports === undefined || leaving.every((port) => wanted.includes(port))
-    const isWhole =
-      situation.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
+    const isSame = input.ports === undefined || leaving.every((port) => wanted.includes(port))
+    const isWhole = input.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
     if (isSame && isWhole && leaving.every(hasArrived))
       return { step: 'finish', ports: leaving, id }
     if (isSame && isWhole && targetMark.run?.id === id)
@@ -62,7 +61,7 @@ export function planOf(situation: Situation): Plan {
   const left = portsIn(sourceMark, 'left').filter((port) => wanted.includes(port))
   const ports = wanted.filter((port) => !left.includes(port))
   const elsewhere = left.find((port) => !hasArrived(port))
-  if (elsewhere && (situation.ports !== undefined || kindsAreGone(ports))) {
+  if (elsewhere && (input.ports !== undefined || hasNoDataPorts(ports))) {
     const peer = peerOf(sourceMark, elsewhere)
     const advice =
       peer === target.place
@@ -95,15 +94,15 @@ export function planOf(situation: Situation): Plan {
   return { step: 'begin', ports }
 }
 
-const kindsAreGone = (ports: readonly MovablePort[]): boolean =>
+const hasNoDataPorts = (ports: readonly MovablePort[]): boolean =>
   ports.every((port) => port === 'leases' || port === 'registry')
 
-function wantedPorts({ source, target, ports }: Situation): readonly MovablePort[] {
-  const lacking = (port: MovablePort): Store | undefined =>
+function wantedPorts({ source, target, ports }: PlanInput): readonly MovablePort[] {
+  const findLacking = (port: MovablePort): Store | undefined =>
     [source, target].find(({ driver }) => !Object.hasOwn(driver.offers, port))
   for (const port of ports ?? []) {
-    const store = lacking(port)
+    const store = findLacking(port)
     if (store) throw new CapabilityMissingError(`${store.title} does not offer the port ${port}`)
   }
-  return movablePorts.filter((port) => ports?.includes(port) ?? !lacking(port))
+  return movablePorts.filter((port) => ports?.includes(port) ?? !findLacking(port))
 }

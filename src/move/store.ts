@@ -86,27 +86,27 @@ export async function openStore(
   }
 }
 
-export function collectionOf(store: Store, kind: CollectionKind): Collection<TransferItem> {
+export function getCollection(store: Store, kind: CollectionKind): Collection<TransferItem> {
   const collection = store.collections[kind]
   if (collection !== undefined) return collection
   throw new CapabilityMissingError(`${store.title} cannot transfer ${kind}`)
 }
 
 /** Those of these names that the store takes for the queues or topics of another namespace. */
-export async function foreignAmong(
+export async function findForeignNames(
   store: Store,
   kind: CollectionKind,
   names: readonly string[],
 ): Promise<readonly string[]> {
-  const canBe = names.length > 0 && (kind === 'queues' || kind === 'logs')
-  const isForeign = canBe ? await store.foreignTest?.() : undefined
+  const mayBeForeign = names.length > 0 && (kind === 'queues' || kind === 'logs')
+  const isForeign = mayBeForeign ? await store.foreignTest?.() : undefined
   return names.filter((name) => isForeign?.(kind, name))
 }
 
 /** Returns the names sorted, which is the order of copying. */
-export async function namesOf(store: Store, kind: CollectionKind): Promise<readonly string[]> {
-  const names = new Set(await collectionOf(store, kind).names())
-  for (const name of await foreignAmong(store, kind, [...names])) names.delete(name)
+export async function listNames(store: Store, kind: CollectionKind): Promise<readonly string[]> {
+  const names = new Set(await getCollection(store, kind).names())
+  for (const name of await findForeignNames(store, kind, [...names])) names.delete(name)
   if (kind === 'records') names.delete(joinedNamesSpace)
   return [...names].sort()
 }
@@ -116,7 +116,7 @@ export const isAdditionSpace = (kind: CollectionKind, name: string): boolean =>
   kind === 'records' && name === additionSpace
 
 /** Reads the next page while the caller works on the last one. */
-export async function* pagesOf<Item>(
+export async function* readPages<Item>(
   read: (
     after: string | undefined,
   ) => Promise<{ readonly items: readonly Item[]; readonly next?: string | undefined }>,

@@ -42,10 +42,10 @@ export function requireAddressOptions(subject: string, options?: ClientAddressOp
 }
 
 /** @throws {ConfigurationError} neither the connection nor a trusted header has an address. */
-export function addressOf(peer: Peer, options?: ClientAddressOptions): string {
+export function resolveAddress(peer: Peer, options?: ClientAddressOptions): string {
   const proxyHops = options?.proxyHops
-  const own = (proxyHops === undefined ? peer.trusted : undefined) ?? peer.address
-  const address = forwardedAddress(own ?? '', peer.forwardedFor, proxyHops ?? 0)
+  const direct = (proxyHops === undefined ? peer.trusted : undefined) ?? peer.address
+  const address = forwardedAddress(direct ?? '', peer.forwardedFor, proxyHops ?? 0)
   if (address !== '') return address
   throw new ConfigurationError(
     'the request has no client address; behind a proxy or on a Unix socket, set `proxyHops` and have the proxy send X-Forwarded-For',
@@ -71,5 +71,5 @@ export function nodePeer({ ip, socket, headers }: AddressedRequest): Peer {
 export function clientAddress(request: AddressedRequest, options?: ClientAddressOptions): string {
   requireObject('headers of the request', request?.headers)
   requireAddressOptions('clientAddress', options)
-  return addressOf(nodePeer(request), options)
+  return resolveAddress(nodePeer(request), options)
 }

@@ -7,7 +7,7 @@ import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { problemOf } from '../../services/http/problem.ts'
-import { addSignal, jsonReply, type Step, within } from './exchange.ts'
+import { addSignal, jsonReply, raceTimeout, type Step } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface DeadlineOptions {
@@ -23,19 +23,22 @@ export function deadlineStep(options: DeadlineOptions): Step {
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
   return async (exchange) => {
-    const over = new AbortController()
-    addSignal(exchange.state, over.signal)
-    exchange.onGone(() => over.abort(new OutcomeUnknownError('the client has disconnected')))
+    const controller = new AbortController()
+    addSignal(exchange.state, controller.signal)
+    exchange.onDisconnect(() =>
+      controller.abort(new OutcomeUnknownError('the client has disconnected')),
+    )
     const handled = exchange.proceed()
-    if ((await within(timeoutMs, handled)) !== 'timeout' || exchange.hasBegun()) return handled
-    const late = new DeadlineExceededError('unknown', `no response within ${timeoutMs} ms`)
+    if ((await raceTimeout(timeoutMs, handled)) !== 'timeout' || exchange.headersSent())
+      return handled
+    const timeoutError = new DeadlineExceededError('unknown', `no response within ${timeoutMs} ms`)
     // Without the handler's own response, a repeat of an idempotent request would do the work again.
     if (exchange.state.isCaptured) {
-      over.abort(late)
+      controller.abort(timeoutError)
       return handled
     }
-    exchange.answer(jsonReply(problemOf(late)))
+    exchange.respond(jsonReply(problemOf(timeoutError)))
     // Send the response first, because in Hono an error from the aborted handler would replace it.
-    setImmediate(() => over.abort(late))
+    setImmediate(() => controller.abort(timeoutError))
   }
 }

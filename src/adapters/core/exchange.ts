@@ -28,15 +28,15 @@ export interface Exchange<Request = unknown> {
   /** Adds a `Set-Cookie` line in place of an earlier one of its name, and forbids caching. No handler can undo either. */
   setCookie(line: string): void
   /** Calls the listener if the client disconnects before the response is complete. */
-  onGone(listener: () => void): void
+  onDisconnect(listener: () => void): void
   /** Runs the handler. Resolves when it has responded or the client has disconnected. */
   proceed(): Promise<void>
   /** Runs the handler and buffers its response, even if the client disconnects. `respond` must follow. */
   capture(): Promise<Reply | 'too-large'>
   /** Responds instead of the handler, whose later response is dropped. */
-  answer(reply: Reply): void
+  respond(reply: Reply): void
   /** Returns whether the handler has started to send its response. */
-  hasBegun(): boolean
+  headersSent(): boolean
 }
 
 /** The values that middleware gives to handlers. Each exists only behind the middleware that its comment names. */
@@ -97,7 +97,7 @@ export function addSignal(state: ExchangeState, signal: AbortSignal): void {
 }
 
 /** A timeout does not cancel the work. */
-export async function within<Value>(
+export async function raceTimeout<Value>(
   timeoutMs: number,
   work: Promise<Value>,
 ): Promise<Value | 'timeout'> {

@@ -8,7 +8,7 @@ import { requireFunction, requireNode, requireOptions } from '../../ports/argume
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { jsonReply, type Step, within } from './exchange.ts'
+import { jsonReply, raceTimeout, type Step } from './exchange.ts'
 
 export interface HealthOptions {
   /** An additional readiness check. If it throws or takes more than a second, `/readyz` answers 503. */
@@ -50,8 +50,8 @@ export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
     const passes =
       path === '/healthz'
         ? !node.signal.aborted
-        : (await within(probeTimeoutMs, isReady()).catch(() => false)) === true
+        : (await raceTimeout(probeTimeoutMs, isReady()).catch(() => false)) === true
     const body = { status: passes ? 'pass' : 'fail' }
-    exchange.answer(jsonReply({ status: passes ? 200 : 503, headers, body }))
+    exchange.respond(jsonReply({ status: passes ? 200 : 503, headers, body }))
   }
 }

@@ -28,9 +28,9 @@ import {
   type Exchange,
   jsonReply,
   type Reply,
+  raceTimeout,
   type Step,
   safeMethods,
-  within,
 } from './exchange.ts'
 import { digest, isReused, storedId, unownedScope } from './key-scope.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
@@ -73,7 +73,7 @@ const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
 /** The longest response that an idempotency stores. */
 const storedLengthMax = 65_536
 
-const invalid = (status: number, code: string, detail: string): Reply =>
+const invalidReply = (status: number, code: string, detail: string): Reply =>
   jsonReply(problem(status, code, 'invalid', detail))
 
 export function idempotentStep<Request>(
@@ -83,15 +83,15 @@ export function idempotentStep<Request>(
   requireFunction('run of the idempotency', idempotency?.run)
   requireOptions('options of idempotent', options)
   checkMiddlewareOptions('idempotent', options, names, Reflect.get(idempotency, misuseContext))
-  const { owner: ownerOf, holdMaxMs = 300_000 } = options ?? {}
-  if (ownerOf !== undefined) requireFunction('owner', ownerOf)
+  const { owner: getOwner, holdMaxMs = 300_000 } = options ?? {}
+  if (getOwner !== undefined) requireFunction('owner', getOwner)
   requireInteger('holdMaxMs', holdMaxMs, 1, 86_400_000)
 
   async function replyTo(exchange: Exchange<Request>): Promise<Reply> {
     const { method, target, state } = exchange
     const key = exchange.header('idempotency-key')?.replace(/^"(.*)"$/, '$1') ?? ''
     if (!/^[ -~]{1,255}$/.test(key)) {
-      return invalid(
+      return invalidReply(
         400,
         'invalid-argument',
         'Expected an Idempotency-Key of 1 to 255 ASCII characters.',
@@ -101,19 +101,23 @@ export function idempotentStep<Request>(
     const isMultipart = /^multipart\//i.test(exchange.header('content-type') ?? '')
     const body = isMultipart ? 'not-parsed' : await exchange.body()
     if (body === 'too-large') {
-      return invalid(413, 'invalid-argument', `Expected a body of at most ${bodyBytesMax} bytes.`)
+      return invalidReply(
+        413,
+        'invalid-argument',
+        `Expected a body of at most ${bodyBytesMax} bytes.`,
+      )
     }
     if (body === 'not-parsed') {
-      return invalid(
+      return invalidReply(
         415,
         'invalid-argument',
         'Expected a body that this route parses, and not multipart.',
       )
     }
     // A repeat whose session cannot be read must not run again as that of a guest.
-    if (ownerOf === undefined && state.session?.error !== undefined) state.session.require()
-    const owner = ownerOf === undefined ? state.session?.owner : ownerOf(exchange.request)
-    if (ownerOf !== undefined) requireText('owner of the request', owner as string, 1_000)
+    if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
+    const owner = getOwner === undefined ? state.session?.owner : getOwner(exchange.request)
+    if (getOwner !== undefined) requireText('owner of the request', owner as string, 1_000)
     const caller = owner ?? exchange.header('authorization') ?? ''
     const sharedId = storedId(owner, key)
     const scope = owner === undefined ? await unownedScope(exchange, key) : undefined
@@ -121,12 +125,12 @@ export function idempotentStep<Request>(
     const request = [method, target, caller, digest(body)]
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
-    return runOnce(exchange, id === sharedId ? run : alsoShared(run, sharedId), id, holdMaxMs)
+    return runOnce(exchange, id === sharedId ? run : withLegacyId(run, sharedId), id, holdMaxMs)
   }
 
   return async (exchange) => {
     if (safeMethods.has(exchange.method) || exchange.state.isCaptured) return exchange.proceed()
-    exchange.answer(await replyTo(exchange))
+    exchange.respond(await replyTo(exchange))
   }
 }
 
@@ -136,29 +140,31 @@ async function runOnce(
   id: string,
   holdMaxMs: number,
 ): Promise<Reply> {
-  let own: Reply | undefined
+  let handlerReply: Reply | undefined
   async function work({ signal, attempt, requestId = id }: Attempt): Promise<StoredReply> {
     exchange.state.isRetry = attempt > 1
     exchange.state.requestId = requestId
     if (exchange.state.isAnswered) throw new OutcomeUnknownError('the deadline has passed')
     // An attempt that lost its key may get it back. The handler does not run again for that.
-    own ??= await captured(exchange, signal, holdMaxMs)
-    const isFinal = own === tooLarge || (own.status < 500 && !transientStatuses.has(own.status))
-    if (isFinal) return stored(own)
-    throw new OutcomeUnknownError(`the handler answered ${own.status}`)
+    handlerReply ??= await captureReply(exchange, signal, holdMaxMs)
+    const isFinal =
+      handlerReply === tooLarge ||
+      (handlerReply.status < 500 && !transientStatuses.has(handlerReply.status))
+    if (isFinal) return toStoredReply(handlerReply)
+    throw new OutcomeUnknownError(`the handler answered ${handlerReply.status}`)
   }
   try {
-    const answer = await run(id, work)
-    if (answer.status === 'in-progress') return inProgress
-    if (answer.status === 'executed' && own !== undefined) return own
-    const { status, headers, body } = answer.response
+    const result = await run(id, work)
+    if (result.status === 'in-progress') return inProgress
+    if (result.status === 'executed' && handlerReply !== undefined) return handlerReply
+    const { status, headers, body } = result.response
     const marked = { ...headers, 'idempotent-replayed': 'true' }
     return { status, headers: marked, body: Buffer.from(body, 'base64') }
   } catch (error) {
     // Once the handler has run, the store's `not-applied` would misdescribe the request.
-    if (own !== undefined) return own
+    if (handlerReply !== undefined) return handlerReply
     if (!isReused(error)) throw error
-    return invalid(
+    return invalidReply(
       422,
       'id-reused',
       'This Idempotency-Key was already used for a different request.',
@@ -170,26 +176,26 @@ async function runOnce(
  * Release 0.2 stores the keys of all callers without an owner under one id. A request also claims that id, unless another
  * caller has it, so that either release recognises its retry.
  */
-function alsoShared(run: Run, sharedId: string): Run {
+function withLegacyId(run: Run, sharedId: string): Run {
   return async (id, work) => {
     let isRunning = false
-    const answer = run(id, async (own) => {
+    const result = run(id, async (outer) => {
       const shared = await run(sharedId, ({ signal, attempt }) =>
         work({
-          signal: AbortSignal.any([own.signal, signal]),
-          attempt: Math.max(attempt, own.attempt),
+          signal: AbortSignal.any([outer.signal, signal]),
+          attempt: Math.max(attempt, outer.attempt),
           // The extra attempt was made by 0.2, whose handler got the shared id.
-          requestId: attempt > own.attempt ? sharedId : id,
+          requestId: attempt > outer.attempt ? sharedId : id,
         }),
       ).catch((error: unknown) => {
         if (!isReused(error)) throw error
       })
-      if (shared === undefined) return work(own)
+      if (shared === undefined) return work(outer)
       if (shared.status !== 'in-progress') return shared.response
       isRunning = true
       throw new OutcomeUnknownError('the request is in progress in another process')
     })
-    return answer.catch((error: unknown) => {
+    return result.catch((error: unknown) => {
       if (isRunning) return { status: 'in-progress' }
       throw error
     })
@@ -207,23 +213,27 @@ const tooLarge = jsonReply(
   ),
 )
 
-async function captured(exchange: Exchange, lost: AbortSignal, holdMaxMs: number): Promise<Reply> {
-  const over = new AbortController()
-  addSignal(exchange.state, AbortSignal.any([lost, over.signal]))
+async function captureReply(
+  exchange: Exchange,
+  lost: AbortSignal,
+  holdMaxMs: number,
+): Promise<Reply> {
+  const timeout = new AbortController()
+  addSignal(exchange.state, AbortSignal.any([lost, timeout.signal]))
   exchange.state.isCaptured = true
-  const reply = await within(holdMaxMs, exchange.capture())
+  const reply = await raceTimeout(holdMaxMs, exchange.capture())
   if (reply !== 'timeout') return reply === 'too-large' ? tooLarge : reply
-  over.abort(new OutcomeUnknownError(`no response within ${holdMaxMs} ms`))
+  timeout.abort(new OutcomeUnknownError(`no response within ${holdMaxMs} ms`))
   return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
 }
 
-function stored({ status, headers, body }: Reply): StoredReply {
-  if (body.length > storedLengthMax) return stored(tooLarge)
+function toStoredReply({ status, headers, body }: Reply): StoredReply {
+  if (body.length > storedLengthMax) return toStoredReply(tooLarge)
   const kept = Object.entries(headers).filter(([name]) => !unstoredHeaders.test(name))
   const reply = {
     status,
     headers: Object.fromEntries(kept),
     body: Buffer.from(body).toString('base64'),
   }
-  return JSON.stringify(reply).length <= storedLengthMax ? reply : stored(tooLarge)
+  return JSON.stringify(reply).length <= storedLengthMax ? reply : toStoredReply(tooLarge)
 }

@@ -38,8 +38,8 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
 /** Passport, NestJS guards and most authentication plugins leave such an object. */
 function userIdOf(user: unknown): string | undefined {
   const { id, sub, userId } = Object(user)
-  const found = [id, sub, userId].find((one) => /string|number|bigint/.test(typeof one))
-  return found === undefined || found === '' ? undefined : String(found)
+  const userKey = [id, sub, userId].find((value) => /string|number|bigint/.test(typeof value))
+  return userKey === undefined || userKey === '' ? undefined : String(userKey)
 }
 
 /** Without a trusted proxy the header counts all the same, because a retry may come through another proxy. */

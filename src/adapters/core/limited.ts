@@ -7,10 +7,10 @@ import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import { networkOf, parseIpAddress } from '../../services/http/client-address.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
-  addressOf,
   type ClientAddressOptions,
   type Peer,
   requireAddressOptions,
+  resolveAddress,
 } from './client-address.ts'
 import { jsonReply, type Step } from './exchange.ts'
 
@@ -19,11 +19,11 @@ export type LimitKey<Request> = ((request: Request) => string) | ClientAddressOp
 
 export function limitedStep<Request>(
   limiter: Limiter,
-  given: LimitKey<Request> | undefined,
+  keyOption: LimitKey<Request> | undefined,
   peerOf: (request: Request) => Peer,
 ): Step<Request> {
   requireFunction('take of the limiter', limiter?.take)
-  const key = keyFunction(given, peerOf)
+  const key = keyFunction(keyOption, peerOf)
   return async (exchange) => {
     const allowance = await limiter.take(key(exchange.request))
     const { 'Retry-After': seconds = '1', ...fields } = rateLimitHeaders(limiter, allowance)
@@ -31,23 +31,23 @@ export function limitedStep<Request>(
       exchange.setHeader(name.toLowerCase(), value)
     if (allowance.allowed) return exchange.proceed()
     const refusal = problem(429, 'limit-exceeded', 'not-applied')
-    exchange.answer(
+    exchange.respond(
       jsonReply({ ...refusal, headers: { ...refusal.headers, 'retry-after': seconds } }),
     )
   }
 }
 
 function keyFunction<Request>(
-  given: LimitKey<Request> | undefined,
+  keyOption: LimitKey<Request> | undefined,
   peerOf: (request: Request) => Peer,
 ): (request: Request) => string {
-  if (given === undefined || typeof given === 'object') {
-    requireAddressOptions('limited', given)
-    return (request) => networkOf(addressOf(peerOf(request), given))
+  if (keyOption === undefined || typeof keyOption === 'object') {
+    requireAddressOptions('limited', keyOption)
+    return (request) => networkOf(resolveAddress(peerOf(request), keyOption))
   }
-  requireFunction('key', given)
+  requireFunction('key', keyOption)
   return (request) => {
-    const key = given(request)
+    const key = keyOption(request)
     // `request.ip` keeps the port that some proxies append, which would give each connection its own limit.
     const hasPort = typeof key === 'string' && /:\d+$/.test(key) && key === peerOf(request).trusted
     return (hasPort && parseIpAddress(key)) || key

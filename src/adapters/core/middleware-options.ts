@@ -5,7 +5,7 @@ import process from 'node:process'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
 
-const ofProcess: MisuseContext = {
+const processWarnings: MisuseContext = {
   observer: {
     event: (_, fields) => process.emitWarning(`${fields?.message}`, { type: 'HoldfastWarning' }),
   },
@@ -15,7 +15,7 @@ export function checkMiddlewareOptions(
   subject: string,
   options: object | undefined,
   names: OptionNames,
-  context: MisuseContext = ofProcess,
+  context: MisuseContext = processWarnings,
 ): void {
   checkOptionNames(context, subject, options, names)
 }

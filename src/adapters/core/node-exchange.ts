@@ -11,9 +11,9 @@ import {
   runStep,
   type Step,
 } from './exchange.ts'
-import { requestBody } from './request-body.ts'
+import { readRequestBody } from './request-body.ts'
 import { setNodeCookie } from './response/response-cookies.ts'
-import { type HeldResponse, holdBack, sendInstead } from './response/server-response.ts'
+import { type BufferedResponse, bufferResponse, sendInstead } from './response/server-response.ts'
 
 /** The part of a framework's request that is used here. */
 export interface NodeRequest extends Pick<IncomingMessage, 'method' | 'url' | 'headers'> {
@@ -34,13 +34,15 @@ export interface WrappedResponse {
 export type NodeResponse = ServerResponse | WrappedResponse
 
 /** Resolves with whether the handler should run. If not, the step has responded. */
-export function passes<Request extends NodeRequest>(
+export function runNodeStep<Request extends NodeRequest>(
   step: Step<Request>,
   request: Request,
   response: NodeResponse,
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const exchange = nodeExchange(request, response, () => resolve(!exchange.state.isAnswered))
+    const exchange = createNodeExchange(request, response, () =>
+      resolve(!exchange.state.isAnswered),
+    )
     runStep(step, exchange).then(() => resolve(false), reject)
   })
 }
@@ -53,7 +55,7 @@ export function callbackMiddleware<Request extends NodeRequest>(
     // An error must never look like "go on", as `next(undefined)` does.
     const fail = (cause: unknown): void =>
       next(isError(cause) ? cause : new Error('a middleware failed', { cause }))
-    passes(step, request, response).then((goesOn) => goesOn && next(), fail)
+    runNodeStep(step, request, response).then((proceeds) => proceeds && next(), fail)
   }
 }
 
@@ -77,7 +79,7 @@ export function sendReply(response: NodeResponse, { status, headers, body }: Rep
   }
 }
 
-function nodeExchange<Request extends NodeRequest>(
+function createNodeExchange<Request extends NodeRequest>(
   request: Request,
   response: NodeResponse,
   next: () => void,
@@ -86,7 +88,7 @@ function nodeExchange<Request extends NodeRequest>(
   request.holdfast ??= {}
   const state = request.holdfast
   const headers = (): OutgoingHttpHeaders => ({ ...response.getHeaders() })
-  let held: HeldResponse | undefined
+  let held: BufferedResponse | undefined
   return {
     request,
     state,
@@ -94,8 +96,8 @@ function nodeExchange<Request extends NodeRequest>(
     target: request.originalUrl ?? request.url ?? '/',
     header: (name) => request.headers[name]?.toString(),
     sender: () => ({ peer: nodePeer(request), user: Reflect.get(request, 'user') }),
-    body: () => requestBody(request),
-    hasBegun: () => raw.headersSent,
+    body: () => readRequestBody(request),
+    headersSent: () => raw.headersSent,
     setHeader(name, value) {
       if ('raw' in response) response.header(name, value)
       else response.setHeader(name, value)
@@ -104,17 +106,17 @@ function nodeExchange<Request extends NodeRequest>(
       // Fastify ignores a header that comes too late, and Express throws.
       if (!('raw' in response && raw.headersSent)) setNodeCookie(raw, line)
     },
-    onGone: (listener) => void closed(raw).then(() => raw.writableEnded || listener()),
+    onDisconnect: (listener) => void waitForClose(raw).then(() => raw.writableEnded || listener()),
     proceed() {
       next()
-      return closed(raw)
+      return waitForClose(raw)
     },
     capture() {
-      held = holdBack(raw, structuredClone(headers()))
+      held = bufferResponse(raw, structuredClone(headers()))
       next()
       return held.reply
     },
-    answer(reply) {
+    respond(reply) {
       if (raw.headersSent) return
       state.isAnswered = true
       held?.release()
@@ -126,7 +128,7 @@ function nodeExchange<Request extends NodeRequest>(
 /** One listener for all steps: Node warns at ten. */
 const closings = new WeakMap<ServerResponse, Promise<void>>()
 
-export function closed(response: ServerResponse): Promise<void> {
+export function waitForClose(response: ServerResponse): Promise<void> {
   if (response.destroyed) return Promise.resolve()
   const closing =
     closings.get(response) ?? new Promise((resolve) => response.once('close', resolve))

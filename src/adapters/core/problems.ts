@@ -18,16 +18,16 @@ interface FailedRequest {
 export function errorReply(error: unknown, state: ExchangeState, request: FailedRequest): Reply {
   const { method = '', body } = request
   const { signal } = state
-  if (signal?.aborted && fieldOf(error, 'cause') === signal.reason) {
+  if (signal?.aborted && readField(error, 'cause') === signal.reason) {
     return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
   }
-  const status = ownStatus(error)
+  const status = httpStatusOf(error)
   if (status !== undefined && !isHoldfastError(error)) return jsonReply(httpProblem(error, status))
-  const ofCall = callProblem(error, state, body)
-  const isOfRequest = isRefusal(error) ? state.isRetry !== true : error === state.middlewareError
-  const answer = isOfRequest ? ofCall : inDoubt(ofCall, method)
-  const { code, outcome, detail } = answer.body
-  return jsonReply(status === undefined ? answer : problem(status, code, outcome, detail))
+  const inner = callProblem(error, state, body)
+  const coversRequest = isRefusal(error) ? state.isRetry !== true : error === state.middlewareError
+  const result = coversRequest ? inner : withUnknownOutcome(inner, method)
+  const { code, outcome, detail } = result.body
+  return jsonReply(status === undefined ? result : problem(status, code, outcome, detail))
 }
 
 function callProblem(error: unknown, { middlewareError }: ExchangeState, body: unknown): Problem {
@@ -50,34 +50,34 @@ function isAboutRequest(error: object, body: unknown): boolean {
 
 /** The message is shown only with `expose`, which `http-errors` sets for client errors. */
 function httpProblem(error: unknown, status: number): Problem {
-  const message = fieldOf(error, 'expose') === true ? fieldOf(error, 'message') : undefined
+  const message = readField(error, 'expose') === true ? readField(error, 'message') : undefined
   const detail = typeof message === 'string' ? message : `The request failed with status ${status}.`
   return problem(status, 'http-error', 'unknown', detail)
 }
 
-function inDoubt(ofCall: Problem, method: string): Problem {
-  const { status, body } = ofCall
+function withUnknownOutcome(inner: Problem, method: string): Problem {
+  const { status, body } = inner
   const invitesRetry = status === 429 || status === 503
   // Clients and proxies send a request again after these two.
   if (invitesRetry && !safeMethods.has(method)) return problem(504, body.code, 'unknown')
   const detail = invitesRetry || status >= 500 ? undefined : body.detail
-  return { ...ofCall, body: problem(status, body.code, 'unknown', detail).body }
+  return { ...inner, body: problem(status, body.code, 'unknown', detail).body }
 }
 
 /** An error with a status of its own, as body parsers and routers throw it. It is left to the framework. */
 export function isHttpError(error: unknown): boolean {
-  return !isHoldfastError(error) && ownStatus(error) !== undefined
+  return !isHoldfastError(error) && httpStatusOf(error) !== undefined
 }
 
 /** Checks the fields in the same order as Express. */
-function ownStatus(error: unknown): number | undefined {
-  return [fieldOf(error, 'status'), fieldOf(error, 'statusCode')].find(
+function httpStatusOf(error: unknown): number | undefined {
+  return [readField(error, 'status'), readField(error, 'statusCode')].find(
     (status): status is number =>
       Number.isInteger(status) && Number(status) >= 400 && Number(status) <= 599,
   )
 }
 
-function fieldOf(error: unknown, name: string): unknown {
+function readField(error: unknown, name: string): unknown {
   try {
     return Object(error)[name]
   } catch {

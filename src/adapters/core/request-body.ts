@@ -11,7 +11,7 @@ interface BodyRequest extends Pick<IncomingMessage, 'headers'> {
   readonly raw?: unknown
 }
 
-export async function requestBody(request: BodyRequest): ReturnType<Exchange['body']> {
+export async function readRequestBody(request: BodyRequest): ReturnType<Exchange['body']> {
   const { body, headers, raw = request } = request
   if (body instanceof Uint8Array) return body
   const length = Number(headers['content-length'])
@@ -40,14 +40,14 @@ function peek(stream: IncomingMessage): Promise<Uint8Array | 'too-large'> {
   const chunks: Buffer[] = []
   let sizeBytes = 0
   return new Promise((resolve, reject) => {
-    const gone = (): void => reject(new CancelledError('the client disconnected'))
+    const onClose = (): void => reject(new CancelledError('the client disconnected'))
     function read(): void {
       while (stream.readableLength > 0) {
         sizeBytes += stream.readableLength
         chunks.push(stream.read())
       }
       if (!stream.complete && sizeBytes <= bodyBytesMax) return
-      stream.off('readable', read).off('close', gone)
+      stream.off('readable', read).off('close', onClose)
       if (sizeBytes > bodyBytesMax) {
         // The rest is discarded, so that the client gets to read the response.
         stream.resume()
@@ -59,6 +59,6 @@ function peek(stream: IncomingMessage): Promise<Uint8Array | 'too-large'> {
       resolve(body)
     }
     if (stream.complete) read()
-    else stream.on('readable', read).on('close', gone)
+    else stream.on('readable', read).on('close', onClose)
   })
 }

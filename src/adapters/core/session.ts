@@ -55,15 +55,15 @@ export function sessionStep<Data>(
 ): Step {
   if (!isChecked) checkMiddlewareOptions('withSession', options, names)
   requireFunction('renew of the sessions', sessions?.renew)
-  const { name, attributes } = cookieOf(sessions.name, options)
+  const { name, attributes } = resolveCookie(sessions.name, options)
   requireOrigins('withSession', options?.origins)
   return async (exchange) => {
     // SameSite stops neither a sibling subdomain nor a forged login.
     if (isForged(exchange, exchange.header('host'), options?.origins)) {
-      return exchange.answer(jsonReply(forbiddenOrigin))
+      return exchange.respond(jsonReply(forbiddenOrigin))
     }
     const id = cookieValue(exchange.header('cookie'), name)
-    const session = await requestSession(sessions, id, (next) => {
+    const session = await openRequestSession(sessions, id, (next) => {
       const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
       exchange.setCookie(`${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
     })
@@ -73,7 +73,7 @@ export function sessionStep<Data>(
   }
 }
 
-function cookieOf(
+function resolveCookie(
   sessions: string,
   options?: SessionCookieOptions,
 ): { name: string; attributes: string } {
@@ -94,7 +94,7 @@ const unauthorized = (code: string, message: string, cause?: unknown): HoldfastE
   new HoldfastError(code, 'not-applied', message, { cause })
 
 /** A refused cookie is not cleared: a parallel login may have replaced it in the browser. */
-async function requestSession<Data>(
+async function openRequestSession<Data>(
   sessions: Sessions<Data>,
   sent: string | undefined,
   setCookie: (id: string | undefined) => void,
@@ -113,7 +113,7 @@ async function requestSession<Data>(
     return next.data
   }
 
-  function required(): Session<Data> {
+  function requireSession(): Session<Data> {
     if (current !== undefined) return current
     if (id === undefined) throw unauthorized('session-missing', 'The request has no session.')
     if (error === undefined)
@@ -123,8 +123,8 @@ async function requestSession<Data>(
   }
 
   try {
-    const found = id === undefined ? undefined : await sessions.get(id)
-    if (found !== undefined) adopt(found)
+    const session = id === undefined ? undefined : await sessions.get(id)
+    if (session !== undefined) adopt(session)
   } catch (failure) {
     if (!isHoldfastError(failure)) throw failure
     error = failure
@@ -140,14 +140,14 @@ async function requestSession<Data>(
     get error() {
       return error
     },
-    require: () => required().data,
+    require: () => requireSession().data,
     async create(data) {
       const next = await sessions.create(data)
       if (id !== undefined && error?.code !== 'corrupt-data') await sessions.delete(id)
       return adopt(next)
     },
-    update: async (change) => adopt(await sessions.update(required().id, change)),
-    renew: async (change) => adopt(await sessions.renew(required().id, change)),
+    update: async (change) => adopt(await sessions.update(requireSession().id, change)),
+    renew: async (change) => adopt(await sessions.renew(requireSession().id, change)),
     async delete() {
       if (id === undefined) return
       await sessions.delete(id)

@@ -5,7 +5,7 @@
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { closed, type NodeRequest, type NodeResponse } from './node-exchange.ts'
+import { type NodeRequest, type NodeResponse, waitForClose } from './node-exchange.ts'
 
 interface RoutedRequest extends NodeRequest {
   readonly protocol?: string
@@ -29,7 +29,7 @@ export function tracedMiddleware(
     }
     void httpServerSpan(node.observer, served, () => {
       next()
-      return closed(raw).then(() => ({
+      return waitForClose(raw).then(() => ({
         status: raw.headersSent ? raw.statusCode : undefined,
         route: request.routeOptions?.url ?? request.route?.path?.toString(),
       }))

@@ -21,11 +21,11 @@ import { setHonoCookie } from './cookies.ts'
 
 const states = processWide('exchange.states', () => new WeakMap<Context, ExchangeState>())
 
-export function middleware(step: Step<Context>): MiddlewareHandler {
+export function toMiddleware(step: Step<Context>): MiddlewareHandler {
   return async (context, next) => {
     // They are set last, because a handler that returns a `Response` of its own drops earlier headers.
     const headers = new Map<string, string>()
-    await runStep(step, honoExchange(context, next, headers))
+    await runStep(step, createHonoExchange(context, next, headers))
     // A deadline has answered long ago.
     if (states.get(context)?.isAnswered && context.res.bodyUsed) return
     for (const [name, value] of headers) context.header(name, value)
@@ -37,12 +37,12 @@ export async function replaceError(context: Context): Promise<void> {
   if (context.error === undefined || context.res.status !== 500) return
   // An `HTTPException` has brought its own response.
   if ('getResponse' in context.error) return
-  const request = { method: context.req.method, body: await parsedBody(context) }
-  replace(context, errorReply(context.error, states.get(context) ?? {}, request))
+  const request = { method: context.req.method, body: await readParsedBody(context) }
+  replaceResponse(context, errorReply(context.error, states.get(context) ?? {}, request))
 }
 
 /** Reads the body only if the error may be about it and the handler has already read it. */
-async function parsedBody({ req, error }: Context): Promise<unknown> {
+async function readParsedBody({ req, error }: Context): Promise<unknown> {
   if (!isHoldfastError(error) || error.code !== 'schema-mismatch' || !req.raw.bodyUsed) return
   // A body that is not JSON cannot be the value, and the handler's error is answered in any case.
   return req.json().catch(() => undefined)
@@ -68,7 +68,7 @@ export function servedRequest({ req, env }: Context): ServedRequest {
   }
 }
 
-function honoExchange(
+function createHonoExchange(
   context: Context,
   next: Next,
   headers: Map<string, string>,
@@ -94,15 +94,15 @@ function honoExchange(
     sender: () => ({ peer: peerOf(context), user: context.get('user') }),
     setHeader: (name, value) => void headers.set(name, value),
     setCookie: (line) => setHonoCookie(context, line),
-    hasBegun: () => false,
+    headersSent: () => false,
     proceed,
     async body() {
       if (Number(req.header('content-length')) > bodyBytesMax) return 'too-large'
       // A copy, because the handler may pass `req.raw` on.
-      if (!req.raw.bodyUsed) return bytesOf(req.raw.clone().body)
+      if (!req.raw.bodyUsed) return readBytes(req.raw.clone().body)
       return new Uint8Array(await req.arrayBuffer())
     },
-    onGone(listener) {
+    onDisconnect(listener) {
       const { signal } = req.raw
       if (signal.aborted) listener()
       else signal.addEventListener('abort', listener, { once: true })
@@ -112,23 +112,23 @@ function honoExchange(
       await proceed()
       await replaceError(context)
       const { status, headers: after, body: stream } = context.res
-      const own: Record<string, string> = {}
+      const handlerHeaders: Record<string, string> = {}
       after.forEach((value, name) => {
-        if (name !== 'set-cookie' && before.get(name) !== value) own[name] = value
+        if (name !== 'set-cookie' && before.get(name) !== value) handlerHeaders[name] = value
       })
-      const body = await bytesOf(stream)
-      return body === 'too-large' ? body : { status, headers: own, body }
+      const body = await readBytes(stream)
+      return body === 'too-large' ? body : { status, headers: handlerHeaders, body }
     },
-    answer(reply) {
+    respond(reply) {
       if (state.isAnswered) return
       state.isAnswered = true
-      replace(context, reply)
+      replaceResponse(context, reply)
     },
   }
 }
 
 /** Keeps the headers of other middleware, such as those of CORS. */
-function replace(context: Context, { status, headers, body }: Reply): void {
+function replaceResponse(context: Context, { status, headers, body }: Reply): void {
   const all = new Headers(context.res.headers)
   for (const name of representationHeaders) all.delete(name)
   for (const [name, value] of Object.entries(headers)) all.set(name, String(value))
@@ -140,7 +140,7 @@ function replace(context: Context, { status, headers, body }: Reply): void {
   })
 }
 
-async function bytesOf(
+async function readBytes(
   stream: ReadableStream<Uint8Array> | null,
 ): Promise<Uint8Array | 'too-large'> {
   if (stream === null) return new Uint8Array()

@@ -11,9 +11,9 @@ import type { Codec } from '../../ports/values/codec.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
 import {
-  addressOf,
   type ClientAddressOptions,
   requireAddressOptions,
+  resolveAddress,
 } from '../core/client-address.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
 import type { RequestValues } from '../core/exchange.ts'
@@ -21,7 +21,7 @@ import { type HealthOptions, healthStep } from '../core/health.ts'
 import { type IdempotentOptions, idempotentStep } from '../core/idempotent.ts'
 import { type LimitKey, limitedStep } from '../core/limited.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
-import { middleware, peerOf, replaceError, servedRequest } from './exchange.ts'
+import { peerOf, replaceError, servedRequest, toMiddleware } from './exchange.ts'
 
 export type { ClientAddressOptions } from '../core/client-address.ts'
 export type { RequestValues } from '../core/exchange.ts'
@@ -36,7 +36,7 @@ type Providing<Name extends keyof RequestValues, Data = unknown> = MiddlewareHan
  * client disconnects.
  */
 export function deadline(options: DeadlineOptions): Providing<'signal'> {
-  return middleware(deadlineStep(options))
+  return toMiddleware(deadlineStep(options))
 }
 
 /**
@@ -44,7 +44,7 @@ export function deadline(options: DeadlineOptions): Providing<'signal'> {
  * is used up. Without a key function, the key is the client address (the /64 network for IPv6).
  */
 export function limited(limiter: Limiter, key?: LimitKey<Context>): MiddlewareHandler {
-  return middleware(limitedStep(limiter, key, peerOf))
+  return toMiddleware(limitedStep(limiter, key, peerOf))
 }
 
 /**
@@ -59,7 +59,7 @@ export function limited(limiter: Limiter, key?: LimitKey<Context>): MiddlewareHa
 export function clientAddress(context: Context, options?: ClientAddressOptions): string {
   requireFunction('req.header of the context', context?.req?.header)
   requireAddressOptions('clientAddress', options)
-  return addressOf(peerOf(context), options)
+  return resolveAddress(peerOf(context), options)
 }
 
 /**
@@ -71,7 +71,7 @@ export function idempotent(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Context>,
 ): Providing<'requestId' | 'signal'> {
-  return middleware(idempotentStep(idempotency, options))
+  return toMiddleware(idempotentStep(idempotency, options))
 }
 
 /** Reads the session's cookie into `c.get('session')`. */
@@ -79,7 +79,7 @@ export function withSession<Data>(
   sessions: Sessions<Data>,
   options?: SessionCookieOptions,
 ): Providing<'session', Data> {
-  return middleware(sessionStep(sessions, options))
+  return toMiddleware(sessionStep(sessions, options))
 }
 
 /**
@@ -94,7 +94,7 @@ export function withSession<Data>(
  * app.use(health(node))
  */
 export function health(node: HoldfastNode, options?: HealthOptions): MiddlewareHandler {
-  return middleware(healthStep(node, options))
+  return toMiddleware(healthStep(node, options))
 }
 
 /** Answers errors with problem documents (RFC 9457). Put it first. Hono's `onError` still sees and logs them. */

@@ -25,7 +25,7 @@ export interface Application extends ApplicationPlan {
   drain(): Promise<void>
 }
 
-export function applicationOf(plan: ApplicationPlan): Application {
+export function createApplication(plan: ApplicationPlan): Application {
   const { features, drainMs } = plan
   const { node } = features
   const { clock, timers } = node.runtime

@@ -102,14 +102,14 @@ export function featureModule(
   const imported: NonNullable<DynamicModule['imports']> = []
   for (const registration of registrations) {
     if (typeof registration !== 'string') requireObject(`registration of a ${kind}`, registration)
-    const given = typeof registration === 'string' ? { name: registration } : registration
+    const normalized = typeof registration === 'string' ? { name: registration } : registration
     const {
       name,
       imports = [],
       inject = [],
       useFactory,
       ...options
-    } = given as Partial<AsyncRegistration<object>> & { readonly name: string }
+    } = normalized as Partial<AsyncRegistration<object>> & { readonly name: string }
     const { version = 1 } = options as WorkflowOptions
     const token = tokenOf(kind, name)
     const provide = kind === 'workflow' ? getWorkflowToken(name, version) : token
@@ -119,9 +119,9 @@ export function featureModule(
       provide,
       inject: [featuresToken, ...inject],
       async useFactory(features: Features, ...injected: never[]) {
-        const made = useFactory === undefined ? {} : await useFactory(...injected)
-        requireMade(kind, name, version, made)
-        return features.define(kind, name, { ...options, ...made })
+        const factoryOptions = useFactory === undefined ? {} : await useFactory(...injected)
+        requireFactoryOptions(kind, name, version, factoryOptions)
+        return features.define(kind, name, { ...options, ...factoryOptions })
       },
     })
     if (kind !== 'workflow' || version < (newest.get(name) ?? 0)) continue
@@ -137,14 +137,14 @@ export function featureModule(
 }
 
 /** The version of a workflow is part of its token, which exists before the factory runs. */
-function requireMade(
+function requireFactoryOptions(
   kind: FeatureKind,
   name: string,
   version: number,
-  made: WorkflowOptions,
+  factoryOptions: WorkflowOptions,
 ): void {
-  requireObject(`what useFactory of ${kind} "${name}" returns`, made)
-  if (kind !== 'workflow' || (made.version ?? version) === version) return
+  requireObject(`what useFactory of ${kind} "${name}" returns`, factoryOptions)
+  if (kind !== 'workflow' || (factoryOptions.version ?? version) === version) return
   throw new ConfigurationError(
     `useFactory of workflow "${name}" returns a version; expected it beside the name`,
   )

@@ -6,7 +6,7 @@ import { ConfigurationError } from '../../errors.ts'
 import type { Job, JobEvents } from '../../jobs/job/types.ts'
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
 import { getJobToken } from './tokens.ts'
-import { type MarkedMethod, marking } from './worker-decorators.ts'
+import { type MarkedMethod, markMethod } from './worker-decorators.ts'
 
 type EventName = keyof JobEvents<unknown, unknown>
 
@@ -29,7 +29,7 @@ export function OnWorkerEvent(
   requireOneOf('event of OnWorkerEvent', event, events)
   requireOptions('options of OnWorkerEvent', options)
   if (options.job !== undefined) requireText('job of OnWorkerEvent', options.job, 200)
-  return marking((method) => {
+  return markMethod((method) => {
     const { application, subject, call, processorName } = method
     const name = options.job ?? processorName
     if (name === undefined) {
@@ -38,7 +38,7 @@ export function OnWorkerEvent(
       )
     }
     method.drainBeforeDestroy()
-    jobOf(method, name)?.on(event, (told) => application.track(async () => call(told)))
+    findJob(method, name)?.on(event, (payload) => application.track(async () => call(payload)))
   })
 }
 
@@ -48,10 +48,10 @@ export function OnWorkerEvent(
  */
 export function OnJobChange(name: string): MethodDecorator {
   requireText('name of the job of OnJobChange', name, 200)
-  return marking((method) => {
+  return markMethod((method) => {
     const { application, subject, call } = method
     const { node, drained } = application
-    const changes = jobOf(method, name)?.watchAll({ signal: drained })
+    const changes = findJob(method, name)?.watchAll({ signal: drained })
     if (changes === undefined) return
     method.drainBeforeDestroy()
     node.runtime.tasks.spawn(`the listener ${subject}`, async () => {
@@ -67,7 +67,7 @@ export function OnJobChange(name: string): MethodDecorator {
 }
 
 /** @returns `undefined` if a test has replaced it with a mock. */
-function jobOf({ application, subject }: MarkedMethod, name: string): Job<unknown> | undefined {
+function findJob({ application, subject }: MarkedMethod, name: string): Job<unknown> | undefined {
   if (application.tokens.has(getJobToken(name))) return application.features.jobs.get(name)
   throw new ConfigurationError(
     `${subject} listens to "${name}", which is no registered job; import HoldfastModule.registerJob with that name. Queues and workflows have no such events`,

@@ -105,7 +105,7 @@ const names = optionNames<HoldfastModuleOptions<unknown>>({
 export class HoldfastModule {
   /** A global module. It also answers `/healthz` and `/readyz`. For SIGTERM, call `app.enableShutdownHooks()`. */
   static forRoot<Data>(options: HoldfastModuleOptions<Data>): DynamicModule {
-    const checked = checkedOptions(options as Options)
+    const checked = validateOptions(options as Options)
     return rootModule({ useFactory: () => checked })
   }
 
@@ -116,7 +116,8 @@ export class HoldfastModule {
     requireFunction('useFactory of HoldfastModule.forRootAsync', useFactory)
     return rootModule({
       ...options,
-      useFactory: async (...injected) => checkedOptions((await useFactory(...injected)) as Options),
+      useFactory: async (...injected) =>
+        validateOptions((await useFactory(...injected)) as Options),
     })
   }
 
@@ -162,7 +163,7 @@ export class HoldfastModule {
   }
 }
 
-function checkedOptions(options: Options): Options {
+function validateOptions(options: Options): Options {
   requireObject('options of HoldfastModule', options)
   const { node, problems = true, traced = false, autoStart = true, workers = true } = options
   requireNode(node)
@@ -172,7 +173,7 @@ function checkedOptions(options: Options): Options {
   requireBoolean('autoStart', autoStart)
   requireBoolean('workers', workers)
   drainMsOf(options)
-  middlewareOf(node, options) // checks the remaining options
+  createMiddleware(node, options) // checks the remaining options
   return options
 }
 
@@ -208,18 +209,18 @@ function rootModule({
       {
         provide: 'holdfast:lifecycle',
         inject: [HOLDFAST_NODE, HOLDFAST_OPTIONS, featuresToken, DiscoveryService],
-        useFactory: lifecycle,
+        useFactory: createHooks,
       },
       {
         provide: APP_FILTER,
         inject: [HttpAdapterHost, HOLDFAST_OPTIONS, ApplicationConfig],
-        useFactory: problemFilter,
+        useFactory: createProblemFilter,
       },
     ],
   }
 }
 
-function middlewareOf(node: HoldfastNode, options: Options): Middleware {
+function createMiddleware(node: HoldfastNode, options: Options): Middleware {
   const { sessions, ready, traced } = options
   const steps = [healthStep(node, ready && { ready })]
   if (sessions !== undefined) steps.push(sessionStep(sessions, options, { isChecked: true }))
@@ -234,7 +235,7 @@ function middlewareModule(): DynamicModule {
     readonly #middleware: Middleware
     constructor(host: HttpAdapterHost, node: HoldfastNode, options: Options) {
       this.#host = host
-      this.#middleware = middlewareOf(node, options)
+      this.#middleware = createMiddleware(node, options)
     }
     configure(): void {
       const server = this.#host.httpAdapter
@@ -249,7 +250,7 @@ function middlewareModule(): DynamicModule {
   return { module: HoldfastMiddleware }
 }
 
-function lifecycle(
+function createHooks(
   node: HoldfastNode,
   options: Options,
   features: Features,
@@ -272,7 +273,7 @@ function lifecycle(
  * It catches only the errors of Holdfast, so it hides none from the application's own filters. A second filter, which comes
  * after all of those, takes errors with a `status`: NestJS itself reads only `statusCode`.
  */
-function problemFilter(
+function createProblemFilter(
   server: HttpAdapterHost,
   { problems = true }: Options,
   config: ApplicationConfig,

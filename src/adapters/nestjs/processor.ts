@@ -30,12 +30,12 @@ export interface ProcessorMark {
   readonly options: ProvidedOptions<never, never>
 }
 
-export function optionsOf(
+export function resolveOptions(
   subject: string,
-  given: ProcessorMark['options'],
+  provided: ProcessorMark['options'],
   provider: unknown,
 ): ProcessorOptions {
-  const options = typeof given === 'function' ? given(provider as never) : given
+  const options = typeof provided === 'function' ? provided(provider as never) : provided
   requireObject(`options of ${subject}`, options)
   if (!('then' in options)) return options as ProcessorOptions
   throw new ConfigurationError(

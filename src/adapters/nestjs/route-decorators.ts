@@ -13,7 +13,7 @@ import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
 import type { RequestValues, Step } from '../core/exchange.ts'
 import { type IdempotentOptions, idempotentStep } from '../core/idempotent.ts'
 import { type LimitKey, limitedStep } from '../core/limited.ts'
-import { type NodeRequest, passes } from '../core/node-exchange.ts'
+import { type NodeRequest, runNodeStep } from '../core/node-exchange.ts'
 import { load } from './packages.ts'
 
 export type RouteDecorator = MethodDecorator & ClassDecorator
@@ -23,7 +23,7 @@ export type RouteDecorator = MethodDecorator & ClassDecorator
  * when the client disconnects.
  */
 export function Deadline(options: DeadlineOptions): RouteDecorator {
-  return intercepting(deadlineStep(options))
+  return toInterceptor(deadlineStep(options))
 }
 
 /**
@@ -31,7 +31,9 @@ export function Deadline(options: DeadlineOptions): RouteDecorator {
  * is used up. Without a key function, the key is the client address (the /64 network for IPv6).
  */
 export function Limited<Request>(limiter: Limiter, key?: LimitKey<Request>): RouteDecorator {
-  return intercepting(limitedStep(limiter, key, (request) => nodePeer(request as AddressedRequest)))
+  return toInterceptor(
+    limitedStep(limiter, key, (request) => nodePeer(request as AddressedRequest)),
+  )
 }
 
 /**
@@ -43,7 +45,7 @@ export function Idempotent<Request>(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
 ): RouteDecorator {
-  return intercepting(idempotentStep(idempotency, options))
+  return toInterceptor(idempotentStep(idempotency, options))
 }
 
 /** Injects a value of `request.holdfast` into a parameter of the handler. */
@@ -54,18 +56,18 @@ export function RequestValue(name: keyof RequestValues): ParameterDecorator {
   return load('@nestjs/common').createParamDecorator(read)()
 }
 
-function intercepting<Request>(step: Step<Request>): RouteDecorator {
+function toInterceptor<Request>(step: Step<Request>): RouteDecorator {
   const { of } = load('rxjs')
   const interceptor: NestInterceptor = {
     async intercept(context, next) {
       requireOneOf('kind of the handler', context.getType(), ['http'])
       const http = context.switchToHttp()
-      const goesOn = await passes(
+      const proceeds = await runNodeStep(
         step,
         http.getRequest<Request & NodeRequest>(),
         http.getResponse(),
       )
-      return goesOn ? next.handle() : of(undefined)
+      return proceeds ? next.handle() : of(undefined)
     },
   }
   return load('@nestjs/common').UseInterceptors(interceptor)

@@ -19,17 +19,20 @@ export function schedulesModule(registrations: readonly SchedulesRegistration[])
     const provide = getSchedulesToken(name)
     requireText(`to of schedules "${name}"`, to, 200)
     requireOptions(`entries of schedules "${name}"`, entries)
-    const useFactory = (features: Features) => provided(features, registration)
+    const useFactory = (features: Features) => createLazySet(features, registration)
     return { provide, inject: [featuresToken], useFactory }
   })
   const exports = providers.map(({ provide }) => provide)
   return { module: HoldfastSchedulesModule, providers, exports }
 }
 
-function provided(features: Features, registration: SchedulesRegistration): Schedules<unknown> {
+function createLazySet(
+  features: Features,
+  registration: SchedulesRegistration,
+): Schedules<unknown> {
   features.schedules.push(registration)
-  let found: Schedules<unknown> | undefined
-  const set = (): Schedules<unknown> => (found ??= defined(features, registration))
+  let instance: Schedules<unknown> | undefined
+  const set = (): Schedules<unknown> => (instance ??= defineSet(features, registration))
   return {
     name: registration.name,
     set: async (key, schedule) => set().set(key, schedule),
@@ -39,12 +42,12 @@ function provided(features: Features, registration: SchedulesRegistration): Sche
   }
 }
 
-const targetOf = (features: Features, name: string) =>
+const findTarget = (features: Features, name: string) =>
   features.jobs.get(name) ?? features.newestWorkflow(name)
 
-function defined(features: Features, registration: SchedulesRegistration): Schedules<unknown> {
+function defineSet(features: Features, registration: SchedulesRegistration): Schedules<unknown> {
   const { name, to, entries: _, ...options } = registration
-  const target = targetOf(features, to)
+  const target = findTarget(features, to)
   if (target !== undefined) return schedules(features.node, name, { ...options, to: target })
   throw new ConfigurationError(
     `schedules "${name}" begin "${to}", which is not registered; import HoldfastModule.registerJob or registerWorkflow with that name`,
@@ -60,8 +63,8 @@ export async function defineSchedules(
     const { to, entries = {} } = registration
     const isRegistered = tokens.has(getJobToken(to)) || tokens.has(getWorkflowToken(to))
     // A test has replaced the job or workflow with a mock.
-    if (isRegistered && targetOf(features, to) === undefined) continue
-    const set = defined(features, registration)
+    if (isRegistered && findTarget(features, to) === undefined) continue
+    const set = defineSet(features, registration)
     for (const [key, entry] of Object.entries(entries)) await set.set(key, entry)
   }
 }

@@ -40,17 +40,17 @@ export function getSchedulesToken(name: string): string {
 
 /** Injects `Schedules` that this module has registered or imports. */
 export function InjectSchedules(name: string): PropertyDecorator & ParameterDecorator {
-  return injecting(getSchedulesToken(name))
+  return injectToken(getSchedulesToken(name))
 }
 
 /** Injects a `Queue` that this module has registered or imports. */
 export function InjectQueue(name: string): PropertyDecorator & ParameterDecorator {
-  return injecting(getQueueToken(name))
+  return injectToken(getQueueToken(name))
 }
 
 /** Injects a `Job` that this module has registered or imports. */
 export function InjectJob(name: string): PropertyDecorator & ParameterDecorator {
-  return injecting(getJobToken(name))
+  return injectToken(getJobToken(name))
 }
 
 /** Injects a `Workflow` that this module has registered or imports. */
@@ -58,8 +58,8 @@ export function InjectWorkflow(
   name: string,
   version?: number,
 ): PropertyDecorator & ParameterDecorator {
-  return injecting(getWorkflowToken(name, version))
+  return injectToken(getWorkflowToken(name, version))
 }
 
-const injecting = (token: string): PropertyDecorator & ParameterDecorator =>
+const injectToken = (token: string): PropertyDecorator & ParameterDecorator =>
   load('@nestjs/common').Inject(token)

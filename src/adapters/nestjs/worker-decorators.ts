@@ -18,7 +18,7 @@ import type { Running } from '../../ports/node.ts'
 import type { Application } from './application.ts'
 import type { Process } from './features.ts'
 import { addHandler } from './handlers.ts'
-import { optionsOf, type ProcessorMark, type ProvidedOptions } from './processor.ts'
+import { type ProcessorMark, type ProvidedOptions, resolveOptions } from './processor.ts'
 
 export const workerMark: string = 'holdfast:worker'
 
@@ -60,16 +60,16 @@ export function Consume(
 ): MethodDecorator {
   if (typeof source === 'string') {
     requireText('name of Consume', source, 200)
-    return marking(({ application, subject: method, instance, call, drainBeforeDestroy }) => {
+    return markMethod(({ application, subject: method, instance, call, drainBeforeDestroy }) => {
       drainBeforeDestroy()
       const subject = `@Consume("${source}") of ${method}`
-      const found = optionsOf(subject, options ?? {}, instance)
-      addHandler(application, { subject, name: source, options: found, process: call })
+      const resolved = resolveOptions(subject, options ?? {}, instance)
+      addHandler(application, { subject, name: source, options: resolved, process: call })
     })
   }
   requireFunction('consume of the queue', source?.consume)
   if (!('begin' in source)) requireObject('options of Consume', options as object)
-  return marking(({ application: { runsWorkers, workers }, call }) => {
+  return markMethod(({ application: { runsWorkers, workers }, call }) => {
     if (runsWorkers) workers.push(source.consume(call as never, options as never))
   })
 }
@@ -84,23 +84,28 @@ export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator
   requireOptions('options of RunOnce', options)
   return (target, key, descriptor) => {
     const method = Object(descriptor.value)
-    const given = Reflect.getMetadata('SCHEDULE_CRON_OPTIONS', method) ?? {}
-    const { cronTime: cron, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } = given
-    if (typeof cron !== 'string' || given.utcOffset !== undefined || given.initialDelay) {
+    const cronOptions = Reflect.getMetadata('SCHEDULE_CRON_OPTIONS', method) ?? {}
+    const { cronTime: cron, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } =
+      cronOptions
+    if (
+      typeof cron !== 'string' ||
+      cronOptions.utcOffset !== undefined ||
+      cronOptions.initialDelay
+    ) {
       throw new ConfigurationError(
         `@RunOnce("${name}") expects @Cron below it, with a cron expression and without utcOffset and initialDelay`,
       )
     }
     Reflect.deleteMetadata('SCHEDULER_TYPE', method)
     const worker: MethodMark = ({ application: { node, runsCronJobs, workers }, call: run }) => {
-      if (runsCronJobs && !given.disabled)
+      if (runsCronJobs && !cronOptions.disabled)
         workers.push(schedule(node, name, { missed: 'skip', ...options, cron, timeZone, run }))
     }
-    marking(worker)(target, key, descriptor)
+    markMethod(worker)(target, key, descriptor)
   }
 }
 
-export function marking(worker: MethodMark): MethodDecorator {
+export function markMethod(worker: MethodMark): MethodDecorator {
   return (_target, _key, { value }) => {
     const earlier = Reflect.getMetadata(workerMark, Object(value)) ?? []
     Reflect.defineMetadata(workerMark, [...earlier, worker], Object(value))

@@ -3,11 +3,11 @@
  */
 import type { DiscoveryService, ModuleRef } from '@nestjs/core'
 import { ConfigurationError } from '../../errors.ts'
-import { type Application, type ApplicationPlan, applicationOf } from './application.ts'
+import { type Application, type ApplicationPlan, createApplication } from './application.ts'
 import type { Process } from './features.ts'
 import { addHandler, addWorkflowWorkers } from './handlers.ts'
 import { load } from './packages.ts'
-import { hostedWorkers, optionsOf, type ProcessorMark, processorMark } from './processor.ts'
+import { hostedWorkers, type ProcessorMark, processorMark, resolveOptions } from './processor.ts'
 import { defineSchedules } from './schedule-sets.ts'
 import { type MethodMark, workerMark } from './worker-decorators.ts'
 
@@ -24,7 +24,7 @@ export async function defineWorkers(
   const tokens = new Set(all.map(({ token }) => token))
   const scheduling = all.find(({ token }) => token === 'SCHEDULE_MODULE_OPTIONS')
   const runsCronJobs = plan.runsWorkers && scheduling?.instance?.cronJobs !== false
-  const application = applicationOf({ ...plan, tokens, runsCronJobs })
+  const application = createApplication({ ...plan, tokens, runsCronJobs })
   for (const provider of all) {
     const { instance, isAlias } = provider
     if (typeof instance !== 'object' || instance === null || isAlias) continue
@@ -80,8 +80,8 @@ function addProcessor(application: Application, provider: Provider, mark: Proces
       `${subject} gets its options from a scoped provider; expected a singleton provider, or an object`,
     )
   }
-  const options = optionsOf(subject, mark.options, instance)
-  const process = processOf(provider, subject)
+  const options = resolveOptions(subject, mark.options, instance)
+  const process = bindProcess(provider, subject)
   const worker = addHandler(application, { subject, name, options, process })
   if (worker !== undefined) hostedWorkers.set(instance, worker)
 }
@@ -95,7 +95,7 @@ function delayDestroy({ drain }: Application, { instance }: Provider): void {
   }
 }
 
-function processOf(provider: Provider, subject: string): Process {
+function bindProcess(provider: Provider, subject: string): Process {
   const { instance, host, token } = provider
   if (isSingleton(provider)) {
     if (typeof instance.process !== 'function')

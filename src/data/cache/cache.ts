@@ -68,8 +68,8 @@ export interface CacheStats extends Readonly<Counts> {
   readonly nearEntries: number
 }
 
-type OptionsFor<Read, Given> = Omit<CacheOptions<Read>, 'schema' | 'save' | 'saveEveryMs'> &
-  Saves<Given, Read>
+type OptionsFor<Read, Written> = Omit<CacheOptions<Read>, 'schema' | 'save' | 'saveEveryMs'> &
+  Saves<Written, Read>
 type SchemaOptions<Value, Input> = OptionsFor<NoInfer<Value>, NoInfer<Input>> & {
   readonly schema: SchemaOption<Value, Input>
 }

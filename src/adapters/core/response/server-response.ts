@@ -5,14 +5,17 @@
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { bodyBytesMax, type Reply, representationHeaders } from '../exchange.ts'
 
-export interface HeldResponse {
+export interface BufferedResponse {
   readonly reply: Promise<Reply | 'too-large'>
   /** Lets the response be written again. */
   release(): void
 }
 
 /** @param before the headers that earlier middleware has set: they are not the handler's. */
-export function holdBack(response: ServerResponse, before: OutgoingHttpHeaders): HeldResponse {
+export function bufferResponse(
+  response: ServerResponse,
+  before: OutgoingHttpHeaders,
+): BufferedResponse {
   const { writeHead, flushHeaders, write, end } = response
   const chunks: Uint8Array[] = []
   let sizeBytes = 0
@@ -38,12 +41,12 @@ export function holdBack(response: ServerResponse, before: OutgoingHttpHeaders):
       },
       end(...values: unknown[]) {
         collect(...values)
-        const own = Object.entries(response.getHeaders())
+        const handlerHeaders = Object.entries(response.getHeaders())
           .filter(([name, value]) => String(value) !== String(before[name]))
           .map(([name, value]) => [name, Array.isArray(value) ? value : String(value)])
         resolve({
           status: response.statusCode,
-          headers: Object.fromEntries(own),
+          headers: Object.fromEntries(handlerHeaders),
           body: Buffer.concat(chunks),
         })
         return response
