@@ -51,7 +51,7 @@ interface PgClient {
 
 const quote = (identifier: string): string => `"${identifier.replaceAll('"', '""')}"`
 const standard = {
-  quoted: quote,
+  quote,
   keyText: (columns: readonly string[]) =>
     columns.map((column) => `CAST(${column} AS TEXT)`).join(` || '${keySeparator}' || `),
   insertMissing: (into: string) => `INSERT INTO ${into} ON CONFLICT DO NOTHING`,
