@@ -27,7 +27,7 @@ interface Sum {
   digest: number
 }
 
-/** Items that expire later share one sum, which bounds the memory. No name takes so long to read. */
+/** Items that expire later than this share one sum, which bounds the memory. No name takes this long to read. */
 const horizonMs = 86_400_000
 /** Small enough that two digests add up without rounding. */
 const modulus = 2 ** 48
@@ -112,7 +112,7 @@ function canonicalText(value: unknown): string {
   return `${text}}`
 }
 
-/** 48 bits, from two multiplicative hashes with a final mix. It finds accidents; nobody chooses the data to collide. */
+/** Returns 48 bits from two multiplicative hashes with a final mix. It detects accidental differences, not crafted collisions. */
 function hashText(text: string): number {
   let [high, low] = [0x811c_9dc5, 0x2545_f491]
   for (let at = 0; at < text.length; at += 1) {

@@ -8,7 +8,7 @@ import type { HoldfastError } from '../../errors.ts'
  * for the `session-…` codes.
  */
 export interface RequestSession<Data> {
-  /** `undefined`: there is no session, or it could not be read. */
+  /** `undefined` if there is no session, or it could not be read. */
   readonly data: Data | undefined
   readonly owner: string | undefined
   /**

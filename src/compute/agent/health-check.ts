@@ -1,6 +1,6 @@
 /**
- * The health checks and measurements of one process, from its start to its exit. They come from outside, so they also
- * see a process whose event loop hangs.
+ * Checks the health of one process and measures it, from its start to its exit. The checks run outside the process, so they
+ * also detect a blocked event loop.
  */
 import type { Child } from '../../runtime/processes/child-processes.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

@@ -39,9 +39,9 @@ export type Meter = (situation: WorkloadState) => Promise<ReplicaNeed | undefine
 export interface MeasuredLoad extends Load {
   /** Whether the load is measured on the replicas, in which case it cannot scale up from zero. */
   readonly isOfCopies: boolean
-  /** For the export to Kubernetes. */
+  /** The equivalent metric for the export to Kubernetes. */
   readonly metric: ScalingMetric
-  /** A meter may remember earlier rounds. */
+  /** Creates a meter, which may keep state between rounds. */
   meter(): Meter
 }
 

@@ -1,5 +1,5 @@
 /**
- * A bad record stands in a batch in place of a record that cannot be used, so that the others keep their line numbers.
+ * A placeholder in a batch for a record that cannot be used, so that the other records keep their line numbers.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { CorruptDataError, isHoldfastError } from '../../errors.ts'
@@ -15,7 +15,7 @@ export class BadRecord {
   }
 }
 
-/** The record can be read in two ways. `skipMax` does not skip it, because it is sound: an option must settle it. */
+/** A valid record that can be read in two ways. `skipMax` does not skip it, because an option must resolve the ambiguity. */
 export class Ambiguity extends BadRecord {}
 
 /** One entry for each line or row: its record, a `BadRecord`, or `undefined` where no record begins. */

@@ -14,7 +14,10 @@ const folderDepthMax = 8
 const ignoredNames =
   /^(\.|~\$|__MACOSX$|Thumbs\.db$|_(SUCCESS|temporary|metadata|common_metadata|spark_metadata|delta_log)$|_(started|committed)_)|_\$folder\$$/
 
-/** In order of their paths. @throws {InvalidArgumentError} there are none, or too many. */
+/**
+ * Lists the files in path order.
+ * @throws {InvalidArgumentError} if there are none, or too many.
+ */
 export async function listFiles(source: FileSource, { files }: Input): Promise<SourceFile[]> {
   const matches: SourceFile[] = []
   let listBytes = 0
@@ -48,7 +51,10 @@ export async function listFiles(source: FileSource, { files }: Input): Promise<S
   throw new InvalidArgumentError(`"${files}" matches no file; expected at least one`)
 }
 
-/** One for each file. A column is a number or a boolean only if it is one in every folder, and never in CSV. */
+/**
+ * Returns the partition columns of each file. A column is a number or a boolean only if it is one in every folder, and never
+ * in CSV.
+ */
 export function parsePartitions(input: Input, files: readonly SourceFile[]): Partition[] {
   const all = files.map(({ path }) => (input.partitions === false ? [] : parseFolders(path)))
   const kinds = new Map<string, string>()

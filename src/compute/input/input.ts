@@ -63,7 +63,7 @@ function requireNames(subject: string, value: string[]): void {
   for (const column of value) requireText(`a name in ${subject}`, column, 200)
 }
 
-/** In the order in which they are stored. Each may return the normal form of its value. */
+/** The validators, in the order in which the options are stored. Each may return the normal form of its value. */
 const checks: Record<string, (subject: string, value: never) => unknown> = {
   delimiter(subject, value: string) {
     if (value !== '\t' && value !== ' ') requireText(subject, value, 10)
@@ -171,7 +171,7 @@ export function validateInput(input: Input): Input {
 
 /** An input in the record of a job. */
 export interface StoredInput {
-  /** As 0.2 stores it, because both releases compare it when a job's id is used again. */
+  /** The input as release 0.2 stores it, because both releases compare it when a job's id is reused. */
   readonly input: Input
   /** Absent if 0.2 began the job. */
   readonly reading?: { readonly detectsDelimiter: boolean }

@@ -23,7 +23,7 @@ export interface TextFile {
   readonly sizeBytes: number
   /** Reads the bytes as they are stored. */
   readonly read: ReadAt
-  /** `false`: it is compressed or in UTF-16, so it can be read only from its start. */
+  /** `false` if the file is compressed or in UTF-16 or UTF-32, and so can be read only from its start. */
   readonly isSplittable: boolean
   /** The encoding of what `bytes()` yields. */
   readonly encoding: string
@@ -139,7 +139,10 @@ async function readSample(blocks: AsyncIterable<Line>): Promise<Sample> {
   return { text, isWhole: true, unreadable }
 }
 
-/** From the first line that begins at or after `start` to the end of the last that begins before `end`. It reads ahead. */
+/**
+ * Reads, with read-ahead, from the first line that starts at or after `start` to the end of the last one that starts before
+ * `end`.
+ */
 async function* readLines(
   read: ReadAt,
   start: number,

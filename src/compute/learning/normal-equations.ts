@@ -13,7 +13,7 @@ export interface Equations {
 /** A column is left out if the columns before it explain all but this share of it. */
 const pivotShareMin = 1e-12
 
-/** The right side, then the rows of the matrix. */
+/** Returns the right-hand side, followed by the rows of the matrix. */
 export function toTerms(row: Vector, residual: number, weight: number): Vector {
   const terms = row.map((value) => value * residual)
   for (let first = 0; first < row.length; first++) {
@@ -29,7 +29,7 @@ export function toEquations(terms: Vector, size: number): Equations {
   return { right, matrix: right.map((_, index) => rest.splice(0, index + 1)) }
 }
 
-/** The unknown of a constant or repeated feature is 0. */
+/** A constant or duplicated feature gets the coefficient 0. */
 export function solve({ matrix, right }: Equations): Vector {
   const factor: Vector[] = []
   const divideByPivot = (value: number, index: number): number => {

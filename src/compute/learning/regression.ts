@@ -81,7 +81,7 @@ const logistic: Learner<boolean, Coefficients, NewtonState> = {
   predict: (coefficients, features) => score(coefficients, features) > 0,
 }
 
-/** In proportion to the variance of each feature, so that its unit does not matter. The intercept has none. */
+/** Each penalty is proportional to the variance of its feature, so that units do not matter. The intercept has none. */
 function computePenalties(matrix: readonly Vector[]): Vector {
   const weight = at(at(matrix, 0), 0)
   return matrix.map(

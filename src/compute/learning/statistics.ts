@@ -30,7 +30,7 @@ export interface Statistics {
   count(group: Group): number
   /** Empty if nothing was added. */
   means(group: Group): Vector
-  /** In order of their hashes. */
+  /** Returns the sampled points in the order of their hashes. */
   sample(): readonly Vector[]
 }
 

@@ -21,7 +21,7 @@ export interface MapWork {
 
 export interface MapOutput {
   readonly counts: SplitCounts
-  /** By partition, in the order of the input. */
+  /** The runs of each partition, in input order. */
   readonly runs: readonly (readonly SortedRun[])[]
 }
 
@@ -71,7 +71,10 @@ function threadMapper(thread: Thread): Mapper {
   }
 }
 
-/** Not a closure: each copy of a generator function gives objects of a new shape, and their reader is compiled again. */
+/**
+ * This is not a closure, because each instance of a generator function creates objects of a new shape, and V8 would recompile
+ * their consumer.
+ */
 function* toEntries(
   functions: UserFunctions,
   keys: readonly string[],

@@ -101,7 +101,7 @@ export async function* reduceEntries(
   if (lists.length > 0) yield [{ key, json: fold('reduce') }]
 }
 
-/** Never a list, even for few values: code that relied on one would fail only on large inputs. */
+/** Never returns an array, even for few values, because code that relied on one would fail only on large inputs. */
 function valuesOf(lists: readonly string[], length: number): Iterable<unknown> {
   const parseEagerly = () =>
     parseValue<unknown[]>(`[${lists.map((list) => list.slice(1, -1))}]`).values()

@@ -32,7 +32,7 @@ export interface TaskContext {
 /** Never yields an empty batch. */
 type Batches = AsyncGenerator<readonly Entry[], undefined>
 
-/** Runs in one merge. With `blockBytes` it bounds a merge to 32 MiB. */
+/** The most runs in one merge. With `blockBytes`, it bounds a merge to 32 MiB. */
 export const fanInMax = 64
 /** What the entries of a block take in memory. */
 const blockBytes = 2 ** 19

@@ -58,7 +58,7 @@ const types = {
 const yearMonth = 0
 const batchRows = 2_048
 
-/** Inside `try`, so that bundlers treat the package as optional. */
+/** The import is inside `try`, so that bundlers treat the package as optional. */
 async function loadArrow(): Promise<Arrow> {
   try {
     return await import('apache-arrow' as string)

@@ -14,7 +14,7 @@ const scalarTypes = ['string', 'boolean', 'double', 'wide', 'bigint', 'integer',
 const sqlLengthMax = 2 ** 24
 const digitsMax = 38
 
-/** Without `instanceof`, which fails for values of another realm, as under Jest. */
+/** Avoids `instanceof`, which fails for values from another realm, as under Jest. */
 export const classOf = (value: unknown): string =>
   Object.prototype.toString.call(value).slice('[object '.length, -1)
 

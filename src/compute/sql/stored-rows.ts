@@ -9,7 +9,7 @@ import { decodeValue, encodeValue } from './stored-value.ts'
 
 export interface StoredRows {
   readonly count: number
-  /** The names of the blocks are this and a number from 0. */
+  /** Each block is named by this prefix and a number that starts at 0. */
   readonly prefix: string
   readonly blocks: number
   /** The only block, if it is short enough for the record of the job. */

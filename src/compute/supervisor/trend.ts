@@ -1,6 +1,6 @@
 /**
- * Trend detection: does a value grow steadily towards a limit? It looks at the minimum of each period, so neither the sawtooth
- * of a garbage collector nor a single step counts as growth. Periods of four lengths see fast and slow leaks in constant memory.
+ * Detects a value that grows steadily towards a limit. It uses the minimum of each period, so neither the sawtooth of a
+ * garbage collector nor a single step counts as growth. Periods of four lengths detect fast and slow leaks in constant memory.
  */
 
 const periods = 6
@@ -37,7 +37,7 @@ function trendOver(periodMs: number, limit: number): Trend {
     })
     const perMs = Math.min(...slopes)
     if (perMs * periodMs < growthShareMin * limit) return undefined
-    // Growth that flattens is a cache that fills.
+    // Growth that flattens indicates a filling cache rather than a leak.
     const mean = slopes.reduce((sum, slope) => sum + slope) / slopes.length
     if ((slopes.at(-1) ?? 0) < mean / 2) return undefined
     return Math.max(0, limit - value) / perMs

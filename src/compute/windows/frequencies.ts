@@ -8,7 +8,7 @@ import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { createSummary, jsonInput, numberInput, type Summary } from './summary.ts'
 
 const countersMax = 10_000
-/** From one bucket's bound to the next, for a relative error of 1 %. */
+/** The ratio between the bounds of adjacent buckets, for a relative error of 1 %. */
 const growth = 1.01 / 0.99
 /** Makes the bucket of the smallest positive number positive, so that a bucket has the sign of its values. */
 const bucketOfOne = 40_000

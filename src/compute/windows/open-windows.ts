@@ -19,8 +19,8 @@ export interface OpenWindows {
   /** No window ends before this. */
   earliestEndMs(): number
   /**
-   * @returns `false`: the event is late, and nothing has changed.
-   * @throws {LimitExceededError} it needs a new window, and `windowsMax` are open. Nothing has changed.
+   * Returns `false`, and changes nothing, if the event is late.
+   * @throws {LimitExceededError} if the event needs a new window and `windowsMax` are open. Nothing changes then either.
    */
   add(key: string, atMs: number, input: unknown, watermarkMs: number): boolean
   /** Visits every key. @returns the results, in the order of their ends. */

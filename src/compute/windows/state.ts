@@ -35,7 +35,7 @@ export interface Definition {
 export interface State {
   readonly cursors: readonly Cursor[]
   readonly time: EventTime
-  /** Since the aggregation began. Each event is in one of the first three. */
+  /** The totals since the aggregation began. Each event is in one of the first three. */
   readonly totals: { counted: number; late: number; rejected: number; results: number }
   readonly windows: OpenWindows
   outputs: Output[]

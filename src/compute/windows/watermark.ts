@@ -9,13 +9,13 @@
 
 export interface EventTime {
   watermarkMs: number
-  /** By partition. */
+  /** The progress of each partition. */
   readonly progressMs: number[]
   /** When the last entry was stored, and the event time then. Idle time counts from there, also across a restart. */
   lastEntry?: { readonly storedAtMs: number; readonly eventTimeMs: number }
 }
 
-/** Before every `Date`, and JSON can store it. */
+/** A time before every `Date` that JSON can store. */
 export const beforeAllMs: number = Number.MIN_SAFE_INTEGER
 const clockSkewMaxMs = 60_000
 

@@ -54,7 +54,7 @@ interface Round {
   readonly copies: PlacedReplica[]
   readonly changes: Change[]
   failed: Plan['failed']
-  /** By workload. */
+  /** The rolling updates, by workload name. */
   readonly updates: Map<string, ActiveUpdate>
   newId(): string
 }

@@ -10,7 +10,7 @@ import { type AllowList, limits, type Resources, type Specification } from './sp
 
 export interface Definition {
   readonly name: string
-  /** Random, and new with each change of the specification and each `restart()`. */
+  /** A random id that changes with the specification and with each `restart()`. */
   readonly revision: string
   readonly specification: Specification
   /** The `copies` option. While it is unchanged, starting a node does not undo scaling. */
@@ -51,9 +51,9 @@ export interface Update {
 }
 
 export interface Plan {
-  /** The oldest first. */
+  /** The replicas, oldest first. */
   readonly copies: readonly Assignment[]
-  /** By revision. */
+  /** The specifications, by revision. */
   readonly specifications: Readonly<Record<string, Specification>>
   readonly waiting: readonly { readonly workload: string; readonly reason: string }[]
   /** The agents on which a replica kept crashing. Its replacement prefers another agent. */
@@ -94,7 +94,7 @@ export interface ReplicaReport {
 /** A report is deleted, or gets a new term, only after the fenced replicas of its term have exited. */
 export interface AgentReport {
   readonly name: string
-  /** Random, and new with each lease of the agent. */
+  /** A random id that changes with each lease of the agent. */
   readonly term: string
   readonly ttlMs: number
   readonly offers: Required<Resources>

@@ -27,7 +27,10 @@ export interface Resources {
   readonly labels?: Readonly<Record<string, string>>
 }
 
-/** Any answer means alive, and one below 400 means ready. So a 503 for a missing database restarts nothing. */
+/**
+ * Any response means that the replica is alive, and a status below 400 means that it is ready. A 503 for a missing database
+ * therefore causes no restart.
+ */
 export interface HealthCheck {
   /**
    * Requested over HTTP at the `PORT` in the replica's environment: at 127.0.0.1 by an agent, and at the pod's address by
@@ -82,7 +85,7 @@ export interface Specification extends Required<Omit<ReplicaOptions, 'health' | 
 
 export const defaultSteadyMs = 10_000
 
-/** For each namespace, so that the plan fits into one record. */
+/** The limits of a namespace, which let the plan fit into one record. */
 export const limits = { workloadsMax: 100, copiesMax: 1_000, agentsMax: 500 } as const
 
 /** @param of such as `of the workload "resizer"`. @throws {InvalidArgumentError} */

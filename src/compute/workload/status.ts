@@ -101,7 +101,7 @@ export async function readStatus(node: HoldfastNode, only?: string): Promise<Wor
   return { workloads: defined.map(({ value }) => statusOf(value.name)), agents }
 }
 
-/** The scheduler deletes the reports of dead agents. When the last agent dies, nobody is left to do that. */
+/** The scheduler deletes the reports of crashed agents, but no scheduler runs after the last agent has crashed. */
 async function filterLiveAgents(
   node: HoldfastNode,
   reports: readonly Stored<AgentReport>[],

@@ -13,9 +13,9 @@ import {
 import type { BackupStatus } from './status.ts'
 
 /**
- * @param quietMs gives up when the log has not grown for so long.
- * @returns a moment after all commits that had returned before the call.
- * @throws {ConfigurationError} the archive is receiving another database.
+ * @param quietMs fails if the log has not grown for this long.
+ * @returns a time after all commits that had returned before the call.
+ * @throws {ConfigurationError} if the archive is receiving another database.
  */
 export async function waitUntilArchived(
   backup: ArchiveContext & { readonly status: BackupStatus; latestMs(): Promise<number> },

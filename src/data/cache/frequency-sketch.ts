@@ -3,7 +3,7 @@
  */
 export interface FrequencySketch {
   add(key: string): void
-  /** 0 to 15. Keys that share counters make it too large, never too small. */
+  /** Returns 0 to 15. Keys that share counters can make it too large, but never too small. */
   estimate(key: string): number
 }
 

@@ -55,7 +55,7 @@ interface JournalEntry extends StoredValue {
 }
 
 const batchMax = 32
-/** Also how soon an idle process notices that its engine is unavailable. */
+/** The poll interval of an idle process, and so how soon it notices that its engine is unavailable. */
 const idleMs = 4_000
 const crashesMax = 5
 /** A value that crashes its process is never dropped. It gets one more attempt after this time, for a release with a fix. */
@@ -66,7 +66,7 @@ const attemptsMax = 30
 const afterConflict = { baseMs: 2, capMs: 200 }
 const afterFailure = { baseMs: 1_000, capMs: 300_000 }
 
-/** True also after a crash during the save, until the record is taken again. */
+/** This stays `true` after a crash during the save, until the record is claimed again. */
 function isBeingSaved({ crashes = 0, isParked, followsSave }: JournalEntry): boolean {
   return followsSave === true || (crashes > 0 && isParked !== true)
 }

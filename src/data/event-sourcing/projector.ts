@@ -29,7 +29,7 @@ export interface Projector {
 /** Change notifications can be lost, and some databases have none. */
 const pollBackoff = { baseMs: 50, capMs: 1_000 }
 const retries = { baseMs: 100, capMs: 5_000 }
-/** A rebuild gives up after so many failures in a row. */
+/** A rebuild gives up after this many consecutive failures. */
 const failuresMax = 8
 
 export async function runProjector(

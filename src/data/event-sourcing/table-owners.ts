@@ -1,6 +1,6 @@
 /**
- * Which projection a table belongs to. A second checkpoint over the same tables applies events twice, and a rebuild
- * drops whole tables, so both are checked against the checkpoints that the database has.
+ * Checks which projection owns a table. A second checkpoint over the same tables would apply events twice, and a rebuild drops
+ * whole tables, so both are checked against the stored checkpoints.
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { PartAnswer, TransactionPart } from '../../ports/transaction.ts'
@@ -9,7 +9,7 @@ import type { Cursor } from './event-store.ts'
 
 export interface TableOwner extends Cursor {
   readonly path: string
-  /** Those of its tables that the asking projection has too. */
+  /** The tables that it shares with this projection. */
   readonly shared: readonly string[]
 }
 

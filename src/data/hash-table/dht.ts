@@ -41,8 +41,8 @@ export interface DhtOptions<Value, Input = unknown> extends VersionedOptions<Val
 export interface Dht<Value, Input = Value> extends Running {
   /**
    * @param key 1 to 200 characters.
-   * @returns `undefined`: none of the closest processes that answered has it.
-   * @throws {DeadlineExceededError} no value was found, and too few have answered to say so.
+   * @returns `undefined` if none of the closest processes that responded has the value.
+   * @throws {DeadlineExceededError} if no value was found, and too few processes responded to be sure.
    */
   get(key: string, options?: Waiting): Promise<Value | undefined>
   /**

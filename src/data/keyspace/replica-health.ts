@@ -26,9 +26,9 @@ export interface MonitorOptions {
 
 const pollMs = 10
 const checkEveryMs = 1_000
-/** As long as a member that has crashed stays registered. */
+/** Equals the time for which a crashed member stays registered. */
 const stallMs = 10_000
-/** Clocks that differ by less are ordinary. */
+/** A smaller clock skew is not reported. */
 const skewMaxMs = 10_000
 const remindMs = 600_000
 

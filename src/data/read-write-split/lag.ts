@@ -29,7 +29,10 @@ export class ReplicaLag {
     return this.checksMissing === 0 && nowMs - this.freshAtMs <= this.#lagMaxMs
   }
 
-  /** @param position `undefined`: it did not answer. @param primary oldest first. */
+  /**
+   * @param position `undefined` if the replica did not respond.
+   * @param primary the primary's samples, oldest first.
+   */
   record(position: Position | undefined, primary: readonly Sample[], nowMs: number): void {
     this.position = position
     const newest = position && primary.findLast((sample) => includes(position, sample.position))

@@ -9,7 +9,7 @@ import type { PartAnswer } from '../../ports/transaction.ts'
 
 export type Position = ReadonlyMap<string, bigint>
 
-/** Stands in for a position that could not be read. No replica ever has it. */
+/** A placeholder for a position that could not be read. No replica ever reaches it. */
 export const primaryOnly: Position = new Map([['primary', 1n]])
 
 export function includes(position: Position, other: Position): boolean {
@@ -70,7 +70,7 @@ export function parsePositionRow([row]: PartAnswer['rows']): Position {
   )
 }
 
-/** Each gives no row on a server in another role. */
+/** Each query returns no row on a server in another role. */
 export interface PositionQueries {
   /** On the primary: includes every commit, flushed or not. */
   readonly written: string

@@ -20,7 +20,7 @@ export function newestTerm(statuses: ServerStatuses): number {
 const wroteItsLog = ({ name, role, logPrimary = name }: ServerStatus): boolean =>
   role !== 'standby' && logPrimary === name
 
-/** The newest term wins before the longest log: a deposed primary can have a long log that nobody has confirmed. */
+/** The term is compared before the log position, because a deposed primary can have a long unconfirmed log. */
 export function mostAdvanced(statuses: ServerStatuses): ServerStatus | undefined {
   return statuses.toSorted(
     (one, other) =>

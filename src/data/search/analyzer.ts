@@ -37,7 +37,7 @@ export function eachWord(
   }
 }
 
-/** The words of a text in ASCII, which needs no normalization. `undefined`: it is not, or a word must be shortened. */
+/** A fast path for ASCII, which needs no normalization. Returns `undefined` for other text, or if a word must be truncated. */
 function asciiWords(text: string): string[] | undefined {
   if (/[\u0080-\uffff]/.test(text)) return undefined
   const words = text.toLowerCase().match(/[a-z\d]+/g) ?? []

@@ -50,7 +50,7 @@ interface Revisions {
 
 const formatVersion = 1
 const aliasesMax = 4
-/** For requests that were under way when the client got a newer token. */
+/** The grace period for requests that were in flight when the client got a newer token. */
 const overlapMs = 60_000
 
 /** Where the data is after `create` and `renew`, when there is only one id. */
@@ -100,7 +100,7 @@ export function encodeRecord(record: SessionRecord): string {
   return JSON.stringify({ v: formatVersion, ...record })
 }
 
-/** Its errors never quote the text: that is personal data. */
+/** Errors never quote the text, because it is personal data. */
 export function decodeRecord(subject: string, text: string): SessionRecord {
   let record: (SessionRecord & { readonly v: number }) | null
   try {

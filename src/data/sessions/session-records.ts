@@ -45,7 +45,7 @@ export interface SessionRecords {
   ttlMs(record: SessionRecord): number
 }
 
-/** 128 bits, as many as the secrets have. The time that comparing digests takes says nothing about a secret. */
+/** Keeps 128 bits, as many as the secrets have. The time that comparing digests takes reveals nothing about a secret. */
 export function digest(secret: string): string {
   return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
 }

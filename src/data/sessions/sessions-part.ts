@@ -28,7 +28,7 @@ import type { Claims, SessionStore } from './session-store.ts'
 import type { Session, Sessions, SessionsOptions } from './types.ts'
 import { createWriteQueue } from './write-queue.ts'
 
-/** For requests that were under way during a `renew`. */
+/** The grace period for requests that were in flight during a `renew`. */
 const graceMs = 10_000
 const dataLengthMax = 65_536
 

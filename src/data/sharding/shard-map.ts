@@ -71,7 +71,7 @@ async function findMap({ node, name }: ShardSet): Promise<StoredMap | undefined>
   )
 }
 
-/** @returns `false`: another process has written it. */
+/** @returns `false` if another process wrote the map first. */
 export async function writeMap(
   set: ShardSet,
   map: ShardMap,

@@ -20,7 +20,10 @@ import {
   tableIndex,
 } from './table-shards.ts'
 
-/** @param known all physical tables of the shards. @throws {ConfigurationError} */
+/**
+ * @param allTables all physical tables of the shards.
+ * @throws {ConfigurationError}
+ */
 export async function checkTableShards(
   shards: readonly Shard[],
   known: Tables,

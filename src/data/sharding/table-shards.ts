@@ -35,7 +35,7 @@ export interface TableShards {
   readonly nextName: string | undefined
   readonly keys: readonly string[]
   readonly by: NonNullable<TableShardsOptions['by']>
-  /** Where the shard key has each column of the table key. `undefined`: it lacks one. */
+  /** The position of each column of the table key in the shard key, or `undefined` if one is not part of it. */
   readonly inShardKey: readonly number[] | undefined
 }
 
@@ -110,7 +110,7 @@ function sampleKey(kind: KeyKind, at: number): string | bigint {
   return { integer: BigInt(digits), uuid, date, text }[kind]
 }
 
-/** A function is known by its results for fixed keys, because a bundler or a formatter changes its text. */
+/** Fingerprints a function by its results for fixed keys, because a bundler or a formatter changes its text. */
 export function describeRule(shards: TableShards, kinds: readonly KeyKind[]): string {
   const { names, keys, by } = shards
   const head = `${names.length} tables (${names[0]} to ${names.at(-1)}) by`

@@ -22,13 +22,13 @@ interface SampleRow {
   readonly filled: number
   readonly line: number
   readonly lastLine: number
-  /** The line above is empty or a comment. */
+  /** Whether the line above is empty or a comment. */
   readonly isSetOff: boolean
 }
 
 interface Table {
   readonly delimiter: string
-  /** From the header on. */
+  /** The rows from the header on. */
   readonly rows: readonly SampleRow[]
   readonly width: number
   /** How many rows have the width of the header. */
@@ -85,7 +85,7 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   }
 }
 
-/** A date can name a column of amounts, but hardly a column of dates. */
+/** Rejects a header that looks like data. A date can name a column of amounts, but hardly a column of dates. */
 function requireNoData(path: string, { cells, line }: SampleRow, data: readonly SampleRow[]): void {
   const top = [cells, ...data.slice(0, 20).map((row) => row.cells)]
   const isDates = (_: string, column: number) =>
@@ -96,7 +96,7 @@ function requireNoData(path: string, { cells, line }: SampleRow, data: readonly 
   )
 }
 
-/** `"sku", "quantity"`: the cursor has dropped these spaces. */
+/** Detects a header such as `"sku", "quantity"`, whose spaces the cursor has dropped. */
 function hasPaddedQuotes(text: string, delimiter: string, { line, cells }: SampleRow): boolean {
   const header = text.split(/\r\n?|\n/, line).at(-1) ?? ''
   return cells.length > 1 && header.split(`${delimiter} `).length === cells.length

@@ -22,7 +22,7 @@ const malformed = new BadRecord(
   'the line has a quote that is not closed, or text after a closing quote; a quote inside quotes must be doubled ("")',
 )
 
-/** Stands in a batch until it is known whether another record follows. */
+/** A row with a label such as `Total`. It is held back until it is known whether another record follows. */
 class LabelledRow {
   readonly cells: readonly string[]
   readonly record: unknown
@@ -112,7 +112,7 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
     return isBelowLabel ? new LabelledRow(fields.slice(0, count), record) : record
   }
 
-  /** @returns at the end of the text, at a full batch, or after a line that was costly to refuse. */
+  /** Fills the batch until the text ends, the batch is full, or a line with bad quotes is rejected, which is slow. */
   function fill(cursor: Cursor, batch: Batch, isLast: boolean): 'open' | 'more' {
     const { text, fields } = cursor
     for (; linesToSkip > 0 && cursor.position < text.length; linesToSkip--) {

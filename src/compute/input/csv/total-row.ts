@@ -23,7 +23,7 @@ const hashPrefix = (text: string): number =>
 const starts = new Uint8Array(1_024)
 for (const label of labels) starts[hashPrefix(label)] = 1
 
-/** Whether the first cell that is not empty is such a label. It is asked for every row. */
+/** Returns whether the first non-empty cell is such a label. It runs for every row. */
 export function hasTotalLabel(fields: Cells, count: number): boolean {
   let index = 0
   while (index < count - 1 && fields[index] === '') index += 1

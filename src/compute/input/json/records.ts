@@ -14,7 +14,7 @@ import type { Split } from '../splits.ts'
 import { badLine, type Sample, type TextFile } from '../text-file.ts'
 import { readValueTexts } from './value-texts.ts'
 
-/** The only line of its file is an array of objects. Whether that is one record or many depends on the program. */
+/** An array of objects that is the only line of its file. Whether it is one record or many depends on the program. */
 export class LoneArray {
   readonly elements: unknown[]
 

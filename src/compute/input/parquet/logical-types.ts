@@ -41,7 +41,7 @@ export function relabel({ schema }: FileMetaData): Map<string, RawKind> {
   return columns
 }
 
-/** As the key of a map it would become a property name: `[object Object]`, or a date in the machine's time zone. */
+/** As a map key, such a value would become a property name like `[object Object]`, or a date in the machine's time zone. */
 const isObject = (key: SchemaElement | undefined): boolean =>
   Boolean(key?.num_children) ||
   /^(DATE|TIMESTAMP|INTERVAL|INT96)/.test(

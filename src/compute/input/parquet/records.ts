@@ -18,7 +18,7 @@ type Pages = ArrayLike<unknown>[]
 
 const batchRows = 512
 
-/** Inside `try`, so that bundlers treat the package as optional. */
+/** The import is inside `try`, so that bundlers treat the package as optional. */
 async function loadHyparquet(): Promise<Library> {
   try {
     return await import('hyparquet')

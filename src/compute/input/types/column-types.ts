@@ -12,7 +12,7 @@ import { type Decimal, normalizeNumber } from './numbers.ts'
 export interface Column {
   readonly name: string
   readonly type: ColumnType
-  /** Absent: a cell is read only if it has the same value both ways. */
+  /** If this is absent, a cell is accepted only if its value does not depend on the separator. */
   readonly decimal?: Decimal | undefined
   readonly dateOrder?: DateOrder | undefined
   readonly yearMin?: number | undefined

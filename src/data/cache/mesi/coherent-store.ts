@@ -21,7 +21,7 @@ export interface CacheLine {
 }
 
 export interface CoherentStore {
-  /** For the decoded values of the lines in this process. */
+  /** The eviction policy for the decoded values in this process. */
   readonly eviction: Eviction
   open(): Promise<CacheStore>
   /** Returns whether this process may read the key without contacting the directory. */

@@ -37,7 +37,7 @@ export type HandoverMessage<Value> =
 
 export interface DirectorySnapshot<Value> {
   readonly state: State<Value>
-  /** Added to the local clock, it continues that of the directory. It lags by the time in transit, so leases end later. */
+  /** The offset from the local clock to the directory's. It lags by the time in transit, so leases end later. */
   readonly offsetMs: number
 }
 
@@ -160,7 +160,7 @@ function* splitIntoParts<Value>({ lines }: State<Value>): Generator<SentLine<Val
   if (part.length > 0) yield part
 }
 
-/** Leases and recalls start anew, because the caches could not reach a directory during the handover. */
+/** Restarts the timeouts of leases and recalls, because the caches could not reach a directory during the handover. */
 function restoreState<Value>(
   lines: readonly SentLine<Value>[],
   { clockMs, sequence, sessions }: LastPart,

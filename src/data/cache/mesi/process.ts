@@ -18,7 +18,7 @@ export type ProcessMessage<Value> = MesiMessage<Value> | HandoverMessage<Value>
 
 export interface DirectoryRole<Value> {
   readonly directory: MesiDirectory<Value>
-  /** From the local clock to the directory's. */
+  /** The offset from the local clock to the directory's. */
   readonly offsetMs: number
   remainingMs(): number
 }

@@ -67,7 +67,7 @@ function* chooseCursor({ copy, table, whole }: Pass): Steps<readonly Field[] | u
   return nulls.length > 0 ? undefined : fields
 }
 
-/** More than a page, and more than one row. */
+/** Returns whether the chunk exceeds a page and has more than one row. */
 function* isOversized(dialect: Dialect, chunk: Selection): Steps<boolean> {
   if ((yield* measure(dialect, [chunk])) <= 1) return false
   return (yield* query(`SELECT 1 FROM ${chunk.table} WHERE ${chunk.where} LIMIT 2`)).length > 1
@@ -108,7 +108,7 @@ async function deleteAtTarget(pass: Pass, selection: Selection): Promise<void> {
   while (!(await write(target, page))) await copy.throttle(true)
 }
 
-/** @returns `false`: the chunk has outgrown a page since it was cut. */
+/** @returns `false` if the chunk has outgrown a page since its bounds were chosen. */
 async function repairChunk(
   pass: Pass,
   cursor: readonly Field[],

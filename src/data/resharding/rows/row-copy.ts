@@ -43,7 +43,7 @@ interface TableRows {
 interface Page {
   readonly keys: Keys
   readonly changeIds: readonly unknown[]
-  /** `undefined`: it has one key, which is larger than a page. */
+  /** `undefined` if the page has a single key whose rows exceed the page size. */
   readonly rows: readonly TableRows[] | undefined
   readonly isLast: boolean
 }

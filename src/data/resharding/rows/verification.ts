@@ -19,7 +19,7 @@ const roundsMax = 3
 /** By table and key. */
 type Sums = Map<string, Map<string, Checksum>>
 
-/** `undefined`: the rows are far more than a page. */
+/** Returns `undefined` if the target's rows far exceed a page. */
 function* readChecksums(
   copy: CopyContext,
   side: Side,
@@ -49,7 +49,7 @@ function* readChecksums(
 interface Page {
   readonly keys: readonly string[]
   readonly bucketOf: ReadonlyMap<string, number>
-  /** `undefined`: it has one key, which is larger than a page. */
+  /** `undefined` if the page has a single key whose rows exceed the page size. */
   readonly sums: Sums | undefined
   readonly isLast: boolean
 }

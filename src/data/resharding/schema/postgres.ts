@@ -51,7 +51,7 @@ const otherTraits = `SELECT name || ' UNIQUE ' || substring(pg_get_indexdef(inde
     WHERE (atthasdef OR attidentity <> '') AND NOT attisdropped
   UNION ALL SELECT 'the encoding ' || current_setting('server_encoding')`
 
-/** Also those inside arrays and domains. Their order decides how they sort. */
+/** Includes enums inside arrays and domains. The order of their labels decides how they sort. */
 const enums = `, used (name, type) AS (
     SELECT name || '.' || attname, atttypid FROM sharded JOIN pg_attribute ON attrelid = id WHERE attnum > 0
     UNION SELECT name, greatest(typelem, typbasetype) FROM used JOIN pg_type t ON t.oid = type)
@@ -76,7 +76,7 @@ const obstacles = `SELECT name || ' is a view or a foreign table; expected a tab
   UNION SELECT 'the role ' || current_user || ' lacks the privilege ' || verb || ' on ' || name || '; grant it, ${otherRole}'
     FROM sharded, unnest(ARRAY['SELECT', 'INSERT', 'DELETE']) verb WHERE NOT has_table_privilege(id, verb)`
 
-/** Those that a column owns, and those that its default calls. */
+/** Selects the sequences that a column owns or that its default calls. */
 const sequences = `SELECT DISTINCT name AS "table", attname::text AS "column", seqrelid::regclass::text AS name,
     seqincrement::text AS increment, seqmax::text AS max, has_sequence_privilege(seqrelid, 'UPDATE')::int AS allowed,
     has_sequence_privilege(seqrelid, 'USAGE, UPDATE')::int AS usable
@@ -203,7 +203,7 @@ export const postgresEngine: Engine = {
       activeHooks
         .map((row) => `ALTER TABLE ONLY ${row.relation} ${verb(row)} ${row.hook}`)
         .join('; ')
-    // Far below deadlock_timeout, so that the mover gives way and not the user's transaction.
+    // This is far below deadlock_timeout, so that a conflict aborts the mover and not the user's transaction.
     yield* query(`SET LOCAL lock_timeout = '100ms'; ${alterSql(() => 'DISABLE')}`)
     const result = yield* work(!isReplica)
     yield* query(

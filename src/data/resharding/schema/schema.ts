@@ -22,7 +22,7 @@ export interface Side {
   readonly schema: Schema
 }
 
-/** `undefined`: the table of this quoted name is not sharded. */
+/** Returns the unquoted name, or `undefined` if the table is not sharded. */
 export function shardedName(tables: Tables, quoted: string): string | undefined {
   const name = quoted.slice(1, -1)
   return /^["`]/.test(quoted) && tables.has(name) ? name : undefined

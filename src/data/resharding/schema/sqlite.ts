@@ -98,7 +98,7 @@ function* readTraits(shard: Shard, table: string, catalog: Catalog): Steps<strin
   return traits
 }
 
-/** Those of the sharded tables, in the order of their creation, which decides the order in which they run. */
+/** Reads the triggers of these tables in creation order, which decides the order in which they fire. */
 function* readTriggers(tables: Iterable<string>) {
   const all =
     yield* query(`SELECT type, name, sql FROM sqlite_master WHERE sql LIKE 'CREATE VIRTUAL%'

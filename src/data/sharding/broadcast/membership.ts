@@ -26,7 +26,7 @@ import {
 } from './rows.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
 
-/** @returns `false`: the state has changed since it was read. */
+/** @returns `false` if the state has changed since it was read. */
 function changeState(
   { shard, state }: Holder,
   change: Partial<BroadcastState>,
@@ -97,7 +97,7 @@ async function findAgreedCopy(
   return others.every((other) => hasSameRows(first, other)) ? first : undefined
 }
 
-/** @returns `false`: another process has changed the state. */
+/** @returns `false` if another process has changed the state. */
 async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   const { shard, state } = source
   const added = set.broadcast.filter((table) => !state.tables.includes(table))

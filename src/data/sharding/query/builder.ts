@@ -22,7 +22,7 @@ const isSelect = (built: object): built is Select => 'isSelectQueryBuilder' in b
 
 let loading: Promise<typeof K> | undefined
 
-/** Inside `try`, so that bundlers treat the package as optional. */
+/** The import is inside `try`, so that bundlers treat the package as optional. */
 async function loadKysely(): Promise<typeof K> {
   try {
     return await import('kysely')

@@ -17,14 +17,14 @@ export interface Source {
 export interface Route {
   readonly query: SelectQueryNode
   readonly sources: readonly [Source, ...Source[]]
-  /** The first sharded table. `undefined`: the query reads only broadcast tables. */
+  /** The first sharded table, or `undefined` if the query reads only broadcast tables. */
   readonly anchor: Source | undefined
-  /** `undefined`: any key. */
+  /** The shard keys that the query can match, or `undefined` if it can match any. */
   readonly keys: readonly (readonly unknown[])[] | undefined
 }
 
 const elsewhere = 'such SQL in shard(key).transaction()'
-/** A query that names more goes to all shards. */
+/** A query that names more keys goes to all shards. */
 const keysMax = 10_000
 
 const unroutable: ReadonlyMap<string, string> = new Map([

@@ -34,7 +34,7 @@ interface Attempt {
   catalog?: QueryCatalog
 }
 
-/** A new column shows in `selectAll()` after at most so long. */
+/** A new column appears in `selectAll()` within this time. */
 const catalogFreshMs = 1_000
 
 export function createScatterGather(router: Router, builder: Builder): Query {
@@ -66,7 +66,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
     columns?: Split['columns'],
   ): Promise<readonly QueryResult[] | undefined> {
     const statements = queries.map((query) => ({ ...builder.compile(query), ...columns }))
-    // A snapshot costs more, but lets a query end that takes longer than the time between two moves.
+    // A snapshot costs more, but it lets a query finish even if it takes longer than the time between two moves.
     if (isRepeat || statements.length > 1)
       return view.shard.read(runAtVersion(view, statements, rowsMax), signal)
     const results = [await view.shard.run(statements[0] as Statement, signal)]
