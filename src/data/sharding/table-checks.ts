@@ -26,7 +26,7 @@ import {
  */
 export async function checkTableShards(
   shards: readonly Shard[],
-  known: Tables,
+  allTables: Tables,
   definition: TableShards,
 ): Promise<StoredTableShards> {
   const { table, names, nextName, keys } = definition
@@ -36,7 +36,7 @@ export async function checkTableShards(
     kinds = await shard.read(readKeyKinds(shard, tables, kinds, 'table key'))
     await shard.read(requireSameColumns(shard, names))
     for (const index of names.keys()) await requirePlaced(shard, definition, kinds, index)
-    if (nextName !== undefined && !known.has(nextName))
+    if (nextName !== undefined && !allTables.has(nextName))
       await shard.read(requireUnused(shard, nextName, definition))
   }
   return { table, names, kinds, rule: describeRule(definition, kinds) }

@@ -26,7 +26,7 @@ export function relabel({ schema }: FileMetaData): Map<string, RawKind> {
     const elements = schema.slice(first, end)
     // One parser serves a whole column. Of several scales in a struct, the least is the likeliest to hold ids.
     const kinds = elements.map(kindOf)
-    const scales = kinds.filter((one) => typeof one === 'number')
+    const scales = kinds.filter((candidate) => typeof candidate === 'number')
     const kind = kinds.includes('interval') ? 'interval' : scales.sort((a, b) => a - b)[0]
     for (const [index, element] of elements.entries()) {
       if (element.converted_type === 'BSON') delete element.converted_type
