@@ -56,13 +56,13 @@ export async function nodeOf(place: Place): Promise<HoldfastNode> {
   return holdfast({ namespace: place.namespace, secrets, ...(await engineOf(place)) })
 }
 
-/** Opens the stores of others. */
+/** Runs `work` with a node on an existing store, and then stops the node. */
 export async function withNode(
   place: Place,
   work: (node: HoldfastNode) => Promise<number>,
 ): Promise<number> {
   const { engine, file = engine === undefined ? defaultFile(place.namespace) : undefined } = place
-  // A typing error would make an empty file, and report that all is well.
+  // A typo would otherwise create an empty file, in which the command finds no problems.
   if (file !== undefined && !existsSync(file)) {
     throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
   }

@@ -1,7 +1,5 @@
 #!/usr/bin/env node
-/**
- * The `holdfast` command: finds the command that is meant, and turns errors into one line and an exit code.
- */
+/** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import { exitCodeFor } from '../compat/features/command-line.ts'
@@ -13,7 +11,7 @@ import { exitCodeOf } from './command-line/exit-code.ts'
 import { commandHelp, overview } from './command-line/help.ts'
 import { commands } from './commands.ts'
 
-// Whoever read our lines may stop reading; what we run goes on.
+// The command must keep running if the reader closes the pipe.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
 
 try {
@@ -43,7 +41,7 @@ async function run(args: readonly string[]): Promise<number> {
   return 2
 }
 
-/** What follows a lone `--` is no option. */
+/** Arguments after `--` are not options. */
 function wantsHelp(args: readonly string[]): boolean {
   const end = args.indexOf('--')
   const options = end < 0 ? args : args.slice(0, end)

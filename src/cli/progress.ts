@@ -1,5 +1,5 @@
 /**
- * Says on the error stream, once a second, that something still goes on; what is fast says nothing.
+ * Prints progress to standard error once a second. Faster operations print nothing.
  */
 import { statSync } from 'node:fs'
 import process from 'node:process'

@@ -1,6 +1,6 @@
 /**
- * One process under `holdfast up`: it reports ready, answers what it publishes, and when asked to leave
- * (SIGTERM, or the supervisor is gone) closes what it opened, in reverse order, and exits.
+ * The child side of `holdfast up`. It reports readiness and serves snapshots and commands. On SIGTERM or when the supervisor
+ * exits, it runs its cleanup functions in reverse order and exits.
  */
 
 import process from 'node:process'
@@ -20,27 +20,27 @@ import { type DriverNames, defaultDriver } from './up/driver-names.ts'
 import type { FromChild, ToChild } from './up/ipc-messages.ts'
 
 export interface ServiceContext {
-  /** `order-1`. */
+  /** The name of this instance, such as `order-1`. */
   readonly instance: string
   readonly service: string
-  /** Where this system keeps its files. */
+  /** The data folder that all services of the plan share. */
   readonly dataFolder: string
   /** The engine chosen for each port: `sqlite`, a driver that the plan offers, or the URL of a server. */
   readonly drivers: DriverNames
-  /** Give it to what you open: its snapshots go to the console, its events to the log. */
+  /** Pass this observer to your node. It sends snapshots to the console and events to the log. */
   readonly observer: Observer
   /** Lets the console act on the parked transactions, rollouts, dead letters and configuration of this node. */
   allowOperator(node: HoldfastNode): void
-  /** Runs at the end, the last one registered first. */
+  /** Registers a cleanup function. At shutdown they run in reverse order of registration. */
   onStop(close: () => Promise<void> | void): void
 }
 
 export interface ServiceReady {
-  /** `host:port` of this instance's HTTP, if its service is the plan's front. */
+  /** The `host:port` of this instance's HTTP server, if its service is the plan's `front`. */
   readonly httpAddress?: string
 }
 
-/** Longest time the closing may take before the process leaves anyway. */
+/** The process exits after this time even if its cleanup has not finished. */
 const closeMaxMs = 15_000
 
 /**
@@ -50,7 +50,7 @@ const closeMaxMs = 15_000
 export async function serviceProcess(
   start: (context: ServiceContext) => Promise<ServiceReady | undefined>,
 ): Promise<void> {
-  // The supervisor died while this program was loading, so nobody has heard `disconnect`.
+  // If the supervisor died while this program was loading, the `disconnect` event was missed.
   if (process.send !== undefined && !process.connected) process.exit(0)
   const closers: (() => Promise<void> | void)[] = []
   const time = { clock: nodeClock(), timers: nodeTimers() }
@@ -60,9 +60,9 @@ export async function serviceProcess(
   const leave = leaving(closers)
   process.once('SIGTERM', () => leave.begin('SIGTERM'))
   process.once('disconnect', () => leave.begin('the supervisor is gone'))
-  // The terminal sends SIGINT to the whole group; the supervisor decides who leaves when.
+  // The terminal sends SIGINT to the whole group, but the supervisor controls the shutdown order.
   process.on('SIGINT', () => {})
-  // When the supervisor is gone nobody reads: that must not cut the drain short.
+  // The pipes break when the supervisor exits, which must not interrupt the drain.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   process.on('message', (message: ToChild) => void answer(message, published))
   const context: ServiceContext = {

@@ -1,5 +1,5 @@
 /**
- * The request to stop a command that runs until then.
+ * Shutdown signals for long-running commands.
  */
 import process from 'node:process'
 
@@ -21,7 +21,7 @@ export function stopRequested(): Promise<void> {
   })
 }
 
-/** As `npx holdfast …`, or as a package script that is this one command in the foreground. */
+/** Detects `npx holdfast …`, or a package script that runs only this command in the foreground. */
 function isRunByNpm({ npm_lifecycle_script: script = '' }: NodeJS.ProcessEnv): boolean {
   return /^"?holdfast"?( [^&]*)?$/.test(script)
 }

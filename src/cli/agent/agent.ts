@@ -1,5 +1,5 @@
 /**
- * `holdfast agent`: a node that runs nothing but an agent, and drains its copies on SIGTERM.
+ * `holdfast agent` runs a node with only an agent, and drains its replicas on SIGTERM.
  */
 import process from 'node:process'
 import { type AgentOptions, agent } from '../../compute/agent/agent.ts'

@@ -1,6 +1,6 @@
 /**
- * `holdfast check`: a recorded history in, one line of JSON and an exit code out, for people and for
- * continuous integration alike. 0: ok. 1: violation. 2: the history or the command is wrong. 3: unknown.
+ * `holdfast check` checks a recorded history and prints one line of JSON. The exit code is 0 for ok, 1 for a violation, 2 for
+ * invalid input or usage, and 3 for unknown.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ export interface CheckRequest {
   readonly model: ModelName
   readonly format: HistoryFormat | 'auto'
   readonly failedCas: 'absent' | 'observed'
-  /** As EDN. */
+  /** The initial value, in EDN. */
   readonly initial: string | undefined
   readonly level: IsolationLevel | undefined
   readonly timeoutMs: number
@@ -72,7 +72,7 @@ async function judged(request: CheckRequest): Promise<CheckResult> {
     if (typeof code === 'string' && /^E[A-Z]+$|^ERR_ENCODING/.test(code)) {
       throw new InvalidArgumentError(`${path}: ${(error as Error).message}`)
     }
-    // No verdict was reached, and 1 would be read as one.
+    // Rethrowing would exit with 1, which callers would mistake for a violation.
     const words = errorMessage(error)
     return { verdict: 'unknown', operations: 0, evidence: { error: words } }
   }
@@ -82,7 +82,7 @@ function initialOf(text: string | undefined): EdnValue | undefined {
   if (text === undefined) return undefined
   if (text.trim() === 'null') return null
   try {
-    // In a vector of its own, so that a vector is not taken for a list of values.
+    // The outer vector keeps the reader from treating a vector value as a list of values.
     const values = Array.from(readEdn(['[', text, ']']), ({ value }) => value)
     if (values.length === 1) return values[0] ?? null
   } catch (error) {

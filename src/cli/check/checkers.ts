@@ -1,4 +1,4 @@
-/** The checkers that `holdfast check` knows by name, and what each makes of a recorded history. */
+/** The checkers of `holdfast check`, by model name. */
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { canonical, simple } from '../../verification/formats/canonical.ts'
@@ -41,28 +41,28 @@ export interface CheckOptions {
   readonly failedCas: 'absent' | 'observed'
   readonly timeoutMs: number
   readonly nowMs: () => number
-  /** What a register, a key or a counter holds at first, if that is not the model's own beginning. */
+  /** Overrides the model's initial value of a register, key or counter. */
   readonly initial: EdnValue | undefined
-  /** Of a key-value history: what a key holds that was never put. */
+  /** The value of a key that was never written, in a key-value history. */
   readonly unset: '' | null
-  /** Of transactions. */
+  /** Applies only to transaction models. */
   readonly level: IsolationLevel | undefined
-  /** Is a drawing wanted, also of a history that is right? */
+  /** Whether to return a diagram even for a valid history. */
   readonly drawn: boolean
 }
 
 export interface CheckResult {
   readonly verdict: Verdict
   readonly operations: number
-  /** JSON. Of a violation, why; of an unknown, what ran out. */
+  /** JSON that explains a violation, or names the exhausted limit of an unknown verdict. */
   readonly evidence?: unknown
   readonly drawn?: Drawn
 }
 
-/** What a drawing shows: one part of the history, and what the verdict rests on. */
+/** One partition of the history, with the operations that explain the verdict. */
 export interface Drawn {
   readonly bars: readonly Bar[]
-  /** Of the operations in the longest order possible, their places in it. */
+  /** The position of each operation in the longest valid linearization. */
   readonly order: ReadonlyMap<Bar, number>
   readonly stuck: ReadonlySet<Bar>
   readonly reason: ReadonlySet<Bar>
@@ -126,9 +126,9 @@ function fromNothing<Made>(name: string, make: () => Made): (options: CheckOptio
   }
 }
 
-/** Operations told of each kind; the drawing has more. */
+/** The maximum number of operations in each list of the evidence. */
 const toldMax = 50
-/** Operations drawn of a history that is right. */
+/** The maximum number of operations in the diagram of a valid history. */
 const rightMax = 1_000
 
 function linearizable<State, Input, Output>(
@@ -181,7 +181,7 @@ function linearizable<State, Input, Output>(
   }
 }
 
-/** The fewest found of these operations that cannot be right together; none if the steps were too few. */
+/** Shrinks the operations to a small counterexample. It is empty if the search ran out of steps. */
 function fewestOf<State, Input, Output>(
   operations: History<Input, Output>,
   model: Model<State, Input, Output>,
@@ -191,7 +191,7 @@ function fewestOf<State, Input, Output>(
   return counterexample(history, model).map((index) => places[index] ?? 0)
 }
 
-/** By their places in the history: all, or those of one part. */
+/** Returns the bars of one partition, or of all, by their position in the history. */
 function barsOf<State, Input, Output>(
   operations: History<Keyed<Input>, Output>,
   lines: readonly number[],

@@ -1,5 +1,5 @@
 /**
- * Reads a recorded history, from a file or the standard input, in pieces: never all of it in memory.
+ * Streams a recorded history from a file or standard input, without loading all of it.
  */
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'

@@ -1,7 +1,6 @@
 /**
- * Renders a checked history as a page that needs nothing else: a lane for each process, a bar for
- * each operation from its call to its return, numbers where the longest order placed them, and
- * marks on what cannot follow.
+ * Renders a checked history as a self-contained HTML page, with a lane for each process and a bar for each operation. Bars are
+ * numbered by the longest valid linearization, and those that cannot follow it are marked.
  */
 import type { Verdict } from '../../verification/history.ts'
 import type { Bar, Drawn } from './checkers.ts'
@@ -14,7 +13,7 @@ export interface HistoryPageOptions {
   readonly drawn: Drawn | undefined
 }
 
-/** More bars than this nobody reads, and browsers are slow to draw. */
+/** A larger diagram is unreadable and slow to render. */
 const barsMax = 400
 const laneHeight = 34
 const eventWidth = 60
@@ -51,7 +50,7 @@ ${drawn === undefined ? '' : table(bars, drawn)}
 `
 }
 
-/** Those around the end of the longest order. */
+/** Selects the bars around the end of the longest valid linearization. */
 function chosen({ bars, order, stuck, reason }: Drawn): Bar[] {
   if (bars.length <= barsMax) return [...bars]
   const marked = (bar: Bar): boolean => stuck.has(bar) || reason.has(bar)
@@ -76,7 +75,7 @@ function svg(bars: readonly Bar[], drawn: Drawn): string {
   const processes = [...new Set(bars.map(({ process }) => process))]
   processes.sort((a, b) => Number(a) - Number(b) || String(a).localeCompare(String(b)))
   for (const process of processes) lanes.set(process, lanes.size)
-  // Only the order of events is drawn: equal steps from one to the next.
+  // Events are evenly spaced, because only their order matters.
   const times = new Set(bars.flatMap(({ calledAt, returnedAt }) => [calledAt, returnedAt]))
   const columns = new Map<number, number>()
   for (const time of [...times].sort((a, b) => (a < b ? -1 : 1))) {
@@ -103,7 +102,7 @@ function svg(bars: readonly Bar[], drawn: Drawn): string {
 ${names.join('\n')}\n${drawnBars.join('\n')}</svg></div>`
 }
 
-/** The same in words, for those who cannot see the drawing or want to search it. */
+/** Lists the marked operations as text, for screen readers and for searching. */
 function table(bars: readonly Bar[], drawn: Drawn): string {
   const rows = bars
     .filter((bar) => drawn.stuck.has(bar) || drawn.reason.has(bar))

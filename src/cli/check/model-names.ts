@@ -1,6 +1,5 @@
 /**
- * Names of the models that a history can be checked against; apart from the checkers, so that the table of commands
- * loads none of these.
+ * The model names. They have their own module so that the command table does not load the checkers.
  */
 export const modelNames = [
   'register',

@@ -1,7 +1,6 @@
 /**
- * The status of a cluster, put together from what its members say of themselves: each knows its own
- * place for sure, and of the others only what it last heard. Who is a member is what the newest
- * term says.
+ * Merges the members' reports into the status of the cluster. Each member is authoritative for its own state, and the
+ * membership comes from the report with the highest term.
  */
 import type { MemberStatus } from '../../drivers/cluster/index.ts'
 
@@ -10,13 +9,13 @@ export interface ClusterStatus {
   readonly term: number
   readonly clusterIncarnation: string
   readonly members: readonly MemberSummary[]
-  /** The members that answer do not belong to one cluster. */
+  /** Set if the responding members belong to different clusters. */
   readonly conflict?: string
 }
 
 export interface MemberSummary {
   readonly address: string
-  /** `undefined`: it does not answer, and nobody who does knows it by this address. */
+  /** `undefined` if the member is unreachable and no other member knows its address. */
   readonly id: string | undefined
   readonly answers: boolean
   /** `voter`, `learner`, or `none` if it is not a member (yet, or any more). */
@@ -71,7 +70,10 @@ export function clusterStatusOf(statuses: readonly MemberStatus[]): ClusterStatu
   }
 }
 
-/** Two leaders alone prove nothing: a deposed one may not know it yet. Each history draws its own incarnation. */
+/**
+ * Compares the random incarnation ids of the clusters. Two leaders are no proof of a conflict, because a deposed leader may
+ * not have noticed yet.
+ */
 function conflictOf(
   reports: readonly NonNullable<MemberStatus['report']>[],
 ): Pick<ClusterStatus, 'conflict'> {

@@ -1,6 +1,6 @@
 /**
- * `holdfast cluster`: runs a member, and does for a running cluster what its operator can do. Every command says
- * what it did in words or, with `--json`, as one line of JSON.
+ * `holdfast cluster` runs a member or administers a running cluster. Each command prints its result as text or, with `--json`,
+ * as one line of JSON.
  */
 
 import { readFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ export function operate(command: OperatorCommand, request: OperatorRequest): Pro
   })
 }
 
-/** @returns the exit code, when the member has left. */
+/** @returns the exit code, once the member has stopped. */
 export function runMember(request: MemberRequest): Promise<number> {
   return answered(request, () => startMember(request))
 }
@@ -40,7 +40,7 @@ async function answered(access: ClusterAccess, work: () => Promise<number>): Pro
   }
 }
 
-/** From a file or the environment: what is on a command line, everybody on the machine can read. */
+/** Reads secrets from a file or the environment, because any local user can see a command line. */
 export function secretIn(path: string | undefined): readonly string[] | undefined {
   const { HOLDFAST_CLUSTER_SECRET: variable } = process.env
   if (path === undefined) return variable ? [variable] : undefined
@@ -50,7 +50,7 @@ export function secretIn(path: string | undefined): readonly string[] | undefine
 function read(flag: string, path: string): string {
   try {
     const bytes = readFileSync(path)
-    // UTF-8 stays as it is: members of 0.2 take a byte order mark or a carriage return for a part of the secret.
+    // UTF-8 is not normalized, because 0.2 members treat a byte order mark or carriage return as part of the secret.
     return isWide(detectEncoding(bytes).encoding)
       ? decodeText(bytes, { name: path })
       : bytes.toString()
@@ -59,7 +59,7 @@ function read(flag: string, path: string): string {
   }
 }
 
-/** The files have the names that Kubernetes gives them, and are read anew for each connection. */
+/** The files have Kubernetes' standard names, and are reloaded for each connection. */
 export function certificatesIn(folder: string | undefined): MutualTls | undefined {
   if (folder === undefined) return undefined
   const pem = (name: string): string => read('--tls-folder', join(folder, name))

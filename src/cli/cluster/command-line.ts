@@ -1,5 +1,5 @@
 /**
- * The command lines of `holdfast cluster …`, taken apart and checked before anything is asked of anybody.
+ * The command lines of `holdfast cluster …`, which are validated before any member is contacted.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'

@@ -1,5 +1,5 @@
 /**
- * What an operator asks of a running cluster, one function for each command.
+ * The administrative commands for a running cluster.
  */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -18,7 +18,7 @@ import type { OperatorRequest } from './request.ts'
 export interface Outcome {
   readonly json: object
   readonly text: string
-  /** Default 0. */
+  /** The exit code. The default is 0. */
   readonly code?: number
 }
 
@@ -35,10 +35,10 @@ export type OperatorCommand =
 
 type Run = (request: OperatorRequest) => Promise<Outcome>
 
-/** How long a new member may take to catch up before the wait is given up; it goes on by itself. */
+/** How long the command waits for a new member to catch up. Replication continues afterwards. */
 const catchUpMaxMs = 600_000
 const lookEveryMs = 250
-/** So far behind counts as caught up: new entries come all the time. */
+/** A member within this lag counts as caught up, because new entries keep arriving. */
 const nearEntries = 100
 
 export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
@@ -144,7 +144,7 @@ async function withOperator(
   }
 }
 
-/** Those that were named, and all that the newest of them knows of. */
+/** Queries the members on the command line, and then the others in the newest configuration. */
 async function everyone(
   request: OperatorRequest,
   runtime: NodeRuntime,
@@ -165,7 +165,6 @@ async function everyone(
   }
 }
 
-/** Until the leader has it almost where it is itself. */
 async function catchUp(id: string, operator: ClusterOperator, runtime: NodeRuntime): Promise<void> {
   let seen = 'nothing yet'
   const wait = async (): Promise<void> => {

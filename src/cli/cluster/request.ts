@@ -3,16 +3,15 @@
  */
 import type { ClusterCredentials } from '../../drivers/cluster/index.ts'
 
-/** How to get in, and how to answer. */
+/** The credentials and the output format. */
 export interface ClusterAccess {
   readonly credentials: ClusterCredentials
   readonly asJson: boolean
 }
 
 export interface OperatorRequest extends ClusterAccess {
-  /** Of those to be asked; the others are found through them. */
+  /** Seed addresses, through which the other members are discovered. */
   readonly members: readonly string[]
-  /** The command's operands. */
   readonly words: readonly string[]
   readonly waits: boolean
   readonly force: boolean

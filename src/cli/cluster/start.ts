@@ -1,5 +1,5 @@
 /**
- * `holdfast cluster start`: one member as a process of its own, which tells what becomes of it line by line.
+ * `holdfast cluster start` runs one member and prints a line for each of its events.
  */
 
 import process from 'node:process'
@@ -14,7 +14,7 @@ export interface MemberRequest extends ClusterAccess {
   readonly listen: string
   readonly folder: string
   readonly advertise: string | undefined
-  /** Addresses by id; `undefined`: it joins a running cluster. */
+  /** Addresses by member id, or `undefined` to join a running cluster. */
   readonly peers: Readonly<Record<string, string>> | undefined
   readonly bootstrap: NonNullable<ClusterMemberOptions['bootstrap']>
   readonly roles: Pick<ClusterMemberOptions, 'clientSecret' | 'operatorSecret' | 'allow'>
@@ -23,7 +23,7 @@ export interface MemberRequest extends ClusterAccess {
   readonly snapshotEveryEntries: number
 }
 
-/** @returns the exit code: 0 if it was told to leave, or was removed from the cluster; else 1. */
+/** @returns the exit code: 0 after a requested shutdown or a removal from the cluster, otherwise 1. */
 export async function startMember(request: MemberRequest): Promise<number> {
   const { id, peers, advertise, credentials, roles, asJson } = request
   const runtime = nodeRuntime({ process: id })

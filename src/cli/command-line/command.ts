@@ -1,6 +1,6 @@
 /**
- * A command of `holdfast` as data, and the parser that goes by it. `node:util` takes the line apart; what the words
- * mean, and what to say when they mean nothing, is decided here.
+ * Declarative commands and their parser. `node:util` tokenizes the arguments, and this module validates them and words the
+ * errors.
  */
 import { parseArgs } from 'node:util'
 import { closestWord } from '../../errors/suggestion.ts'
@@ -8,7 +8,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { OptionTable, OptionValues } from './option.ts'
 
-/** An argument that is no option, known by its place. */
+/** A positional argument. */
 export interface Operand {
   readonly name: string
   readonly about: string
@@ -21,11 +21,14 @@ export interface Command {
   readonly name: string
   /** One line for the list of commands. */
   readonly about: string
-  /** What else the help says. */
+  /** Further text for the command's help. */
   readonly notes: string
   readonly operands: readonly Operand[]
   readonly options: OptionTable
-  /** @returns the exit code. @throws {InvalidArgumentError} it was asked wrongly. */
+  /**
+   * @returns the exit code.
+   * @throws {InvalidArgumentError} if the arguments are invalid.
+   */
   run(args: readonly string[]): Promise<number>
 }
 
@@ -35,7 +38,7 @@ export interface CommandDefinition<Table extends OptionTable> {
   readonly notes?: string
   readonly operands?: readonly Operand[]
   readonly options: Table
-  /** Gets values that were checked. What it needs is loaded here, not with the table of commands. */
+  /** Receives validated values. Import the implementation here, so that other commands do not load it. */
   run(values: OptionValues<Table>, operands: readonly string[]): Promise<number>
 }
 
@@ -67,18 +70,18 @@ export function usageOf({ name, operands }: Pick<Command, 'name' | 'operands'>):
 type Shape = Omit<Command, 'run'>
 
 interface Given {
-  /** Of a switch that is on: the empty text. */
+  /** The raw value of each option. A flag that is set has the empty string. */
   readonly texts: ReadonlyMap<string, string>
   readonly operands: readonly string[]
 }
 
-/** Of an option that is given twice the last one counts, unless it accumulates, so that a script's defaults can be overruled. */
+/** If an option is repeated and does not accumulate, the last value wins, so users can override a script's defaults. */
 function parsed(shape: Shape, args: readonly string[]): Given {
   const types = Object.entries(shape.options).map(([name, { kind }]) => [
     name,
     { type: kind === undefined ? 'boolean' : 'string' } as const,
   ])
-  // Not strict: its errors name neither the command nor what was expected.
+  // Strict mode is off because its errors name neither the command nor the expected value.
   const { tokens } = parseArgs({
     args: [...args],
     options: Object.fromEntries(types),
@@ -115,7 +118,7 @@ function textOf(
       `${name} is ${shownValue(value)}; expected no value: it is on or off`,
     )
   }
-  // "--seeds --twice" forgot a number; "--seeds=--twice" means what it says.
+  // In "--seeds --twice" the value is missing, whereas "--seeds=--twice" is explicit.
   if (value !== undefined && (isInline || !/^--./.test(value))) return value
   throw new InvalidArgumentError(`${name} has no value; expected ${expected}`)
 }

@@ -23,7 +23,7 @@ export function completionScript(commands: readonly Command[]): string {
     ),
   )
   const first = rule("' '", [...words, 'help', '--help', '--version'])
-  // The first rule that fits is taken: what an option can be comes before all options.
+  // The first matching rule wins, so option values must precede option names.
   const rules = [first, ...groups, ...choices, ...options]
   return `# Completion of holdfast for bash. In ~/.bashrc: source <(holdfast completion)
 _holdfast() {

@@ -44,7 +44,7 @@ function defaultOf({ fallback, required }: Option<unknown>): string {
   return fallback === undefined ? '' : ` (default ${fallback})`
 }
 
-/** Two columns; the right one is broken between words. A left side that is too long has a line of its own. */
+/** Formats two columns and wraps the right one. An overlong left cell gets its own line. */
 function columns(rows: readonly (readonly [string, string])[]): string {
   const left = Math.min(30, Math.max(...rows.map(([name]) => name.length))) + 2
   return rows

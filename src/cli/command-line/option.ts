@@ -1,32 +1,35 @@
 /**
- * Options of the command line as data: what each takes, what it means, and what it is worth when left out. Parser,
- * help, hints, completion and `docs/reference/command-line.md` all read these.
+ * Declarative command-line options, each with a type, a description and a default. The parser, help, suggestions, completion
+ * and `docs/reference/command-line.md` are derived from them.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 
-/** What a value must look like. */
+/** The type of an option's value, with its parser. */
 export interface ValueKind<Value> {
   /** Stands for the value in the help. */
   readonly placeholder: string
   /** Completes "expected …". */
   readonly expected: string
-  /** All there is, if that is a short list. */
+  /** The allowed values, if there are few. */
   readonly choices?: readonly string[]
   /** A list to which each repetition of the option adds. Otherwise the last one counts. */
   readonly accumulates?: boolean
-  /** @returns `undefined`: it does not look like that. */
+  /** @returns `undefined` if the text is invalid. */
   parse(text: string): Value | undefined
 }
 
 export interface Option<Value> {
   readonly about: string
-  /** `undefined`: a switch, which takes no value. */
+  /** `undefined` for a flag, which takes no value. */
   readonly kind: ValueKind<unknown> | undefined
   /** What the help shows as its default. */
   readonly fallback: string | undefined
   readonly required: boolean
-  /** @param text `undefined`: it was left out. @throws {InvalidArgumentError} */
+  /**
+   * @param text `undefined` if the option was omitted.
+   * @throws {InvalidArgumentError}
+   */
   read(name: string, text: string | undefined): Value
 }
 
@@ -36,7 +39,6 @@ export type OptionValues<Table extends OptionTable> = {
   readonly [Name in keyof Table]: Table[Name] extends Option<infer Value> ? Value : never
 }
 
-/** On or off. */
 export function flag(about: string): Option<boolean> {
   const read = (_: string, text: string | undefined): boolean => text !== undefined
   return { about, kind: undefined, fallback: undefined, required: false, read }
@@ -56,7 +58,7 @@ export function required<Value>(kind: ValueKind<Value>, about: string): Option<V
   return { about, kind, fallback: undefined, required: true, read }
 }
 
-/** @param fallback is read like a value that was given. */
+/** @param fallback is parsed like a value from the command line. */
 export function withDefault<Value>(
   kind: ValueKind<Value>,
   fallback: string,

@@ -1,6 +1,5 @@
 /**
- * The kinds of values that options take. Each refuses what it does not mean, so that a slip of the keyboard is
- * an error and never another number.
+ * Parsers for option values. They are strict, so that a typo causes an error and not a different value.
  */
 import type { ValueKind } from './option.ts'
 
@@ -49,7 +48,7 @@ export function oneOf<const Choice extends string>(
   }
 }
 
-/** Several values with commas between them, each of the same kind. */
+/** A comma-separated list of values of one kind. */
 export function listOf<Value>(kind: ValueKind<Value>): ValueKind<readonly Value[]> {
   return {
     placeholder: `${kind.placeholder},…`,

@@ -33,7 +33,7 @@ export async function serveConsole(request: ConsoleRequest): Promise<number> {
   const token = consoleToken(host, process.env.HOLDFAST_TOKEN)
   const access = consoleAccess({ listensOn: host, names, token: token.value })
   const node = await openNode(request)
-  // The node is never started, so this process only asks the others and does not register.
+  // The node is never started, so it queries other processes without registering itself.
   const part = inspectorOf(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
   const views = node.hasEngine('registry')
     ? peerViews(node, part)

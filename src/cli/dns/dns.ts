@@ -1,5 +1,5 @@
 /**
- * `holdfast dns`: a node that does nothing but answer DNS questions, until it is told to leave.
+ * `holdfast dns` runs a node that only serves DNS queries, until it receives a signal.
  */
 import process from 'node:process'
 import { holdfast } from '../../node/index.ts'

@@ -1,6 +1,6 @@
 /**
- * Findings about SQLite files: readable, whole, of a known format, and in whose hands. All is read beside SQLite,
- * which would finish a log that a crash has left; the doctor changes nothing.
+ * Checks the integrity and format of SQLite files, and which processes have them open. Headers are read directly, because
+ * SQLite would recover the log left by a crash and thereby change the file.
  */
 
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
@@ -58,7 +58,7 @@ function fileFinding(path: string, holders: readonly string[], everyPage: boolea
   }
 }
 
-/** @returns `undefined`: every page is as it should be. */
+/** @returns `undefined` if all pages are intact. */
 function pagesFinding(path: string, isShared: boolean): Finding | undefined {
   const subject = path
   if (isShared && hasWalResetBug(loadSqlite().version)) {
@@ -82,8 +82,8 @@ function pagesFinding(path: string, isShared: boolean): Finding | undefined {
 }
 
 /**
- * Processes by the file that they have open, such as `4711 (node)`. Linux only, and only processes that this user
- * may look into.
+ * Returns the processes that have each file open, such as `4711 (node)`. It works only on Linux, and sees only processes that
+ * this user may inspect.
  */
 function processesWith(paths: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const found = new Map<string, string[]>()
@@ -105,11 +105,11 @@ function openFilesOf(pid: string): readonly string[] {
       try {
         return [readlinkSync(`/proc/${pid}/fd/${name}`)]
       } catch {
-        return [] // closed meanwhile
+        return [] // The descriptor has been closed.
       }
     })
   } catch {
-    return [] // ended meanwhile, or another user's
+    return [] // The process has exited, or belongs to another user.
   }
 }
 

@@ -38,7 +38,7 @@ export async function examine(request: DoctorRequest): Promise<number> {
   const text = request.asJson
     ? `${JSON.stringify({ ok: !isBad, ...report })}\n`
     : report.findings.map(line).join('')
-  // A client of the user's, or a connection that got no answer, would keep the process alive.
+  // The user's client or a hanging connection would keep the process alive.
   const exit = (): void => void ('engine' in report && setImmediate(() => process.exit()))
   process.stdout.write(text, exit)
   return isBad ? 1 : 0
@@ -74,7 +74,7 @@ async function reportOf(request: DoctorRequest): Promise<Report> {
   const found = statSync(path, { throwIfNoEntry: false })
   if (found?.isFile()) return fileReport(path, everyPage)
   if (found?.isDirectory() && file === undefined) return folderReport(path, everyPage)
-  // It may be a mistyped URL or connection string.
+  // A mistyped URL or connection string may contain a password.
   const shown = /[@=]/.test(target) ? 'not found' : JSON.stringify(target)
   throw new InvalidArgumentError(
     file === undefined

@@ -1,17 +1,17 @@
 /**
- * What the doctor finds: one line each.
+ * The result of one check of `holdfast doctor`.
  */
 export interface Finding {
   /** `bad`: data would be lost, or cannot be kept at all. */
   readonly verdict: 'good' | 'doubtful' | 'bad'
-  /** What was looked at, for programs. */
+  /** A machine-readable name for what was checked. */
   readonly subject: string
-  /** Of a server: the value of the setting. */
+  /** The value of the setting, if the finding is about a server. */
   readonly found?: string
   /** `host:port`, if the engine has several servers. */
   readonly server?: string
   readonly text: string
-  /** What to do, unless it is good. */
+  /** How to fix the problem. */
   readonly remedy?: string
 }
 

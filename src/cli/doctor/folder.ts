@@ -1,6 +1,5 @@
 /**
- * Findings about the folder of the data: is its file system one that keeps promises, is there space, and does a
- * sync reach the disk?
+ * Checks the data folder for a durable file system, free space and a working fsync.
  */
 
 import { accessSync, constants, statfsSync } from 'node:fs'
@@ -12,7 +11,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
 import { type Finding, sizeText } from './finding.ts'
 
-/** Of tmpfs and ramfs, from linux/magic.h. */
+/** The magic numbers of tmpfs and ramfs, from linux/magic.h. */
 const inMemory: readonly number[] = [0x0102_1994, 0x8584_58f6]
 
 export function fileSystemFinding(folder: string): Finding {

@@ -40,7 +40,7 @@ export function sqliteFinding(load: () => SqliteLibrary = loadSqlite): Finding {
   return { verdict: 'doubtful', subject, text: why, remedy: sqliteRemedy }
 }
 
-/** Node has raised the soft limit as far as it may. None on Windows, which has no such limit. */
+/** Node has already raised the soft limit as far as it can. Windows has no such limit. */
 export function openFilesFinding(): readonly Finding[] {
   if (process.platform === 'win32') return []
   const limit = execFileSync('/bin/sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).trim()
@@ -52,7 +52,7 @@ export function openFilesFinding(): readonly Finding[] {
 const watchMs = 300
 const stepMaxMs = 20
 
-/** Does the wall clock keep step with the monotonic one? Leases do not need it; schedules do. */
+/** Detects jumps of the wall clock, which affect schedules but not leases. */
 export async function clockFinding(): Promise<Finding> {
   const ahead = (): number => Date.now() - performance.now()
   const [subject, startedMs, before] = ['clock', performance.now(), ahead()]

@@ -27,7 +27,7 @@ function versionInLog(read: Read): number | undefined {
   let pending: number | undefined
   for (let position = logHeaderBytes; ; position += frameBytes) {
     const frame = read(position, frameHeaderBytes)
-    // Frames of an earlier round of the log have other salts.
+    // Frames from before the last reset of the log have different salts.
     if (frame === undefined || !frame.subarray(8, 16).equals(salts)) return committed
     if (frame.readUInt32BE(0) === 1) {
       pending = read(position + frameHeaderBytes + versionAt, 4)?.readUInt32BE(0)

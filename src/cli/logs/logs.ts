@@ -61,7 +61,7 @@ export function printLogs(request: LogsRequest): Promise<number> {
       const text = json
         ? JSON.stringify(line)
         : `${line.at.toISOString()} ${line.level.padEnd(5)} ${line.process} ${line.text}`
-      // Strangers write into logs: their text must neither steer the terminal nor pass for a line of its own.
+      // Log text is untrusted, so it must not inject terminal escapes or forge a line.
       process.stdout.write(
         `${text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd').replaceAll('\n', '\n  ')}\n`,
       )

@@ -1,6 +1,6 @@
 /**
- * The logs of `holdfast up`: the output of each instance goes to `logs/<instance>.log` in the data folder. The files are
- * collected from the first search on, so a system that nobody looks at pays only for writing them.
+ * Writes the output of each instance of `holdfast up` to `logs/<instance>.log` in the data folder. Indexing starts with the
+ * first search, so unread logs cost only the writes.
  */
 
 import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs'
@@ -10,13 +10,13 @@ import type { Supervisor } from '../up/supervisor.ts'
 
 export interface ProcessLogs {
   write(instance: string, line: string): void
-  /** Logs the states of its instances. @returns the same supervisor, which now offers the search itself. */
+  /** Logs the state changes of the instances, and returns the supervisor with a log search command added. */
   attach(supervisor: Supervisor): Supervisor
 }
 
-/** No instance has this name: theirs end in a number. */
+/** This cannot clash with an instance name, which always ends in a number. */
 const ownName = 'supervisor'
-/** One rotated file is kept beside it. */
+/** A file is rotated at this size, and one rotated file is kept. */
 const fileBytesMax = 16_000_000
 const retainMs = 7 * 86_400_000
 const levelOfState: Readonly<Record<string, string>> = { resting: 'warn', quarantined: 'error' }
@@ -75,7 +75,7 @@ export function processLogs(planName: string, dataFolder: string): ProcessLogs {
         opened ??= collecting(name, folder)
         const { node, collected } = await opened
         await node.start()
-        // If this takes longer, the answer says how much is still to be read.
+        // After a timeout, the response reports how much is not yet indexed.
         await collected.flush({ timeoutMs: 1_000 }).catch(() => {})
         return node.publications.run(request, AbortSignal.timeout(request.timeoutMs))
       },

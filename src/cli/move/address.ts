@@ -1,5 +1,5 @@
 /**
- * The store that `--from` or `--to` names. No message repeats what was given before it is known to have no password.
+ * Resolves `--from` or `--to` to a store. Errors quote the value only if it cannot contain a password.
  */
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -43,7 +43,7 @@ export async function addressOf(
   return { driver: sqlite(resolve(path)), place: resolve(path) }
 }
 
-/** Without the login, and without the parameters, which can hold a password too. */
+/** Omits the credentials and the query parameters, which can also contain a password. */
 function placeOf(url: string, schema: string | undefined): string {
   const [, scheme, authority = '', path, query] =
     /^(\w+):\/\/([^/?]*)([^?]*)\??(.*)$/s.exec(url) ?? []

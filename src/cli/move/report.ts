@@ -13,7 +13,7 @@ const itemWords: Readonly<Record<string, readonly [one: string, many: string]>> 
   'logs checkpoint': ['position of a group', 'positions of groups'],
   'records record': ['record', 'records'],
 }
-/** Less could be the time between the two readings. */
+/** A smaller skew could be just the delay between reading the two clocks. */
 const skewMsMax = 2_000
 
 const counted = (count: number, one: string, many = `${one}s`): string =>

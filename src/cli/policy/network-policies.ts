@@ -1,6 +1,6 @@
 /**
- * Kubernetes NetworkPolicies from the `allow` of services: the pods of a service accept connections only from the pods of
- * its callers. A network knows no procedures, so `allow` still decides about each call.
+ * Generates Kubernetes NetworkPolicies from `allow`, so that a service's pods accept connections only from its callers. A
+ * network policy cannot distinguish procedures, so `allow` still authorizes each call.
  */
 import { isLabelKey, isLabelValue, toObjectName } from '../../compute/workload/kubernetes/names.ts'
 import { InvalidArgumentError } from '../../errors.ts'

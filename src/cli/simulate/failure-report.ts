@@ -1,4 +1,4 @@
-/** Reports a failing seed, and the progress until then. */
+/** Prints the progress of a simulation and the report of a failing seed. */
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'
 import type { SimulateRequest } from './request.ts'
@@ -10,7 +10,7 @@ export interface ExplainedFailure {
   readonly json: object
 }
 
-/** Shrinks and draws the failure, and says how to see it again. */
+/** Shrinks the failure, renders its timeline and adds the command that replays it. */
 export async function explainFailure(
   request: SimulateRequest,
   found: SeedFailure,
@@ -51,7 +51,7 @@ export function replayLine({ target, faults }: SimulateRequest, seed: number): s
   return `holdfast simulate ${target} --seed ${seed}${kinds === undefined ? '' : ` --faults ${kinds}`}`
 }
 
-/** On a terminal one line that changes; elsewhere a line now and then. */
+/** Updates one line on a terminal, and otherwise prints a line every five seconds. */
 export function progressLine(line: () => string): { stop(): void } {
   const { stderr } = process
   const show = (): void => void stderr.write(stderr.isTTY ? `\r\x1b[K${line()}` : `${line()}\n`)

@@ -1,13 +1,12 @@
 /**
- * The ledger: one JSON line for each section (this code, seeds from this commit) and for each stretch of
- * seeds that was run. Lines are only ever added. A line that was cut off when its writer died is dropped,
- * and its seeds are run again.
+ * The ledger is an append-only file with one JSON line for each section and each range of seeds. A line that a crash has
+ * truncated is dropped, and its seeds run again.
  */
 import { appendFileSync, existsSync, readFileSync, truncateSync } from 'node:fs'
 import { InvalidArgumentError } from '../../errors.ts'
 import { addSums, emptySums, type Sums } from './summary.ts'
 
-/** What is counted below it was found with this code. */
+/** Identifies the code that the following ranges were run on. */
 export interface Section {
   readonly format: 1
   readonly section: {
@@ -18,7 +17,7 @@ export interface Section {
   }
 }
 
-/** Seeds `first … first + seeds - 1` of a scenario, all of them. */
+/** The results of a scenario's seeds with the indexes `first` to `first + seeds - 1`. */
 export interface Stretch extends Readonly<Sums> {
   readonly format: 1
   readonly scenario: string
@@ -41,9 +40,9 @@ export interface ScenarioBook {
 }
 
 export interface Ledger {
-  /** The last one, if any. */
+  /** Returns the latest section, if there is one. */
   section(): Section['section'] | undefined
-  /** Of the last section. */
+  /** Returns a scenario's totals in the latest section. */
   book(scenario: string): ScenarioBook
   begin(section: Section['section']): void
   add(stretch: Stretch): void
@@ -117,7 +116,7 @@ function parsed(text: string, where: string): Section | Stretch {
     if (line.format === 1 && (line.section !== undefined || line.scenario !== undefined))
       return line
   } catch {
-    // Said below.
+    // The error below covers this case.
   }
   throw new InvalidArgumentError(`${where}: not a line of a ledger of format 1`)
 }

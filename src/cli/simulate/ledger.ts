@@ -1,6 +1,6 @@
 /**
- * `holdfast simulate … --ledger`: seeds by the hundred thousand, over many runs, on one code. The seeds
- * come from the commit, so nobody chose them, and anybody can derive them again.
+ * `holdfast simulate --ledger` accumulates results for one version of the code over many runs. Seeds are derived from the
+ * commit, so they are reproducible and cannot be cherry-picked.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -16,7 +16,6 @@ import { runSeeds, type SeedSource } from './seed-pool.ts'
 import type { SeedReport } from './seed-worker.ts'
 import { addSums, duration, emptySums, sumsOf } from './summary.ts'
 
-/** So often at least is written down what was done. */
 const writeEveryMs = 15_000
 
 /** @returns the exit code: 0, or 1 if a seed failed. @throws {InvalidArgumentError} */
@@ -41,7 +40,7 @@ export async function ledgerCommand(
   return code
 }
 
-/** The seed of this place: 48 bits of a hash. */
+/** Derives a seed from 48 bits of a hash. */
 export function seedOf(commit: string, scenario: string, index: number): number {
   const hash = createHash('sha256').update(`${commit}\n${scenario}\n${index}`).digest()
   return hash.readUIntBE(0, 6)
@@ -53,7 +52,7 @@ interface Goal {
   readonly endMs: number
 }
 
-/** @returns `false`: a seed failed, now or before. */
+/** @returns `false` if a seed failed or hung, or the ledger already has a failure. */
 async function runScenario(request: SimulateRequest, ledger: Ledger, goal: Goal): Promise<boolean> {
   const { target } = request
   const before = ledger.book(target)
@@ -113,12 +112,12 @@ function seedsFor(
 interface Stretches {
   ran(index: number, report: SeedReport): void
   counted(): number
-  /** Writes down all that is known without a gap. */
+  /** Appends the results up to the first unfinished seed. */
   write(): void
   failure(): SeedReport['failure']
 }
 
-/** Threads end their seeds in any order; the ledger is written in order. */
+/** Buffers results, because threads finish seeds out of order and the ledger must have no gaps. */
 function stretches(
   ledger: Ledger,
   scenario: string,
@@ -182,7 +181,10 @@ const told = ({
   message: message.slice(0, 300),
 })
 
-/** @returns the commit from which seeds are derived. @throws {InvalidArgumentError} the code is another. */
+/**
+ * @returns the commit from which seeds are derived.
+ * @throws {InvalidArgumentError} if the code or commit differs from the ledger's.
+ */
 function sectionFor(ledger: Ledger, { commit, newSection }: LedgerRequest): string {
   const code = hashOf(packageFiles())
   const last = ledger.section()

@@ -1,5 +1,5 @@
 /**
- * From a name or a path to something that can be run.
+ * Loads a scenario by name or path.
  */
 
 import { existsSync } from 'node:fs'
@@ -12,7 +12,7 @@ import type { NamedScenario } from '../../testing/scenarios/registry.ts'
 import type { SimulateOptions } from '../../testing/simulator/world.ts'
 import type { Scenario } from '../../testing/world.ts'
 
-// The scenarios that Holdfast puts itself through stay in the repository; the package has only the shop's.
+// Holdfast's own test scenarios exist only in the repository. The package has only the shop's.
 const ending = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
 const registry = new URL(`../../testing/scenarios/registry.${ending}`, import.meta.url)
 const shop = {
@@ -28,7 +28,7 @@ async function builtIn(): Promise<Readonly<Record<string, NamedScenario>>> {
   return scenarios
 }
 
-/** Names and what each is about, sorted: none outside the repository. */
+/** Returns the sorted names and descriptions of the available built-in scenarios. */
 export async function knownScenarios(): Promise<readonly (readonly [string, string])[]> {
   const all = Object.entries(await builtIn()).map(([name, { about }]) => [name, about] as const)
   if (existsSync(fileURLToPath(shop.module))) all.push(['shop', shop.about])
@@ -37,7 +37,7 @@ export async function knownScenarios(): Promise<readonly (readonly [string, stri
 
 const currentName = (target: string): string => renamedScenarios.get(target) ?? target
 
-/** The file behind a target that is no name. */
+/** Returns the path of a scenario's module, or `undefined` for a built-in scenario. */
 export async function scenarioFile(target: string): Promise<string | undefined> {
   const known = (await knownScenarios()).some(([name]) => name === currentName(target))
   return known ? undefined : resolve(target)

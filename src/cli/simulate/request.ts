@@ -25,9 +25,9 @@ export interface LedgerRequest {
   readonly file: string
   /** All scenarios, in the order in which they are run. */
   readonly targets: readonly string[]
-  /** Seeds that count, of each scenario. */
+  /** How many seeds of each scenario must count before the run stops. */
   readonly until: number
-  /** `undefined`: the one that the ledger names. */
+  /** The default is the commit in the ledger. */
   readonly commit: string | undefined
   readonly newSection: boolean
 }

@@ -1,8 +1,7 @@
 /**
- * Several threads share the seeds. They are given out in order, and once one has failed, those before it
- * are still run to their end: so the failure found is the first in that order, however many threads there
- * are. A watchdog stands outside: only from there can a program that never gives the event loop back be
- * seen and stopped.
+ * Runs seeds on a pool of threads. Seeds are assigned in order, and after a failure all earlier seeds still finish, so the
+ * reported failure does not depend on the number of threads. The watchdog runs on the main thread, where it can stop a
+ * scenario that blocks its event loop.
  */
 import { Worker } from 'node:worker_threads'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -10,16 +9,16 @@ import type { SimulateRequest } from './request.ts'
 import type { SeedNews, SeedOrder, SeedReport } from './seed-worker.ts'
 
 export interface SeedPoolEvents {
-  /** `index`: the seed's place in the order in which they are given out. */
+  /** `index` is the seed's position in the order of assignment. */
   ran(index: number, report: SeedReport): void
-  /** This seed did not come back in time; its thread was stopped. */
+  /** Called when a seed has timed out and its thread is terminated. */
   hung(index: number, seed: number): void
 }
 
-/** The seeds to run, one after the other. `undefined`: no more. */
+/** Returns the next seed, or `undefined` at the end. */
 export type SeedSource = () => { readonly index: number; readonly seed: number } | undefined
 
-/** Orders small enough that all threads end at about the same time. */
+/** Small batches let all threads finish at about the same time. */
 const orderMax = 8
 
 /**
@@ -60,7 +59,7 @@ export async function runSeeds(
   await Promise.all(Array.from({ length: threads }, () => thread(request, pool)))
 }
 
-/** Runs one seed again, shrinks it and draws it. */
+/** Reruns one seed to shrink its failure and render the timeline. */
 export async function explainSeed(
   request: SimulateRequest,
   seed: number,
@@ -80,7 +79,7 @@ export async function explainSeed(
 
 interface Pool extends SeedPoolEvents {
   order(): SeedOrder | undefined
-  /** Does this seed no longer matter, because one before it has failed? */
+  /** Whether an earlier seed has failed, which makes this one irrelevant. */
   isPast(index: number): boolean
 }
 
@@ -90,8 +89,7 @@ function thread(request: SimulateRequest, pool: Pool): Promise<void> {
   let begunMs = Date.now()
   let failure: Error | undefined
   let leaving = false
-  // Stopped by force in the middle of a call to SQLite, a thread may take the whole command with it: so it
-  // is asked to leave, and ends the seed it is at.
+  // Terminating a thread inside a SQLite call can crash the process, so the thread is asked to exit after its current seed.
   const leave = (): void => {
     if (!leaving) worker.postMessage('leave' satisfies SeedOrder)
     leaving = true

@@ -1,6 +1,5 @@
 /**
- * A thread that runs the seeds it is given, one by one, and says which one it is at: if it hangs, whoever
- * watches it knows where.
+ * A worker thread that runs seeds one at a time. It announces each seed, so that the watchdog knows which one hangs.
  */
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
@@ -10,12 +9,12 @@ import { simulate } from '../../testing/world.ts'
 import { loadScenario } from './load-scenario.ts'
 import type { SimulateRequest } from './request.ts'
 
-/** From the watcher to the worker: run these, then ask for more; or end the seed you are at, and leave. */
+/** A batch to run, or `'leave'` to exit after the current seed. */
 export type SeedOrder = SeedRun | 'leave'
 
 export interface SeedRun {
   readonly seeds: readonly { readonly index: number; readonly seed: number }[]
-  /** Shrink and draw what fails: that takes seconds, so it is asked for the one that will be shown. */
+  /** Whether to shrink and render a failure. This takes seconds, so only the reported failure gets it. */
   readonly explain: boolean
 }
 
@@ -25,7 +24,7 @@ export type SeedNews =
   | { readonly kind: 'ran'; readonly index: number; readonly report: SeedReport }
   | { readonly kind: 'broken'; readonly message: string; readonly isUsage: boolean }
 
-/** A report that can travel between threads. */
+/** A report that can be cloned between threads. */
 export interface SeedReport extends Omit<SimulationReport, 'failures'> {
   readonly failure: SeedFailure | undefined
 }
@@ -38,7 +37,7 @@ export interface SeedFailure {
   /** JSON, if there is anything to replay. */
   readonly fixture: string | undefined
   readonly text: string
-  /** Empty unless it was to be explained. */
+  /** Empty unless `explain` was set. */
   readonly html: string
 }
 
@@ -73,7 +72,7 @@ async function serve(port: MessagePort, request: SimulateRequest): Promise<void>
       await run(order).then(() => tell({ kind: 'ready' }), broken)
       busy = false
     }
-    // Nothing is left to listen to, so the thread ends.
+    // Closing the port lets the thread exit.
     if (leaving && !busy) port.close()
   })
   tell({ kind: 'ready' })

@@ -1,6 +1,5 @@
 /**
- * `holdfast simulate`: runs a scenario over many seeds, says how it goes, and shows the first failure with
- * all that is needed to see it again.
+ * `holdfast simulate` runs a scenario over many seeds, and reports the first failure with instructions to reproduce it.
  */
 import process from 'node:process'
 import { explainFailure, progressLine, reportHung } from './failure-report.ts'
@@ -22,11 +21,14 @@ export async function listScenarios(): Promise<number> {
   return 0
 }
 
-/** @returns the exit code: 0 or 1. @throws {InvalidArgumentError} asked wrongly. */
+/**
+ * @returns the exit code: 0 or 1.
+ * @throws {InvalidArgumentError} if the request is invalid.
+ */
 export async function simulateCommand(request: SimulateRequest, asJson: boolean): Promise<number> {
   if (request.ledger !== undefined) return ledgerCommand(request, request.ledger)
   const sum = summary()
-  // The last one told is the first in order: whatever fails later in order is not told.
+  // The pool drops results after a failed seed, so the last reported failure has the lowest index.
   let failure: SeedFailure | undefined
   let hung: number | undefined
   const showing = progressLine(() => sum.line())
@@ -60,7 +62,7 @@ export async function simulateCommand(request: SimulateRequest, asJson: boolean)
   return 1
 }
 
-/** One after the other, until there are enough or time is up. */
+/** Yields consecutive seeds until the count or the time limit is reached. */
 function consecutive({ firstSeed, seeds, minutes }: SimulateRequest): SeedSource {
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000
   let index = 0

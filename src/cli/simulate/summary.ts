@@ -1,7 +1,7 @@
 /** The summary over all seeds, in one line and in a verdict. */
 import type { SeedReport } from './seed-worker.ts'
 
-/** What is added up of any number of seeds. */
+/** Totals over any number of seeds. */
 export interface Sums {
   seeds: number
   counted: number
@@ -48,9 +48,8 @@ export function sumsOf(report: SeedReport): Sums {
 export interface Summary {
   readonly sums: Readonly<Sums>
   add(report: SeedReport): void
-  /** How far, how fast. */
   line(): string
-  /** @returns 1 if no seed did anything, else 0. */
+  /** @returns the exit code: 1 if no seed counted, otherwise 0. */
   verdict(output: { write(text: string): unknown }): number
 }
 

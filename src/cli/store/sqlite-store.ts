@@ -49,7 +49,10 @@ export function sqliteNamespaces(path: string): readonly string[] | undefined {
   }
 }
 
-/** @throws {InvalidArgumentError} the store has other namespaces and not this one, or none was given and it has not just one. */
+/**
+ * @throws {InvalidArgumentError} if the store has only other namespaces, or if none was requested and the store does not have
+ * exactly one.
+ */
 export function chosenNamespace(given: string | undefined, found: readonly string[]): string {
   const [only] = found
   if (given !== undefined && (only === undefined || found.includes(given))) return given

@@ -5,7 +5,7 @@ import { type Command, command, type Operand } from '../command-line/command.ts'
 import { flag, type Option, optional, required, withDefault } from '../command-line/option.ts'
 import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
 
-/** Where the records are. */
+/** The options that select the namespace and its store. */
 export const place: {
   readonly namespace: Option<string>
   readonly file: Option<string | undefined>

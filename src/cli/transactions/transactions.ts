@@ -1,5 +1,5 @@
 /**
- * `holdfast transactions`: a node that reads the records of others and leaves requests there. It runs no step.
+ * `holdfast transactions` reads stored transactions and records operator requests. It never runs a step.
  */
 import { existsSync } from 'node:fs'
 import process from 'node:process'
@@ -88,7 +88,7 @@ function stepLine({
   return `  ${name}  ${status}  attempts: ${attempts}  ${times.join(' to ')}  ${error ?? ''}`.trimEnd()
 }
 
-/** Ids and reasons come from customers: they must not steer the terminal. */
+/** Ids and reasons are untrusted, so they must not inject terminal escapes. */
 function print(line: string): void {
   process.stdout.write(`${line.replaceAll(/\p{Cc}/gu, ' ')}\n`)
 }

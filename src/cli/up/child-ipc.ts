@@ -1,6 +1,6 @@
 /**
- * Inter-process communication with one child process: its messages come in, questions go out, and
- * every question ends with an answer or, if the child is dead or slow, with nothing.
+ * Spawns a child process and sends it requests over IPC. A request resolves with `undefined` if the child exits or does not
+ * respond in time.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -48,7 +48,7 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     }
     child.on('error', (error) => {
       log(error.message)
-      // One that could not be started never exits.
+      // A child that failed to spawn emits no `exit` event.
       if (child.pid === undefined) end(error.message)
     })
     child.once('exit', (code, signal) => end(signal ?? `exit ${code}`))

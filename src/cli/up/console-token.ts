@@ -1,5 +1,5 @@
 /**
- * The token of the console: given by the user, or made when others can reach the port.
+ * The console's token. If the user sets none, one is generated for addresses other than loopback.
  */
 import { randomBytes } from 'node:crypto'
 import { networkInterfaces } from 'node:os'
@@ -9,14 +9,14 @@ export type ConsoleToken =
   | { readonly made: false; readonly value: string | undefined }
   | { readonly made: true; readonly value: string }
 
-/** It comes from the environment: arguments of a process can be read by everybody on the machine. */
+/** The token comes from the environment, because any local user can read a process's arguments. */
 export function consoleToken(host: string, given: string | undefined): ConsoleToken {
   if (given !== undefined && given !== '') return { made: false, value: given }
   if (isLoopback(host)) return { made: false, value: undefined }
   return { made: true, value: randomBytes(24).toString('base64url') }
 }
 
-/** The token is in the fragment, which browsers do not send, so no log on the way has it. */
+/** Browsers do not send the fragment, so the token appears in no access log. */
 export function consoleUrl(address: string, token: string): string {
   const anywhere = /^(0\.0\.0\.0|\[::\]):/.exec(address)
   const reachable = anywhere === null ? address : address.replace(anywhere[0], `${ownAddress()}:`)

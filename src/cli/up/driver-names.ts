@@ -2,10 +2,10 @@
  * The engines that `holdfast up` passes to its services.
  */
 
-/** Ports whose driver can be chosen when a plan is brought up. */
+/** The ports whose driver can be selected on the command line. */
 export const chosenPorts = ['leases', 'registry', 'records', 'queues'] as const
 
-/** The name or the URL of the engine behind each port; `otherwise` serves what is the services' own. */
+/** The name or URL of each port's engine. `otherwise` serves all other ports. */
 export type DriverNames = Readonly<Record<(typeof chosenPorts)[number] | 'otherwise', string>>
 
 /** The driver that every plan has. */

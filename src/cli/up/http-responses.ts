@@ -1,4 +1,4 @@
-/** The HTTP responses of `holdfast up`: JSON, and errors that say whether it happened. */
+/** JSON requests and responses of `holdfast up`. Each error response includes its outcome. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Outcome } from '../../errors.ts'
 
@@ -30,13 +30,13 @@ export function respondError(
   respondJson(response, status, { error }, { ...retry, ...headers })
 }
 
-/** Of a body that is too long so much is read and dropped; then the connection is broken. */
+/** An oversized body is read and discarded up to this size. Beyond it, the connection is closed. */
 const droppedBytesMax = 16_777_216
 
 /**
- * The body as JSON. `undefined` if it is not JSON or longer than `bytesMax`. It is read to its end even
- * then: leaving early would break the connection, and the client would never see the answer.
- * @throws whatever the connection broke with.
+ * Parses the body, and returns `undefined` if it is not JSON or exceeds `bytesMax`. The body is drained even then, because
+ * closing the connection would keep the response from the client.
+ * @throws if the connection fails.
  */
 export async function readJson(request: IncomingMessage, bytesMax: number): Promise<unknown> {
   const chunks: Buffer[] = []

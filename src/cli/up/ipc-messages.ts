@@ -1,7 +1,6 @@
 /**
- * The messages that a supervised process and its supervisor send each other over the channel
- * between parent and child. If the channel closes, the supervisor is dead and the child drains and
- * leaves.
+ * The IPC messages between the supervisor and its children. If the channel closes, the supervisor has died, and the child
+ * shuts down gracefully.
  */
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 

@@ -1,6 +1,6 @@
 /**
- * A plan says what `holdfast up` keeps alive: services, how many instances of each, and how to start
- * one. It is plain data exported as `plan` by a JavaScript module.
+ * A plan lists the services that `holdfast up` supervises, with their entry points and instance counts. It is plain data that
+ * a JavaScript module exports as `plan`.
  */
 
 import { formerDriver } from '../../compat/features/command-line.ts'
@@ -9,13 +9,13 @@ import { requireInteger, requireText } from '../../ports/arguments.ts'
 import { chosenPorts, type DriverNames, defaultDriver } from './driver-names.ts'
 
 export interface Plan {
-  /** What the whole is called, for people. */
+  /** The display name of the system. */
   readonly name: string
-  /** Started in this order, stopped in the reverse order: name what others need first. */
+  /** Services start in this order and stop in reverse, so list dependencies first. */
   readonly services: readonly ServicePlan[]
   /**
-   * The service whose instances answer HTTP. Requests that `holdfast up` does not answer itself are
-   * passed to one of them. An instance tells its HTTP address when it reports ready.
+   * The service that handles HTTP. `holdfast up` proxies the requests that it does not handle itself to an instance of this
+   * service. Each instance reports its HTTP address when it is ready.
    */
   readonly front: string
   /** The path of a page of the front service, such as `/shop`. It is printed, and the console links to it. */
@@ -26,18 +26,16 @@ export interface Plan {
    * others and stop after them.
    */
   readonly drivers?: Readonly<Record<string, readonly ServicePlan[]>>
-  /** Servers that can be chosen by their URL: `redis` and `postgres` for `redis://…` and `postgres://…`. */
+  /** The URL schemes of the servers that can be selected, such as `redis` and `postgres`. */
   readonly engines?: readonly string[]
 }
 
 export interface ServicePlan {
   /** Lower-case letters, digits and dashes; instances are called `name-1`, `name-2`, … */
   readonly name: string
-  /**
-   * The JavaScript file that runs one instance, as seen from the plan; it calls `serviceProcess` from `holdfast/cli`.
-   */
+  /** The JavaScript file that runs one instance, relative to the plan. It calls `serviceProcess` from `holdfast/cli`. */
   readonly entry: string
-  /** 1 to 100. */
+  /** The number of instances, from 1 to 100. */
   readonly instances: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * The supervisor over HTTP: is everything ready, who runs, and the power to kill one. Whatever a client
- * sends, or however it leaves, is answered or dropped here: nothing of it may reach the supervisor.
+ * The supervisor's HTTP API: readiness, the list of processes, and signals. Invalid requests and broken connections are
+ * handled here, so they cannot crash the supervisor.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Access } from '../../console/server/index.ts'
@@ -13,14 +13,14 @@ type AllowedSignal = (typeof signals)[number]
 const bodyBytesMax = 1_024
 
 export interface ProcessApi {
-  /** Answers if the path is one of ours. @returns whether it was. */
+  /** Handles the request and returns `true` if its path belongs to this API. */
   answer(request: IncomingMessage, response: ServerResponse): boolean
 }
 
 interface Route {
   readonly path: RegExp
   readonly method: 'GET' | 'POST'
-  /** May anyone ask, without the token? */
+  /** The route needs no token. */
   readonly open?: true
   answer(request: IncomingMessage, response: ServerResponse, part: string): Promise<void> | void
 }
@@ -66,7 +66,7 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
         return true
       }
       const [, part = ''] = route.path.exec(path) ?? []
-      // It fails only if the client breaks off while it sends.
+      // The handler rejects only if the request body cannot be read.
       Promise.resolve(route.answer(request, response, part)).catch(() => response.destroy())
       return true
     },

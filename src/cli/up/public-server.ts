@@ -1,6 +1,6 @@
 /**
- * The public HTTP server of `holdfast up`: health, the list of processes and the power to kill one,
- * the console, and a gateway that passes everything else to the front service, so that the port outlives each of its instances.
+ * The public HTTP server of `holdfast up` serves the process API and the console. It proxies all other requests to the front
+ * service, so the port stays open while instances restart.
  */
 import { type Access, consoleOf } from '../../console/server/index.ts'
 import { ConfigurationError } from '../../errors.ts'
@@ -26,13 +26,13 @@ export interface PublicServer {
   close(): Promise<void>
 }
 
-/** A paused instance must not hold clients for ever. `access` has checked the origin by then. */
+/** The timeout frees the clients of a paused instance. `access` has already checked the origin. */
 const rules = { path: '/*', timeoutMs: 15_000, attemptsMax: 1, origins: ['*'] }
 /** The front service limits its bodies itself. */
 const bodyBytesMax = 2 ** 40
 const drainMs = 5_000
 
-/** @throws {ConfigurationError} the port cannot be had. */
+/** @throws {ConfigurationError} if the port cannot be bound. */
 export async function openPublicServer(
   supervisor: Supervisor,
   plan: Plan,
@@ -55,7 +55,7 @@ export async function openPublicServer(
       server = await httpServer(
         options,
         (request, response) =>
-          // The front service is behind the same port: a page of another site must not reach it either.
+          // This check also protects the front service from cross-origin requests.
           !access.admits(request, response) ||
           processes.answer(request, response) ||
           console.answer(request, response),

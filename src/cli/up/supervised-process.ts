@@ -1,6 +1,6 @@
 /**
- * One supervised process and its life cycle: it starts, reports ready, dies, rests, and starts
- * again.
+ * The lifecycle of one supervised process. It goes from `starting` to `ready`. After an exit it waits out a restart backoff as
+ * `resting`, or as `quarantined` in a crash loop, and starts again.
  */
 import { createRestartBackoff } from '../../compute/agent/restart-backoff.ts'
 import { terminate } from '../../runtime/nodejs/processes/signals.ts'
@@ -37,9 +37,9 @@ export interface InstanceStatus {
   /** Wall time of the last start. */
   readonly startedAtMs: number
   readonly lastExit: string | undefined
-  /** Was it told to pause (SIGSTOP), and not yet to go on? */
+  /** Whether it was sent SIGSTOP and no SIGCONT since. */
   readonly paused: boolean
-  /** Wall time at which it last said what it publishes; `undefined` if it never has. */
+  /** The wall time of its last snapshot, if there was one. */
   readonly answeredAtMs: number | undefined
 }
 
@@ -48,9 +48,9 @@ export interface Instance {
   start(): void
   /** Sends a signal to the process, if it lives. @returns `false` if there is none. */
   signal(name: NodeJS.Signals): boolean
-  /** SIGTERM, then SIGKILL after `drainMs`. Resolves when it is gone; it is not started again. */
+  /** Sends SIGTERM, and SIGKILL after `drainMs`. Resolves when the process has exited. It is not restarted. */
   stop(drainMs: number): Promise<void>
-  /** What the process publishes, or did when it last answered within `timeoutMs`. */
+  /** Returns fresh snapshots, or the previous ones if the process does not respond within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections>
   readonly command: ChildIpc['command']
 }

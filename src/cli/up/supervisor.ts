@@ -1,5 +1,5 @@
 /**
- * The supervisor keeps every instance of a plan alive and knows how each is doing.
+ * The supervisor starts the instances of a plan, restarts them and tracks their status.
  */
 import { resolve } from 'node:path'
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
@@ -16,29 +16,25 @@ import {
 } from './supervised-process.ts'
 
 export interface Supervisor {
-  /** Starts every instance. Before it nothing runs. */
+  /** Starts every instance. */
   start(): void
   statuses(): readonly InstanceStatus[]
   find(instance: string): Instance | undefined
-  /** Has every instance of every service reported ready? */
   allReady(): boolean
-  /**
-   * Resolves when all are ready for the first time; rejects if that takes longer than `timeoutMs`, or as
-   * soon as one is quarantined: it will not come.
-   */
+  /** Resolves when all instances are ready. Rejects after `timeoutMs`, or as soon as one is quarantined. */
   whenReady(timeoutMs: number): Promise<void>
-  /** What every instance published when it last answered, by instance. Waits `timeoutMs` at most. */
+  /** Returns the latest snapshots of each instance, and waits at most `timeoutMs` for new ones. */
   snapshots(timeoutMs: number): Promise<Readonly<Record<string, Sections>>>
   /** Runs a command in one instance. */
   ask(instance: string, request: CommandRequest): Promise<CommandResult>
   subscribe(changed: () => void): () => void
-  /** Stops services in reverse order, the instances of one together. */
+  /** Stops the services in reverse order, and the instances of each service concurrently. */
   stop(drainMs: number): Promise<void>
 }
 
 export interface SupervisorOptions {
   readonly plan: Plan
-  /** Told to every instance. */
+  /** Passed to every instance in its environment. */
   readonly drivers: DriverNames
   readonly dataFolder: string
   /** The folder that entries of the plan are relative to. */
@@ -114,7 +110,7 @@ export function supervisor(options: SupervisorOptions): Supervisor {
       return Object.fromEntries(await Promise.all(answers))
     },
     async stop(drainMs) {
-      // Whoever takes requests leaves first, so that nobody asks a service that is already gone.
+      // Callers stop before their dependencies, so that no request goes to a stopped service.
       for (const group of [...groups].reverse()) {
         await Promise.all(group.map((instance) => instance.stop(drainMs)))
       }

@@ -1,6 +1,5 @@
 /**
- * `holdfast up PLAN`: brings a whole system up on this machine, keeps it up, and takes it down in good
- * order.
+ * `holdfast up PLAN` starts and supervises a system on this machine, and shuts it down gracefully.
  */
 
 import { existsSync, rmSync } from 'node:fs'
@@ -19,7 +18,7 @@ import { openPublicServer, type PublicServer } from './public-server.ts'
 import { supervisor } from './supervisor.ts'
 
 export interface UpRequest {
-  /** The path of the module that exports it. */
+  /** The path of the module that exports the plan. */
   readonly plan: string
   readonly port: number
   readonly host: string
@@ -43,11 +42,11 @@ export interface UpRequest {
 /** Longest time for all instances to become ready. */
 const readyMaxMs = 60_000
 
-/** Resolves when the system is up; the process ends when it is told to leave. */
+/** Resolves when all instances are ready. The process then runs until it receives a signal. */
 export async function bringUp(request: UpRequest): Promise<void> {
   const { host, port, names, drainMaxMs, otherwise } = request
   const token = consoleToken(host, process.env.HOLDFAST_TOKEN)
-  // Services are started with this environment, and need no right over each other.
+  // Services inherit this environment, and must not get operator access to each other.
   delete process.env.HOLDFAST_TOKEN
   const access = consoleAccess({ listensOn: host, names, token: token.value })
 
@@ -92,7 +91,7 @@ export async function bringUp(request: UpRequest): Promise<void> {
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void leave(0))
   void stopRequested().then(() => leave(0))
 
-  // The port first: if it is taken, nothing has been started.
+  // Bind the port first, so that no service has started if it is in use.
   front = await openPublicServer(running, plan, { host, port, access }).catch((error: unknown) => {
     if (request.data === undefined) rmSync(dataFolder, { recursive: true })
     throw error

@@ -17,7 +17,7 @@ const joined = (...words: readonly (string | undefined)[]): string =>
   words.filter((word) => word).join('  ')
 const indented = (text: string): string => text.replace(/^/gm, '  ')
 
-/** Ids and errors come from users, and must not steer the terminal. */
+/** Ids and errors are untrusted, so they must not inject terminal escapes. */
 export const harmless = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd')
 
 export function entryLine(entry: WorkEntry): string {
