@@ -1,13 +1,13 @@
 /** The table of commands, and the page made from it. */
 import { expect, it } from 'vitest'
-import { type Command, usageOf } from './command-line/command.ts'
+import { type Command, formatUsage } from './command-line/command.ts'
 import { exitCodeText } from './command-line/exit-code.ts'
-import { commandHelp, overview } from './command-line/help.ts'
+import { formatHelp, formatOverview } from './command-line/help.ts'
 import { commands } from './commands.ts'
 
 /** The operands and options in a command's help, each on one line. */
 function argumentsOf(command: Command): string[] {
-  const [, , columns = ''] = commandHelp(command).split('\n\n')
+  const [, , columns = ''] = formatHelp(command).split('\n\n')
   return columns
     .split(/\n(?= {2}\S)/)
     .map((row) =>
@@ -50,7 +50,7 @@ function sectionsOf(group: readonly Command[]): string[] {
     const inherited = base === undefined ? [] : argumentsOf(base)
     return [
       `${group.length > 1 ? '###' : '##'} holdfast ${command.name}`,
-      command.operands.length > 0 ? `\`${usageOf(command)}\`` : '',
+      command.operands.length > 0 ? `\`${formatUsage(command)}\`` : '',
       command.about +
         (base === undefined ? '' : ` The arguments and notes of ${linkTo(base)} apply.`),
       rows.filter((row) => !inherited.includes(row)).join('\n'),
@@ -90,7 +90,7 @@ ${sections.filter((part) => part !== '').join('\n\n')}
 })
 
 it('every line of help fits a terminal', () => {
-  for (const text of [overview(commands, ''), ...commands.map(commandHelp)]) {
+  for (const text of [formatOverview(commands, ''), ...commands.map(formatHelp)]) {
     for (const line of text.split('\n')) expect(line.length, line).toBeLessThanOrEqual(100)
   }
 })

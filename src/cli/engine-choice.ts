@@ -26,10 +26,10 @@ export type EngineModule = Pick<HoldfastOptions, 'otherwise' | Port> & {
 /** The ports for which the module may export a driver of their own. */
 const ports = ['records', 'queues', 'logs', 'jobs', 'database', 'search'] as const
 
-export const engineModule = (path: string): Promise<EngineModule> =>
+export const importEngineModule = (path: string): Promise<EngineModule> =>
   import(pathToFileURL(resolve(path)).href)
 
-export async function engineOf({
+export async function loadEngines({
   file,
   engine,
 }: EngineChoice): Promise<Pick<HoldfastOptions, 'otherwise' | Port>> {
@@ -37,35 +37,35 @@ export async function engineOf({
   if (file !== undefined) {
     throw new InvalidArgumentError('--file and --engine were given; expected one of them')
   }
-  const exported = await engineModule(engine)
+  const exported = await importEngineModule(engine)
   const { otherwise } = exported
-  const named = ports.flatMap((port) => (exported[port]?.offers ? [[port, exported[port]]] : []))
-  if (typeof otherwise?.open === 'function') return { otherwise, ...Object.fromEntries(named) }
+  const byPort = ports.flatMap((port) => (exported[port]?.offers ? [[port, exported[port]]] : []))
+  if (typeof otherwise?.open === 'function') return { otherwise, ...Object.fromEntries(byPort) }
   throw new InvalidArgumentError(
     `"otherwise" of ${shownValue(engine)} is ${shownValue(otherwise)}; expected a driver`,
   )
 }
 
-type Place = EngineChoice & { readonly namespace: string }
+type NodeTarget = EngineChoice & { readonly namespace: string }
 
-export const secretsOfEnvironment = (): string[] | undefined =>
+export const readEnvSecrets = (): string[] | undefined =>
   (process.env.HOLDFAST_SECRETS || undefined)?.split(',')
 
-export async function nodeOf(place: Place): Promise<HoldfastNode> {
-  const secrets = secretsOfEnvironment()
-  return holdfast({ namespace: place.namespace, secrets, ...(await engineOf(place)) })
+export async function createNode(target: NodeTarget): Promise<HoldfastNode> {
+  const secrets = readEnvSecrets()
+  return holdfast({ namespace: target.namespace, secrets, ...(await loadEngines(target)) })
 }
 
 /** Runs `work` with a node on an existing store, and then stops the node. */
 export async function withNode(
-  place: Place,
+  target: NodeTarget,
   work: (node: HoldfastNode) => Promise<number>,
 ): Promise<number> {
-  const { engine, file = engine === undefined ? defaultFile(place.namespace) : undefined } = place
+  const { engine, file = engine === undefined ? defaultFile(target.namespace) : undefined } = target
   // A typo would otherwise create an empty file, in which the command finds no problems.
   if (file !== undefined && !existsSync(file)) {
     throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
   }
-  const node = await nodeOf({ ...place, file })
+  const node = await createNode({ ...target, file })
   return work(node).finally(() => node.stop())
 }

@@ -8,7 +8,7 @@ import { closestWord } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
-import { commandHelp, overview } from './command-line/help.ts'
+import { formatHelp, formatOverview } from './command-line/help.ts'
 import { commands } from './commands.ts'
 
 // The command must keep running if the reader closes the pipe.
@@ -26,18 +26,18 @@ try {
 
 async function run(args: readonly string[]): Promise<number> {
   const [first = '', second = ''] = args
-  const found = commands.find(({ name }) => name === first || name === `${first} ${second}`)
-  if (found !== undefined) {
-    const rest = args.slice(found.name.split(' ').length)
-    return wantsHelp(rest) ? printed(commandHelp(found)) : found.run(rest)
+  const command = commands.find(({ name }) => name === first || name === `${first} ${second}`)
+  if (command !== undefined) {
+    const rest = args.slice(command.name.split(' ').length)
+    return wantsHelp(rest) ? print(formatHelp(command)) : command.run(rest)
   }
-  if (first === '--version' || first === '-v') return printed(version())
+  if (first === '--version' || first === '-v') return print(readVersion())
   const isGroup = commands.some(({ name }) => name.startsWith(`${first} `))
   const group = isGroup ? first : ''
   const word = isGroup ? second : first
-  if (word === '--help' || word === '-h') return printed(overview(commands, group))
+  if (word === '--help' || word === '-h') return print(formatOverview(commands, group))
   if (word !== '') throw unknownCommand(group, word)
-  process.stderr.write(`${overview(commands, group)}\n`)
+  process.stderr.write(`${formatOverview(commands, group)}\n`)
   return 2
 }
 
@@ -53,21 +53,21 @@ function unknownCommand(group: string, word: string): InvalidArgumentError {
   const names = commands
     .filter(({ name }) => name.startsWith(prefix))
     .map(({ name }) => name.slice(prefix.length).split(' ')[0] ?? '')
-  const known = [...new Set(names)]
-  const close = closestWord(word, known)
+  const candidates = [...new Set(names)]
+  const suggestion = closestWord(word, candidates)
   const hint =
-    close === undefined
-      ? `expected one of ${known.join(', ')}`
-      : `did you mean "holdfast ${prefix}${close}"?`
+    suggestion === undefined
+      ? `expected one of ${candidates.join(', ')}`
+      : `did you mean "holdfast ${prefix}${suggestion}"?`
   return new InvalidArgumentError(`there is no command ${shownValue(`${prefix}${word}`)}; ${hint}`)
 }
 
-function version(): string {
+function readVersion(): string {
   const file = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
   return (JSON.parse(file) as { readonly version: string }).version
 }
 
-function printed(text: string): number {
+function print(text: string): number {
   process.stdout.write(`${text}\n`)
   return 0
 }

@@ -6,16 +6,16 @@ import process from 'node:process'
 
 const everyMs = 1_000
 
-export async function progress<Result>(
-  what: string,
+export async function withProgress<Result>(
+  label: string,
   work: () => Promise<Result>,
-  soFar: () => string = () => '',
+  getDetail: () => string = () => '',
 ): Promise<Result> {
   let seconds = 0
   const timer = setInterval(() => {
     seconds += everyMs / 1_000
-    const detail = soFar()
-    process.stderr.write(`${what}: ${seconds} s${detail === '' ? '' : `, ${detail}`}\n`)
+    const detail = getDetail()
+    process.stderr.write(`${label}: ${seconds} s${detail === '' ? '' : `, ${detail}`}\n`)
   }, everyMs)
   try {
     return await work()

@@ -57,25 +57,25 @@ export async function serviceProcess(
   const published = publications(() => time)
   published.snapshot('process', processUsage())
   publishActivity(published, time.clock)
-  const leave = leaving(closers)
-  process.once('SIGTERM', () => leave.begin('SIGTERM'))
-  process.once('disconnect', () => leave.begin('the supervisor is gone'))
+  const shutdown = createShutdown(closers)
+  process.once('SIGTERM', () => shutdown.begin('SIGTERM'))
+  process.once('disconnect', () => shutdown.begin('the supervisor is gone'))
   // The terminal sends SIGINT to the whole group, but the supervisor controls the shutdown order.
   process.on('SIGINT', () => {})
   // The pipes break when the supervisor exits, which must not interrupt the drain.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
-  process.on('message', (message: ToChild) => void answer(message, published))
+  process.on('message', (message: ToChild) => void handleRequest(message, published))
   const context: ServiceContext = {
-    instance: variable('HOLDFAST_INSTANCE'),
-    service: variable('HOLDFAST_SERVICE'),
-    dataFolder: variable('HOLDFAST_DATA'),
+    instance: readEnv('HOLDFAST_INSTANCE'),
+    service: readEnv('HOLDFAST_SERVICE'),
+    dataFolder: readEnv('HOLDFAST_DATA'),
     drivers: {
       // A supervisor of an earlier version names no drivers.
-      leases: variable('HOLDFAST_LEASES', defaultDriver),
-      registry: variable('HOLDFAST_REGISTRY', defaultDriver),
-      records: variable('HOLDFAST_RECORDS', defaultDriver),
-      queues: variable('HOLDFAST_QUEUES', defaultDriver),
-      otherwise: variable('HOLDFAST_OTHERWISE', defaultDriver),
+      leases: readEnv('HOLDFAST_LEASES', defaultDriver),
+      registry: readEnv('HOLDFAST_REGISTRY', defaultDriver),
+      records: readEnv('HOLDFAST_RECORDS', defaultDriver),
+      queues: readEnv('HOLDFAST_QUEUES', defaultDriver),
+      otherwise: readEnv('HOLDFAST_OTHERWISE', defaultDriver),
     },
     observer: tellAll([{ event: standardErrorEvents().event }, published]),
     allowOperator(node) {
@@ -87,22 +87,22 @@ export async function serviceProcess(
   try {
     send({ type: 'ready', ...(await start(context)) })
   } catch (error) {
-    if (!leave.hasBegun()) throw error
+    if (!shutdown.hasBegun()) throw error
     // The shutdown has interrupted the start. Rejecting would end the process before its cleanup.
     process.stderr.write(`stopped while it was starting: ${errorMessage(error)}\n`)
     await new Promise(() => {})
   }
 }
 
-interface Leaving {
+interface Shutdown {
   /** Closes everything, and exits. */
-  begin(why: string): void
+  begin(reason: string): void
   hasBegun(): boolean
 }
 
-function leaving(closers: readonly (() => Promise<void> | void)[]): Leaving {
+function createShutdown(closers: readonly (() => Promise<void> | void)[]): Shutdown {
   let begun = false
-  function begin(why: string): void {
+  function begin(reason: string): void {
     if (begun) return
     begun = true
     setTimeout(() => process.exit(1), closeMaxMs).unref()
@@ -112,7 +112,7 @@ function leaving(closers: readonly (() => Promise<void> | void)[]): Leaving {
     close().then(
       () => process.exit(0),
       (error: unknown) => {
-        process.stderr.write(`leaving (${why}) failed: ${errorText(error)}\n`)
+        process.stderr.write(`leaving (${reason}) failed: ${errorText(error)}\n`)
         process.exit(1)
       },
     )
@@ -120,12 +120,12 @@ function leaving(closers: readonly (() => Promise<void> | void)[]): Leaving {
   return { begin, hasBegun: () => begun }
 }
 
-async function answer(question: ToChild, published: Publications): Promise<void> {
-  const { request } = question
-  if (question.type === 'snapshot') {
+async function handleRequest(message: ToChild, published: Publications): Promise<void> {
+  const { request } = message
+  if (message.type === 'snapshot') {
     send({ type: 'snapshots', request, sections: await published.read() })
-  } else if (question.type === 'command') {
-    const result = await published.run(question, AbortSignal.timeout(question.timeoutMs))
+  } else if (message.type === 'command') {
+    const result = await published.run(message, AbortSignal.timeout(message.timeoutMs))
     send({ type: 'commanded', request, result })
   }
 }
@@ -134,7 +134,7 @@ function send(message: FromChild): void {
   if (process.connected) process.send?.(message, undefined, undefined, () => {})
 }
 
-function variable(name: string, fallback?: string): string {
+function readEnv(name: string, fallback?: string): string {
   const value = process.env[name] ?? fallback
   if (value === undefined || value === '') {
     throw new ConfigurationError(`${name} is not set: start this program with "holdfast up"`)

@@ -4,18 +4,18 @@
 import process from 'node:process'
 
 /** One Ctrl-C can arrive twice: from the terminal, and from npm, which passes it on. */
-const echoMs = 1_000
+const duplicateWindowMs = 1_000
 const parentEveryMs = 500
 
 /** Resolves on SIGTERM or SIGINT. The same signal more than a second later ends the process at once. */
 export function stopRequested(): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-      const heard = (): void => {
-        setTimeout(() => process.off(signal, heard), echoMs).unref()
+      const onSignal = (): void => {
+        setTimeout(() => process.off(signal, onSignal), duplicateWindowMs).unref()
         resolve()
       }
-      process.on(signal, heard)
+      process.on(signal, onSignal)
     }
     if (isRunByNpm(process.env)) whenOrphaned(resolve)
   })
@@ -27,7 +27,7 @@ function isRunByNpm({ npm_lifecycle_script: script = '' }: NodeJS.ProcessEnv): b
 }
 
 /** npm passes SIGTERM to its shell, and dash then exits without passing it on. */
-function whenOrphaned(then: () => void): void {
+function whenOrphaned(callback: () => void): void {
   const { ppid } = process
-  setInterval(() => process.ppid !== ppid && then(), parentEveryMs).unref()
+  setInterval(() => process.ppid !== ppid && callback(), parentEveryMs).unref()
 }

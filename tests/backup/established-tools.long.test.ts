@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { DatabaseSync } from '@photostructure/sqlite'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { tablesOf } from '../../src/cli/tables/tables.ts'
+import { renderTablesSql } from '../../src/cli/tables/tables.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/index.ts'
@@ -64,7 +64,7 @@ engineSuite('pgbackrest', 'pgBackRest', () => {
       archive_command: `${enginePath('pgbackrest')} ${common.join(' ')} archive-push %p`,
     })
     const [shop, engines] = [application(), enginesOn(original)]
-    await engines.pool.query(tablesOf('postgres'))
+    await engines.pool.query(renderTablesSql('postgres'))
     await pgbackrest('stanza-create')
     await pgbackrest('--type=full', 'backup')
     await shop.work(engines, 'early')
@@ -106,7 +106,7 @@ engineSuite('litestream', 'Litestream', () => {
       async transact(work) {
         using own = new DatabaseSync(path)
         own.exec('PRAGMA busy_timeout = 5000; PRAGMA wal_autocheckpoint = 0')
-        own.exec(`${tablesOf('sqlite')}; BEGIN IMMEDIATE`)
+        own.exec(`${renderTablesSql('sqlite')}; BEGIN IMMEDIATE`)
         await work(own as never)
         own.exec('COMMIT')
       },

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { examplesIn } from '../../src/cli/example/catalogue.ts'
+import { findExamples } from '../../src/cli/example/catalogue.ts'
 import { labPages } from '../../src/cli/lab/command-line.ts'
 import { experiments } from '../../src/lab/experiments/catalogue.ts'
 import { questionsOf } from './questions.ts'
@@ -34,7 +34,7 @@ it.each([english, chinese])('%s begins with a link to each question', (page) => 
 
 it('examples/README.md lists what `holdfast example` does; after a change run this file with -u', async () => {
   const [introduction] = read('examples/README.md').split(/^(?=\| name )/m)
-  const rows = examplesIn(join(root, 'examples')).map(
+  const rows = findExamples(join(root, 'examples')).map(
     ({ name, file, about }) => `| [${name}](${file}) | ${about} |\n`,
   )
   await expect(

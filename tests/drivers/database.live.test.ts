@@ -6,7 +6,7 @@ import mysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { tablesOf } from '../../src/cli/tables/tables.ts'
+import { renderTablesSql } from '../../src/cli/tables/tables.ts'
 import { mariadb } from '../../src/drivers/mariadb/driver.ts'
 import { mysql as mysqlDriver } from '../../src/drivers/mysql/index.ts'
 import { postgres } from '../../src/drivers/postgres/driver.ts'
@@ -91,8 +91,8 @@ engineSuite(['postgres', 'mariadb'], 'what "holdfast tables" prints', () => {
       multipleStatements: true,
     })
     for (let times = 0; times < 2; times++) {
-      await pool.query(tablesOf('postgres'))
-      await connection.query(tablesOf('mysql'))
+      await pool.query(renderTablesSql('postgres'))
+      await connection.query(renderTablesSql('mysql'))
     }
     await pool.end()
     await connection.end()

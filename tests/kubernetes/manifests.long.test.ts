@@ -16,7 +16,7 @@ import { queue } from 'holdfast/messaging'
 import { prometheus } from 'holdfast/observability'
 import { Registry } from 'prom-client'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { networkPolicies } from '../../src/cli/policy/network-policies.ts'
+import { renderNetworkPolicies } from '../../src/cli/policy/network-policies.ts'
 import {
   engineSuiteWith,
   type KubernetesServer,
@@ -181,7 +181,7 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
     const property = fc.asyncProperty(cases, async ({ callers, label, port }) => {
       const entries = Object.entries(callers)
       const allow = Object.fromEntries(entries.map(([name, call]) => [name, { call }]))
-      const yaml = networkPolicies({ allow }, { label, port })
+      const yaml = renderNetworkPolicies({ allow }, { label, port })
       const policies = await server.apply(yaml, { namespace: 'restricted', dryRun: true })
       const nameOf = ({ podSelector }) => podSelector.matchLabels[label]
       expect(

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { holdfast } from 'holdfast'
 import { afterAll, describe } from 'vitest'
-import { addressOf } from '../../src/cli/move/address.ts'
+import { resolveAddress } from '../../src/cli/move/address.ts'
 import { type MoveOptions, moveNamespace } from '../../src/move/move.ts'
 import { silentObserver } from '../../src/observability/observer.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
@@ -66,7 +66,7 @@ export function storeFactory(): (kind: Kind) => Promise<TestStore> {
   }
 }
 
-export const addressIn = ({ store, schema }: TestStore) => addressOf('to', store, schema)
+export const addressIn = ({ store, schema }: TestStore) => resolveAddress('to', store, schema)
 
 export async function transferOf(store: TestStore) {
   const { driver } = await addressIn(store)

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { DatabaseSync } from '@photostructure/sqlite'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { tablesOf } from '../../src/cli/tables/tables.ts'
+import { renderTablesSql } from '../../src/cli/tables/tables.ts'
 import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
@@ -28,7 +28,7 @@ export async function ownSqlite(): Promise<OwnDatabase & { readonly file: string
   const file = join(folder, 'node.db')
   const connection = new DatabaseSync(join(folder, 'own.db'))
   const run = (text: string) => connection.exec(text)
-  run(`PRAGMA synchronous = OFF; ${tablesOf('sqlite')}`)
+  run(`PRAGMA synchronous = OFF; ${renderTablesSql('sqlite')}`)
   let last: Promise<unknown> = Promise.resolve()
   return {
     ...{ file, run },
@@ -53,7 +53,7 @@ export async function ownSqlite(): Promise<OwnDatabase & { readonly file: string
 export async function ownPostgres(): Promise<OwnDatabase & { readonly url: string }> {
   const server = await postgresServer()
   const pool = new pg.Pool({ connectionString: server.url }).on('error', () => {})
-  await pool.query(tablesOf('postgres'))
+  await pool.query(renderTablesSql('postgres'))
   const run = async (text: string) => (await pool.query(text)).rows
   const end = () => pool.end().then(server.stop)
   return { ...onServer(postgres(pool), run, () => pool.connect(), end), url: server.url }
@@ -62,7 +62,8 @@ export async function ownPostgres(): Promise<OwnDatabase & { readonly url: strin
 export async function ownMariadb(): Promise<OwnDatabase & { readonly url: string }> {
   const server = await mariadbServer()
   const pool = mysql.createPool({ uri: server.url })
-  for (const table of tablesOf('mysql').trim().split(';').slice(0, -1)) await pool.query(table)
+  for (const table of renderTablesSql('mysql').trim().split(';').slice(0, -1))
+    await pool.query(table)
   const run = async (text: string) => (await pool.query(text))[0] as Record<string, unknown>[]
   const end = () => pool.end().then(server.stop)
   return { ...onServer(mariadb(pool), run, () => pool.getConnection(), end), url: server.url }

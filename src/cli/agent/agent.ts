@@ -4,16 +4,16 @@
 import process from 'node:process'
 import { type AgentOptions, agent } from '../../compute/agent/agent.ts'
 import { leaseName } from '../../compute/workload/controller.ts'
-import { type EngineChoice, nodeOf } from '../engine-choice.ts'
+import { createNode, type EngineChoice } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
-type Place = EngineChoice & { readonly namespace: string; readonly name: string | undefined }
+type AgentRequest = EngineChoice & { readonly namespace: string; readonly name: string | undefined }
 
 /** @returns the exit code. */
-export async function runAgent(place: Place, options: AgentOptions): Promise<number> {
-  const node = await nodeOf(place)
-  const name = place.name ?? node.runtime.identity.machine
-  const ended = stopRequested()
+export async function runAgent(request: AgentRequest, options: AgentOptions): Promise<number> {
+  const node = await createNode(request)
+  const name = request.name ?? node.runtime.identity.machine
+  const stopping = stopRequested()
   try {
     const holders = await (await node.port('leases')).read(leaseName('agent', name))
     agent(node, name, options)
@@ -21,7 +21,7 @@ export async function runAgent(place: Place, options: AgentOptions): Promise<num
     const standby =
       'stands by until the process that has this name ends; set --name for a second agent'
     process.stdout.write(`the agent ${name} ${holders.length > 0 ? standby : 'has started'}\n`)
-    await ended
+    await stopping
   } finally {
     await node.stop()
   }

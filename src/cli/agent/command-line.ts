@@ -8,8 +8,8 @@ import { listOf, positiveNumber, text, wholeNumber } from '../command-line/value
 const label: ValueKind<readonly [string, string]> = {
   placeholder: 'KEY=VALUE',
   expected: 'KEY=VALUE',
-  parse(given) {
-    const [, key, value] = /^([^=]+)=(.+)$/.exec(given) ?? []
+  parse(input) {
+    const [, key, value] = /^([^=]+)=(.+)$/.exec(input) ?? []
     return key === undefined || value === undefined ? undefined : [key, value]
   },
 }
@@ -45,13 +45,13 @@ export const agent: Command = command({
       'how long after a crash of the agent its copies are placed elsewhere',
     ),
   },
-  async run({ allow, cpu, 'memory-mb': memoryMb, labels = [], 'ttl-ms': ttlMs, ...place }) {
+  async run({ allow, cpu, 'memory-mb': memoryMb, labels = [], 'ttl-ms': ttlMs, ...request }) {
     const { runAgent } = await import('./agent.ts')
     const offers = {
       ...(cpu && { cpu }),
       ...(memoryMb && { memoryMb }),
       labels: Object.fromEntries(labels),
     }
-    return runAgent(place, { allow: allow.map((line) => line.split(/\s+/)), offers, ttlMs })
+    return runAgent(request, { allow: allow.map((line) => line.split(/\s+/)), offers, ttlMs })
   },
 })

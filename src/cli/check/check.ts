@@ -19,7 +19,7 @@ import { HistoryFormatError } from '../../verification/formats/history-format-er
 import type { IsolationLevel } from '../../verification/isolation/levels.ts'
 import { type CheckOptions, type CheckResult, checkers } from './checkers.ts'
 import { withHistory } from './history-input.ts'
-import { historyPage } from './history-page.ts'
+import { renderHistoryPage } from './history-page.ts'
 import type { ModelName } from './model-names.ts'
 
 const exitCodes = { ok: 0, violation: 1, unknown: 3 }
@@ -38,29 +38,35 @@ export interface CheckRequest {
 }
 
 /** Prints the verdict. @returns the exit code. @throws {InvalidArgumentError} bad input */
-export async function judgeFile(request: CheckRequest): Promise<number> {
+export async function checkFile(request: CheckRequest): Promise<number> {
   const startedMs = performance.now()
-  const result = await judged(request)
+  const result = await runChecker(request)
   const { verdict, operations, evidence, drawn } = result
   const elapsedMs = Math.round(performance.now() - startedMs)
   const { path, model, html } = request
-  const told = evidence === undefined ? {} : { evidence }
-  process.stdout.write(`${json({ verdict, model, operations, elapsedMs, ...told })}\n`)
+  const details = evidence === undefined ? {} : { evidence }
+  process.stdout.write(`${toJson({ verdict, model, operations, elapsedMs, ...details })}\n`)
   if (html !== undefined)
-    writeFileSync(html, historyPage({ path, model, verdict, operations, drawn }))
+    writeFileSync(html, renderHistoryPage({ path, model, verdict, operations, drawn }))
   return exitCodes[verdict]
 }
 
-async function judged(request: CheckRequest): Promise<CheckResult> {
-  const { path, model, format, html, ...asked } = request
-  const initial = initialOf(request.initial)
+async function runChecker(request: CheckRequest): Promise<CheckResult> {
+  const { path, model, format, html, ...settings } = request
+  const initial = parseInitial(request.initial)
   try {
-    return await withHistory(path, (start, all) => {
-      const known = format === 'auto' ? guessFormat(start.slice(0, 1_000)) : format
-      const unset = known === 'kv-text' ? '' : null
+    return await withHistory(path, (start, chunks) => {
+      const actualFormat = format === 'auto' ? guessFormat(start.slice(0, 1_000)) : format
+      const unset = actualFormat === 'kv-text' ? '' : null
       const nowMs = (): number => performance.now()
-      const options: CheckOptions = { ...asked, initial, nowMs, unset, drawn: html !== undefined }
-      return checkers[model](readHistory(all, known), options)
+      const options: CheckOptions = {
+        ...settings,
+        initial,
+        nowMs,
+        unset,
+        drawn: html !== undefined,
+      }
+      return checkers[model](readHistory(chunks, actualFormat), options)
     })
   } catch (error) {
     if (error instanceof HistoryFormatError)
@@ -73,12 +79,12 @@ async function judged(request: CheckRequest): Promise<CheckResult> {
       throw new InvalidArgumentError(`${path}: ${(error as Error).message}`)
     }
     // Rethrowing would exit with 1, which callers would mistake for a violation.
-    const words = errorMessage(error)
-    return { verdict: 'unknown', operations: 0, evidence: { error: words } }
+    const message = errorMessage(error)
+    return { verdict: 'unknown', operations: 0, evidence: { error: message } }
   }
 }
 
-function initialOf(text: string | undefined): EdnValue | undefined {
+function parseInitial(text: string | undefined): EdnValue | undefined {
   if (text === undefined) return undefined
   if (text.trim() === 'null') return null
   try {
@@ -93,7 +99,7 @@ function initialOf(text: string | undefined): EdnValue | undefined {
   )
 }
 
-function json(value: unknown): string {
+function toJson(value: unknown): string {
   return JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner === 'bigint') return String(inner)
     if (inner instanceof Map) return Object.fromEntries(inner)

@@ -56,11 +56,11 @@ export interface CheckResult {
   readonly operations: number
   /** JSON that explains a violation, or names the exhausted limit of an unknown verdict. */
   readonly evidence?: unknown
-  readonly drawn?: Drawn
+  readonly drawn?: Diagram
 }
 
 /** One partition of the history, with the operations that explain the verdict. */
-export interface Drawn {
+export interface Diagram {
   readonly bars: readonly Bar[]
   /** The position of each operation in the longest valid linearization. */
   readonly order: ReadonlyMap<Bar, number>
@@ -79,31 +79,40 @@ export interface Bar {
 export type Checker = (events: Iterable<RecordedEvent>, options: CheckOptions) => CheckResult
 
 export const checkers: Readonly<Record<ModelName, Checker>> = {
-  register: linearizable((options) => casRegister(first(options), 'register'), registerMeaning),
-  'cas-register': linearizable((options) => casRegister(first(options)), casRegisterMeaning),
-  'multi-register': linearizable((options) => multiRegister(firsts(options)), multiRegisterMeaning),
-  'key-value': linearizable(
+  register: createChecker(
+    (options) => casRegister(initialValue(options), 'register'),
+    registerMeaning,
+  ),
+  'cas-register': createChecker(
+    (options) => casRegister(initialValue(options)),
+    casRegisterMeaning,
+  ),
+  'multi-register': createChecker(
+    (options) => multiRegister(initialValues(options)),
+    multiRegisterMeaning,
+  ),
+  'key-value': createChecker(
     ({ initial, unset }) => keyValue(text(initial, unset)),
     keyValueMeaning,
   ),
-  queue: linearizable(fromNothing('queue', queue), queueMeaning),
-  stack: linearizable(fromNothing('stack', stack), stackMeaning),
-  set: linearizable(fromNothing('set', set), setMeaning),
-  counter: linearizable((options) => counter(number(options)), counterMeaning),
-  mutex: linearizable(fromNothing('mutex', mutex), mutexMeaning),
-  'fenced-lock': linearizable(fromNothing('fenced-lock', fencedLock), fencedLockMeaning),
-  'list-append': isolated('list-append'),
-  'rw-register': isolated('rw-register'),
+  queue: createChecker(withoutInitial('queue', queue), queueMeaning),
+  stack: createChecker(withoutInitial('stack', stack), stackMeaning),
+  set: createChecker(withoutInitial('set', set), setMeaning),
+  counter: createChecker((options) => counter(initialCount(options)), counterMeaning),
+  mutex: createChecker(withoutInitial('mutex', mutex), mutexMeaning),
+  'fenced-lock': createChecker(withoutInitial('fenced-lock', fencedLock), fencedLockMeaning),
+  'list-append': createIsolationChecker('list-append'),
+  'rw-register': createIsolationChecker('rw-register'),
 }
 
-function first({ initial }: CheckOptions): Value {
+function initialValue({ initial }: CheckOptions): Value {
   return initial === undefined ? null : simple(initial)
 }
 
 /** One value for all registers, or a map of them. */
-function firsts(options: CheckOptions): Value | ReadonlyMap<string, Value> {
+function initialValues(options: CheckOptions): Value | ReadonlyMap<string, Value> {
   const { initial } = options
-  if (!(initial instanceof Map)) return first(options)
+  if (!(initial instanceof Map)) return initialValue(options)
   const byKey: ReadonlyMap<EdnValue, EdnValue> = initial
   return new Map(Array.from(byKey, ([key, value]) => [canonical(key), simple(value)]))
 }
@@ -113,101 +122,108 @@ function text(initial: EdnValue | undefined, unset: '' | null): string | null {
   return initial === null ? null : canonical(initial)
 }
 
-function number({ initial }: CheckOptions): bigint {
+function initialCount({ initial }: CheckOptions): bigint {
   const value = initial === undefined ? 0n : whole(initial)
   if (value !== undefined) return value
   throw new InvalidArgumentError('--initial of a counter is a whole number')
 }
 
-function fromNothing<Made>(name: string, make: () => Made): (options: CheckOptions) => Made {
+function withoutInitial<Result>(
+  name: string,
+  create: () => Result,
+): (options: CheckOptions) => Result {
   return ({ initial }) => {
-    if (initial === undefined) return make()
+    if (initial === undefined) return create()
     throw new InvalidArgumentError(`--initial means nothing to a ${name}, which begins empty`)
   }
 }
 
 /** The maximum number of operations in each list of the evidence. */
-const toldMax = 50
+const reportedMax = 50
 /** The maximum number of operations in the diagram of a valid history. */
-const rightMax = 1_000
+const validBarsMax = 1_000
 
-function linearizable<State, Input, Output>(
-  modelOf: (options: CheckOptions) => Model<State, Input, Output>,
-  meaning: Translation<Input, Output>,
+function createChecker<State, Input, Output>(
+  createModel: (options: CheckOptions) => Model<State, Input, Output>,
+  translation: Translation<Input, Output>,
 ): Checker {
   return (events, options) => {
     if (options.level !== undefined) {
       throw new InvalidArgumentError('--level is for transactions: list-append and rw-register')
     }
-    const model = perKey(modelOf(options))
-    const { operations, lines } = translated(paired(events), meaning, options)
+    const model = perKey(createModel(options))
+    const { operations, lines } = translated(paired(events), translation, options)
     const report = checkLinearizability(operations, model, options)
     const { verdict, evidence, spent, undecided } = report
-    const facts = { verdict, operations: operations.length }
-    if (verdict === 'unknown') return { ...facts, evidence: { spent, undecided } }
+    const result = { verdict, operations: operations.length }
+    if (verdict === 'unknown') return { ...result, evidence: { spent, undecided } }
     if (evidence === undefined) {
-      if (!options.drawn) return facts
-      const bars = barsOf(operations.slice(0, rightMax), lines, model, undefined)
+      if (!options.drawn) return result
+      const bars = createBars(operations.slice(0, validBarsMax), lines, model, undefined)
       const none: ReadonlySet<Bar> = new Set()
       return {
-        ...facts,
+        ...result,
         drawn: { bars: [...bars.values()], order: new Map(), stuck: none, reason: none },
       }
     }
-    const bars = barsOf(operations, lines, model, evidence.partition)
-    const accused = evidence.reason ?? [...bars.keys()]
-    const fewest = fewestOf(operations, model, accused)
-    const reason = fewest.length > 0 ? fewest : (evidence.reason ?? [])
-    const named = (chosen: readonly number[]): Bar[] =>
-      chosen.flatMap((place) => bars.get(place) ?? [])
-    const told = (chosen: readonly number[]): unknown[] =>
-      named(chosen.slice(-toldMax)).map(({ line, process, text }) => ({ line, process, text }))
+    const bars = createBars(operations, lines, model, evidence.partition)
+    const suspects = evidence.reason ?? [...bars.keys()]
+    const minimal = shrinkViolation(operations, model, suspects)
+    const reason = minimal.length > 0 ? minimal : (evidence.reason ?? [])
+    const barsAt = (positions: readonly number[]): Bar[] =>
+      positions.flatMap((position) => bars.get(position) ?? [])
+    const describe = (positions: readonly number[]): unknown[] =>
+      barsAt(positions.slice(-reportedMax)).map(({ line, process, text }) => ({
+        line,
+        process,
+        text,
+      }))
     return {
-      ...facts,
+      ...result,
       evidence: {
         ...(evidence.partition ? { key: evidence.partition } : {}),
-        reason: told(reason),
+        reason: describe(reason),
         linearized: evidence.prefix.length,
-        last: told(evidence.prefix.slice(-5)),
-        cannotFollow: told(evidence.stuck),
+        last: describe(evidence.prefix.slice(-5)),
+        cannotFollow: describe(evidence.stuck),
       },
       drawn: {
         bars: [...bars.values()],
-        order: new Map(named(evidence.prefix).map((bar, index) => [bar, index])),
-        stuck: new Set(named(evidence.stuck)),
-        reason: new Set(named(reason)),
+        order: new Map(barsAt(evidence.prefix).map((bar, index) => [bar, index])),
+        stuck: new Set(barsAt(evidence.stuck)),
+        reason: new Set(barsAt(reason)),
       },
     }
   }
 }
 
 /** Shrinks the operations to a small counterexample. It is empty if the search ran out of steps. */
-function fewestOf<State, Input, Output>(
+function shrinkViolation<State, Input, Output>(
   operations: History<Input, Output>,
   model: Model<State, Input, Output>,
-  places: readonly number[],
+  positions: readonly number[],
 ): readonly number[] {
-  const history = places.flatMap((place) => operations[place] ?? [])
-  return counterexample(history, model).map((index) => places[index] ?? 0)
+  const history = positions.flatMap((position) => operations[position] ?? [])
+  return counterexample(history, model).map((index) => positions[index] ?? 0)
 }
 
 /** Returns the bars of one partition, or of all, by their position in the history. */
-function barsOf<State, Input, Output>(
+function createBars<State, Input, Output>(
   operations: History<Keyed<Input>, Output>,
   lines: readonly number[],
   model: Model<State, Keyed<Input>, Output>,
-  part: string | undefined,
+  partition: string | undefined,
 ): Map<number, Bar> {
   const bars = new Map<number, Bar>()
-  operations.forEach(({ process, input, output, calledAt, returnedAt }, place) => {
-    if (part !== undefined && model.partition?.(input) !== part) return
+  operations.forEach(({ process, input, output, calledAt, returnedAt }, position) => {
+    if (partition !== undefined && model.partition?.(input) !== partition) return
     const text = model.describe?.(input, output) ?? ''
-    bars.set(place, { process, line: lines[place] ?? 0, text, calledAt, returnedAt })
+    bars.set(position, { process, line: lines[position] ?? 0, text, calledAt, returnedAt })
   })
   return bars
 }
 
-function isolated(model: IsolationModel): Checker {
+function createIsolationChecker(model: IsolationModel): Checker {
   return (events, { timeoutMs, nowMs, level, initial }) => {
     if (initial !== undefined) {
       throw new InvalidArgumentError(
@@ -215,19 +231,19 @@ function isolated(model: IsolationModel): Checker {
       )
     }
     let ordered = true
-    function* watched(): Generator<RecordedEvent, void, undefined> {
+    function* trackOrdering(): Generator<RecordedEvent, void, undefined> {
       for (const event of events) {
         ordered &&= event.process !== ''
         yield event
       }
     }
-    const history = transactionsOf(watched(), model)
-    const judged = { model, level, timeoutMs, nowMs, realtime: ordered, process: ordered }
-    const { verdict, levels, anomalies, counts, problem } = checkIsolation(history, judged)
-    const facts = { verdict, operations: history.length }
-    if (verdict === 'ok') return facts
+    const history = transactionsOf(trackOrdering(), model)
+    const options = { model, level, timeoutMs, nowMs, realtime: ordered, process: ordered }
+    const { verdict, levels, anomalies, counts, problem } = checkIsolation(history, options)
+    const result = { verdict, operations: history.length }
+    if (verdict === 'ok') return result
     const unordered = { code: 'no-process', words: 'no :process, so no order in time is judged' }
-    const why = problem ?? (ordered ? undefined : unordered)
-    return { ...facts, evidence: { levels, counts, anomalies, problem: why } }
+    const reason = problem ?? (ordered ? undefined : unordered)
+    return { ...result, evidence: { levels, counts, anomalies, problem: reason } }
   }
 }

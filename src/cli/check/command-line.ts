@@ -42,7 +42,7 @@ export const check: Command = command({
     json: flag('has no effect: the output is always JSON'),
   },
   async run({ 'failed-cas': failedCas, 'timeout-ms': timeoutMs, json: _, ...values }, [path = '']) {
-    const { judgeFile } = await import('./check.ts')
-    return judgeFile({ ...values, path, failedCas, timeoutMs })
+    const { checkFile } = await import('./check.ts')
+    return checkFile({ ...values, path, failedCas, timeoutMs })
   },
 })

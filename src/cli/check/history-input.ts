@@ -23,22 +23,22 @@ export async function withHistory<Result>(
   read: (start: string, all: Iterable<string>) => Result,
 ): Promise<Result> {
   const readText = (bytes: Iterable<Uint8Array>): Result => {
-    const { start = '', all } = withStart(textOf(bytes, path))
+    const { start = '', all } = peekFirst(decodeChunks(bytes, path))
     return read(start, all)
   }
-  const { start, all } = withStart(bytesOf(path))
+  const { start, all } = peekFirst(readChunks(path))
   if (start === undefined || detectContainer(start) === undefined) return readText(all)
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-check-'))
   try {
     const plain = join(folder, 'history')
     await writeFile(plain, decompress(all, { name: path, disk: nodeDisk() }))
-    return readText(bytesOf(plain))
+    return readText(readChunks(plain))
   } finally {
     rmSync(folder, { recursive: true })
   }
 }
 
-function* bytesOf(path: string): Generator<Uint8Array, void, undefined> {
+function* readChunks(path: string): Generator<Uint8Array, void, undefined> {
   const file = path === '-' ? 0 : openSync(path, 'r')
   try {
     for (;;) {
@@ -52,28 +52,31 @@ function* bytesOf(path: string): Generator<Uint8Array, void, undefined> {
   }
 }
 
-function* textOf(chunks: Iterable<Uint8Array>, name: string): Generator<string, void, undefined> {
+function* decodeChunks(
+  chunks: Iterable<Uint8Array>,
+  name: string,
+): Generator<string, void, undefined> {
   const decoder = blockDecoder({ name, lineBytesMax })
-  function* texts(blocks: ReturnType<typeof decoder.end>): Generator<string, void, undefined> {
+  function* joinBlocks(blocks: ReturnType<typeof decoder.end>): Generator<string, void, undefined> {
     const text = blocks.map((block) => {
       if (typeof block === 'string') return block.replaceAll(/\r\n?/g, '\n')
       throw new InvalidArgumentError(`${name}: ${block.reason}`)
     })
     if (text.length > 0) yield text.join('')
   }
-  for (const bytes of chunks) yield* texts(decoder.push(bytes))
-  yield* texts(decoder.end())
+  for (const bytes of chunks) yield* joinBlocks(decoder.push(bytes))
+  yield* joinBlocks(decoder.end())
 }
 
-function withStart<Piece>(pieces: Generator<Piece, void, undefined>): {
-  readonly start: Piece | undefined
-  readonly all: Iterable<Piece>
+function peekFirst<Chunk>(chunks: Generator<Chunk, void, undefined>): {
+  readonly start: Chunk | undefined
+  readonly all: Iterable<Chunk>
 } {
-  const first = pieces.next()
-  function* all(): Generator<Piece, void, undefined> {
+  const first = chunks.next()
+  function* all(): Generator<Chunk, void, undefined> {
     if (first.done === true) return
     yield first.value
-    yield* pieces
+    yield* chunks
   }
   return { start: first.done === true ? undefined : first.value, all: all() }
 }

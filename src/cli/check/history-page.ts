@@ -3,14 +3,14 @@
  * numbered by the longest valid linearization, and those that cannot follow it are marked.
  */
 import type { Verdict } from '../../verification/history.ts'
-import type { Bar, Drawn } from './checkers.ts'
+import type { Bar, Diagram } from './checkers.ts'
 
 export interface HistoryPageOptions {
   readonly path: string
   readonly model: string
   readonly verdict: Verdict
   readonly operations: number
-  readonly drawn: Drawn | undefined
+  readonly drawn: Diagram | undefined
 }
 
 /** A larger diagram is unreadable and slow to render. */
@@ -19,58 +19,58 @@ const laneHeight = 34
 const eventWidth = 60
 const namesWidth = 90
 
-const words: Readonly<Record<Verdict, string>> = {
+const verdictTexts: Readonly<Record<Verdict, string>> = {
   ok: 'An order exists: the history is right.',
   violation: 'No order of these operations is possible.',
   unknown: 'No verdict was reached.',
 }
 
-export function historyPage({
+export function renderHistoryPage({
   path,
   model,
   verdict,
   operations,
   drawn,
 }: HistoryPageOptions): string {
-  const bars = drawn === undefined ? [] : chosen(drawn)
+  const bars = drawn === undefined ? [] : selectBars(drawn)
   const hidden = (drawn?.bars.length ?? 0) - bars.length
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><title>${safe(model)}: ${verdict}</title>
+<html lang="en"><head><meta charset="utf-8"><title>${escapeHtml(model)}: ${verdict}</title>
 <meta name="viewport" content="width=device-width"><style>${style}</style></head><body>
 <h1 class="${verdict}">${verdict}</h1>
-<p>${safe(path)}, ${operations} operations, model ${safe(model)}. ${words[verdict]}
+<p>${escapeHtml(path)}, ${operations} operations, model ${escapeHtml(model)}. ${verdictTexts[verdict]}
 ${hidden > 0 ? `${hidden} operations far from the end of the longest order are not drawn.` : ''}</p>
 <p class="legend"><span class="key placed">3</span> place in the longest order that is possible
 <span class="key stuck">!</span> may come next by its time, but the model refuses it
 <span class="key reason">&nbsp;</span> part of the reason: whatever the others did, these cannot all be
 <span class="key open">&nbsp;</span> open: its end was not seen</p>
-${drawn === undefined ? '' : svg(bars, drawn)}
-${drawn === undefined ? '' : table(bars, drawn)}
+${drawn === undefined ? '' : renderSvg(bars, drawn)}
+${drawn === undefined ? '' : renderTable(bars, drawn)}
 </body></html>
 `
 }
 
 /** Selects the bars around the end of the longest valid linearization. */
-function chosen({ bars, order, stuck, reason }: Drawn): Bar[] {
+function selectBars({ bars, order, stuck, reason }: Diagram): Bar[] {
   if (bars.length <= barsMax) return [...bars]
-  const marked = (bar: Bar): boolean => stuck.has(bar) || reason.has(bar)
+  const isMarked = (bar: Bar): boolean => stuck.has(bar) || reason.has(bar)
   const middle = Math.max(
     0,
     bars.findIndex((bar) => stuck.has(bar)),
   )
   const near = bars.slice(Math.max(0, middle - barsMax / 2), middle + barsMax / 4)
-  const others = order.size > 0 || stuck.size > 0 ? bars.filter(marked).slice(0, barsMax / 4) : []
+  const others = order.size > 0 || stuck.size > 0 ? bars.filter(isMarked).slice(0, barsMax / 4) : []
   return [...new Set([...near, ...others])].sort((a, b) => a.calledAt - b.calledAt)
 }
 
-function classOf(bar: Bar, { order, stuck, reason }: Drawn): string {
+function classOf(bar: Bar, { order, stuck, reason }: Diagram): string {
   const classes = [stuck.has(bar) ? 'stuck' : order.has(bar) ? 'placed' : 'other']
   if (reason.has(bar)) classes.push('reason')
   if (!Number.isFinite(bar.returnedAt)) classes.push('open')
   return classes.join(' ')
 }
 
-function svg(bars: readonly Bar[], drawn: Drawn): string {
+function renderSvg(bars: readonly Bar[], drawn: Diagram): string {
   const lanes = new Map<number | string, number>()
   const processes = [...new Set(bars.map(({ process }) => process))]
   processes.sort((a, b) => Number(a) - Number(b) || String(a).localeCompare(String(b)))
@@ -85,7 +85,7 @@ function svg(bars: readonly Bar[], drawn: Drawn): string {
   const x = (time: number): number => namesWidth + (columns.get(time) ?? columns.size) * eventWidth
   const names = Array.from(lanes, ([process, lane]) => {
     const y = lane * laneHeight
-    return `<text class="name" x="4" y="${y + 21}">${safe(String(process))}</text>
+    return `<text class="name" x="4" y="${y + 21}">${escapeHtml(String(process))}</text>
 <line x1="0" x2="${width}" y1="${y + laneHeight}" y2="${y + laneHeight}"/>`
   })
   const drawnBars = bars.map((bar) => {
@@ -94,31 +94,31 @@ function svg(bars: readonly Bar[], drawn: Drawn): string {
     const length = Math.max(10, x(bar.returnedAt) - from - 4)
     const number = drawn.order.get(bar)
     const mark = drawn.stuck.has(bar) ? '! ' : number === undefined ? '' : `${number + 1}. `
-    return `<g class="${classOf(bar, drawn)}"><title>${safe(`line ${bar.line}: ${bar.text}`)}</title>
+    return `<g class="${classOf(bar, drawn)}"><title>${escapeHtml(`line ${bar.line}: ${bar.text}`)}</title>
 <rect x="${from}" y="${y}" width="${length}" height="${laneHeight - 8}" rx="3"/>
-<svg x="${from}" y="${y}" width="${length}" height="${laneHeight - 8}"><text x="5" y="17">${mark}${safe(short(bar.text))}</text></svg></g>`
+<svg x="${from}" y="${y}" width="${length}" height="${laneHeight - 8}"><text x="5" y="17">${mark}${escapeHtml(truncate(bar.text))}</text></svg></g>`
   })
   return `<div class="scroll"><svg width="${width}" height="${lanes.size * laneHeight + 2}">
 ${names.join('\n')}\n${drawnBars.join('\n')}</svg></div>`
 }
 
 /** Lists the marked operations as text, for screen readers and for searching. */
-function table(bars: readonly Bar[], drawn: Drawn): string {
+function renderTable(bars: readonly Bar[], drawn: Diagram): string {
   const rows = bars
     .filter((bar) => drawn.stuck.has(bar) || drawn.reason.has(bar))
     .map((bar) => {
       const why = drawn.stuck.has(bar) ? 'cannot follow' : 'part of the reason'
-      return `<tr><td>${bar.line}</td><td>${safe(String(bar.process))}</td><td>${safe(short(bar.text))}</td><td>${why}</td></tr>`
+      return `<tr><td>${bar.line}</td><td>${escapeHtml(String(bar.process))}</td><td>${escapeHtml(truncate(bar.text))}</td><td>${why}</td></tr>`
     })
   if (rows.length === 0) return ''
   return `<table><tr><th>line</th><th>process</th><th>operation</th><th></th></tr>${rows.join('')}</table>`
 }
 
-function short(text: string): string {
+function truncate(text: string): string {
   return text.length > 120 ? `${text.slice(0, 60)} … ${text.slice(-50)}` : text
 }
 
-function safe(text: string): string {
+function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { clusterStatusOf, clusterStatusText } from './cluster-status.ts'
+import { formatClusterStatus, mergeStatuses } from './cluster-status.ts'
 
 const configuration = {
   ...{ voters: ['a', 'b', 'c'], outgoing: [], learners: [], retired: [] },
@@ -11,13 +11,13 @@ const answer = (id: string, clusterIncarnation: string, raft = {}) => ({
 })
 
 it('members with different histories are a conflict, and a deposed leader or a new member is none', () => {
-  const split = clusterStatusOf([answer('a', 'one'), answer('b', 'two'), answer('c', 'two')])
-  expect(clusterStatusText(split)).toContain('(a) and (b, c) are separate clusters')
-  const whole = clusterStatusOf([answer('a', 'one'), answer('b', 'one'), answer('c', '')])
+  const split = mergeStatuses([answer('a', 'one'), answer('b', 'two'), answer('c', 'two')])
+  expect(formatClusterStatus(split)).toContain('(a) and (b, c) are separate clusters')
+  const whole = mergeStatuses([answer('a', 'one'), answer('b', 'one'), answer('c', '')])
   expect(whole.conflict).toBeUndefined()
 })
 
 it('members that have moved are listed once, at their new addresses', () => {
-  const { members } = clusterStatusOf([answer('a', 'one', { moved: { b: 'b:2' } })])
+  const { members } = mergeStatuses([answer('a', 'one', { moved: { b: 'b:2' } })])
   expect(members.map(({ address }) => address)).toEqual(['a:2', 'b:2', 'c:1'])
 })

@@ -30,43 +30,43 @@ export interface MemberSummary {
   readonly logBytes?: number
 }
 
-export function clusterStatusOf(statuses: readonly MemberStatus[]): ClusterStatus {
+export function mergeStatuses(statuses: readonly MemberStatus[]): ClusterStatus {
   const reports = statuses.flatMap(({ report }) => report ?? [])
   const newest = [...reports].sort(
     (left, right) =>
       right.raft.term - left.raft.term ||
       Number(right.raft.role === 'leader') - Number(left.raft.role === 'leader'),
   )[0]
-  const leads = newest?.raft.role === 'leader' ? newest : undefined
+  const leader = newest?.raft.role === 'leader' ? newest : undefined
   const configuration = newest?.raft.configuration
   const voters = [...(configuration?.voters ?? []), ...(configuration?.outgoing ?? [])]
   const learners = configuration?.learners ?? []
   const addressOf = new Map(Object.entries({ ...configuration?.addresses, ...newest?.raft.moved }))
   const idAt = new Map([...addressOf].map(([id, address]) => [address, id]))
 
-  const standing = ({ address, report }: MemberStatus): MemberSummary => {
+  const summarize = ({ address, report }: MemberStatus): MemberSummary => {
     const id = report?.id ?? idAt.get(address)
-    const membership = kindOf(id, voters, learners)
+    const membership = membershipOf(id, voters, learners)
     if (report === undefined) return { address, id, answers: false, membership }
     const { role, term, commit, applied, snapshotIndex, logBytes } = report.raft
-    const lag = leads === undefined ? {} : { lag: Math.max(0, leads.raft.commit - applied) }
-    const told = { role, term, commit, applied, ...lag, snapshotIndex, logBytes }
-    return { address, id, answers: true, membership, ...told }
+    const lag = leader === undefined ? {} : { lag: Math.max(0, leader.raft.commit - applied) }
+    const state = { role, term, commit, applied, ...lag, snapshotIndex, logBytes }
+    return { address, id, answers: true, membership, ...state }
   }
 
-  const asked = new Set(statuses.map(({ address }) => address))
-  const unasked = [...voters, ...learners].flatMap((id) => {
+  const queried = new Set(statuses.map(({ address }) => address))
+  const unqueried = [...voters, ...learners].flatMap((id) => {
     const address = addressOf.get(id)
     const hasAnswered = reports.some((report) => report.id === id)
-    return address === undefined || asked.has(address) || hasAnswered ? [] : [address]
+    return address === undefined || queried.has(address) || hasAnswered ? [] : [address]
   })
-  const silent = [...new Set(unasked)].map((address) => ({ address, report: undefined }))
+  const silent = [...new Set(unqueried)].map((address) => ({ address, report: undefined }))
   return {
-    leader: leads?.id,
+    leader: leader?.id,
     term: newest?.raft.term ?? 0,
     clusterIncarnation: newest?.clusterIncarnation ?? '',
-    members: [...statuses, ...silent].map(standing).sort(byId),
-    ...conflictOf(reports),
+    members: [...statuses, ...silent].map(summarize).sort(byId),
+    ...findConflict(reports),
   }
 }
 
@@ -74,7 +74,7 @@ export function clusterStatusOf(statuses: readonly MemberStatus[]): ClusterStatu
  * Compares the random incarnation ids of the clusters. Two leaders are no proof of a conflict, because a deposed leader may
  * not have noticed yet.
  */
-function conflictOf(
+function findConflict(
   reports: readonly NonNullable<MemberStatus['report']>[],
 ): Pick<ClusterStatus, 'conflict'> {
   const groups = new Map<string, string[]>()
@@ -87,7 +87,7 @@ function conflictOf(
   return { conflict: `${sides} are separate clusters with different logs; stop all but one` }
 }
 
-function kindOf(
+function membershipOf(
   id: string | undefined,
   voters: readonly string[],
   learners: readonly string[],
@@ -102,7 +102,7 @@ function byId(left: MemberSummary, right: MemberSummary): number {
 
 const columns = ['member', 'address', 'vote', 'role', 'term', 'commit', 'applied', 'lag', 'log']
 
-export function clusterStatusText({ leader, term, members, conflict }: ClusterStatus): string {
+export function formatClusterStatus({ leader, term, members, conflict }: ClusterStatus): string {
   const head = leader === undefined ? 'no leader is known' : `leader ${leader}, term ${term}`
   const rows = members.map((member) => {
     const { id = '?', address, membership, answers } = member
@@ -114,10 +114,12 @@ export function clusterStatusText({ leader, term, members, conflict }: ClusterSt
   const widths = columns.map((name, column) =>
     Math.max(name.length, ...rows.map((row) => (row[column] ?? '').length)),
   )
-  const line = (cells: readonly string[]): string =>
+  const formatRow = (cells: readonly string[]): string =>
     cells
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join('  ')
       .trimEnd()
-  return [head, line(columns), ...rows.map(line), ...(conflict ? [conflict] : [])].join('\n')
+  return [head, formatRow(columns), ...rows.map(formatRow), ...(conflict ? [conflict] : [])].join(
+    '\n',
+  )
 }

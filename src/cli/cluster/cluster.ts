@@ -12,13 +12,16 @@ import { detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
 import { decodeText } from '../../runtime/reading/lines.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
-import { type OperatorCommand, type Outcome, operatorCommands } from './commands.ts'
+import { type CommandOutput, type OperatorCommand, operatorCommands } from './commands.ts'
 import type { ClusterAccess, OperatorRequest } from './request.ts'
 import { type MemberRequest, startMember } from './start.ts'
 
 /** @returns the exit code. */
-export function operate(command: OperatorCommand, request: OperatorRequest): Promise<number> {
-  return answered(request, async () => {
+export function runOperatorCommand(
+  command: OperatorCommand,
+  request: OperatorRequest,
+): Promise<number> {
+  return withErrorReport(request, async () => {
     const outcome = await operatorCommands[command](request)
     print(request, outcome)
     return outcome.code ?? 0
@@ -27,27 +30,30 @@ export function operate(command: OperatorCommand, request: OperatorRequest): Pro
 
 /** @returns the exit code, once the member has stopped. */
 export function runMember(request: MemberRequest): Promise<number> {
-  return answered(request, () => startMember(request))
+  return withErrorReport(request, () => startMember(request))
 }
 
-async function answered(access: ClusterAccess, work: () => Promise<number>): Promise<number> {
+async function withErrorReport(
+  access: ClusterAccess,
+  work: () => Promise<number>,
+): Promise<number> {
   try {
     return await work()
   } catch (error) {
     if (!isHoldfastError(error)) throw error
-    tell(access, error)
+    printError(access, error)
     return exitCodeOf[error.outcome]
   }
 }
 
 /** Reads secrets from a file or the environment, because any local user can see a command line. */
-export function secretIn(path: string | undefined): readonly string[] | undefined {
+export function loadSecrets(path: string | undefined): readonly string[] | undefined {
   const { HOLDFAST_CLUSTER_SECRET: variable } = process.env
   if (path === undefined) return variable ? [variable] : undefined
-  return secretsInFile('--secret-file', path)
+  return readSecretsFile('--secret-file', path)
 }
 
-function read(flag: string, path: string): string {
+function readText(flag: string, path: string): string {
   try {
     const bytes = readFileSync(path)
     // UTF-8 is not normalized, because 0.2 members treat a byte order mark or carriage return as part of the secret.
@@ -60,30 +66,30 @@ function read(flag: string, path: string): string {
 }
 
 /** The files have Kubernetes' standard names, and are reloaded for each connection. */
-export function certificatesIn(folder: string | undefined): MutualTls | undefined {
+export function loadCertificates(folder: string | undefined): MutualTls | undefined {
   if (folder === undefined) return undefined
-  const pem = (name: string): string => read('--tls-folder', join(folder, name))
+  const pem = (name: string): string => readText('--tls-folder', join(folder, name))
   const load = () => ({ ca: pem('ca.crt'), cert: pem('tls.crt'), key: pem('tls.key') })
   load()
   return load
 }
 
-export function secretsInFile(
+export function readSecretsFile(
   flag: string,
   path: string | undefined,
 ): readonly string[] | undefined {
   if (path === undefined) return undefined
-  const text = read(flag, path)
+  const text = readText(flag, path)
   const secrets = text.split('\n').filter((line) => !/^\s*(#\s|$)/.test(line))
   if (secrets.length > 0) return secrets
   throw new InvalidArgumentError(`${flag} ${path} is empty; expected a secret in a line`)
 }
 
-function print({ asJson }: ClusterAccess, { json, text }: Outcome): void {
+function print({ asJson }: ClusterAccess, { json, text }: CommandOutput): void {
   process.stdout.write(`${asJson ? JSON.stringify(json) : text}\n`)
 }
 
-function tell(
+function printError(
   { asJson }: ClusterAccess,
   { code, outcome, message }: Error & { readonly code: string; readonly outcome: string },
 ): void {
@@ -91,6 +97,6 @@ function tell(
     process.stdout.write(`${JSON.stringify({ error: { code, outcome, message } })}\n`)
     return
   }
-  const doubt = outcome === 'unknown' ? ' (it may have happened: look at the status)' : ''
-  process.stderr.write(`holdfast: ${message}${doubt}\n`)
+  const advice = outcome === 'unknown' ? ' (it may have happened: look at the status)' : ''
+  process.stderr.write(`holdfast: ${message}${advice}\n`)
 }

@@ -16,7 +16,7 @@ import { address, listOf, oneOf, text, wholeNumber } from '../command-line/value
 import type { OperatorCommand } from './commands.ts'
 import type { ClusterAccess, OperatorRequest } from './request.ts'
 
-const access = {
+const accessOptions = {
   'secret-file': optional(
     text('FILE'),
     'a file with one secret per line (default: HOLDFAST_CLUSTER_SECRET); without this or --tls-folder only loopback addresses are allowed',
@@ -28,9 +28,9 @@ const access = {
   'cluster-id': optional(text('NAME', 200), 'the name of the cluster (default: holdfast)'),
   json: flag('answer with one line of JSON'),
 }
-const reach = {
+const connectOptions = {
   members: required(listOf(address), 'the addresses of any members; the others are discovered'),
-  ...access,
+  ...accessOptions,
 }
 const memberId = text('ID', 64)
 const id: Operand = { name: 'ID', about: 'the id of the member' }
@@ -39,8 +39,8 @@ const newestEntriesMax = 2 ** 40
 const peersKind: ValueKind<Readonly<Record<string, string>>> = {
   placeholder: 'ID=HOST:PORT,…',
   expected: 'ID=HOST:PORT,ID=HOST:PORT',
-  parse(given) {
-    const pairs = given.split(',').map((part) => {
+  parse(input) {
+    const pairs = input.split(',').map((part) => {
       const at = part.indexOf('=')
       return [memberId.parse(part.slice(0, Math.max(at, 0))), address.parse(part.slice(at + 1))]
     })
@@ -79,7 +79,7 @@ const start = command({
       '100000',
       'length of the log after which it is replaced by a snapshot',
     ),
-    ...access,
+    ...accessOptions,
     'client-secret-file': optional(text('FILE'), 'secrets that admit clients only'),
     'operator-secret-file': optional(text('FILE'), 'secrets that admit operators only'),
     'allow-clients': optional(listOf(text('NAME', 300)), 'names in the certificates of clients'),
@@ -89,13 +89,13 @@ const start = command({
     ),
   },
   async run(values) {
-    const { runMember, secretsInFile } = await import('./cluster.ts')
+    const { runMember, readSecretsFile } = await import('./cluster.ts')
     return runMember({
       ...values,
-      ...(await accessOf(values)),
+      ...(await loadAccess(values)),
       roles: {
-        clientSecret: secretsInFile('--client-secret-file', values['client-secret-file']),
-        operatorSecret: secretsInFile('--operator-secret-file', values['operator-secret-file']),
+        clientSecret: readSecretsFile('--client-secret-file', values['client-secret-file']),
+        operatorSecret: readSecretsFile('--operator-secret-file', values['operator-secret-file']),
         allow: { clients: values['allow-clients'], operators: values['allow-operators'] },
       },
       electionMs: values['election-ms'],
@@ -106,21 +106,25 @@ const start = command({
 })
 
 /** A command that has no options of its own. */
-function plain(name: OperatorCommand, about: string, operands: readonly Operand[] = []): Command {
+function simpleCommand(
+  name: OperatorCommand,
+  about: string,
+  operands: readonly Operand[] = [],
+): Command {
   return command({
     name: `cluster ${name}`,
-    ...{ about, operands, options: reach },
-    run: (values, words) => ask(name, values, { words }),
+    ...{ about, operands, options: connectOptions },
+    run: (values, operands) => execute(name, values, { operands }),
   })
 }
 
 const force = flag('make the change even if it leaves no live majority')
 
-function votersChange(name: 'promote' | 'remove', about: string): Command {
+function votersCommand(name: 'promote' | 'remove', about: string): Command {
   return command({
     name: `cluster ${name}`,
-    ...{ about, operands: [id], options: { force, ...reach } },
-    run: (values, words) => ask(name, values, { words, force: values.force }),
+    ...{ about, operands: [id], options: { force, ...connectOptions } },
+    run: (values, operands) => execute(name, values, { operands, force: values.force }),
   })
 }
 
@@ -128,13 +132,15 @@ const add = command({
   name: 'cluster add',
   about: 'Adds a running member as a learner, and waits until it has caught up.',
   operands: [id, { name: 'HOST:PORT', about: 'the address of the member' }],
-  options: { 'no-wait': flag('do not wait until it has caught up'), ...reach },
-  async run(values, words) {
-    const [, where = ''] = words
-    if (address.parse(where) === undefined) {
-      throw new InvalidArgumentError(`the address is ${shownValue(where)}; expected HOST:PORT`)
+  options: { 'no-wait': flag('do not wait until it has caught up'), ...connectOptions },
+  async run(values, operands) {
+    const [, hostAndPort = ''] = operands
+    if (address.parse(hostAndPort) === undefined) {
+      throw new InvalidArgumentError(
+        `the address is ${shownValue(hostAndPort)}; expected HOST:PORT`,
+      )
     }
-    return ask('add', values, { words, waits: !values['no-wait'] })
+    return execute('add', values, { operands, waits: !values['no-wait'] })
   },
 })
 
@@ -145,11 +151,11 @@ const replace = command({
     voters: required(listOf(memberId), 'the complete new list of voters'),
     learners: optional(listOf(memberId), 'the complete new list of learners'),
     force,
-    ...reach,
+    ...connectOptions,
   },
-  run: (values, words) =>
-    ask('replace', values, {
-      words,
+  run: (values, operands) =>
+    execute('replace', values, {
+      operands,
       force: values.force,
       voters: values.voters,
       learners: values.learners ?? [],
@@ -158,35 +164,40 @@ const replace = command({
 
 export const clusterCommands: readonly Command[] = [
   start,
-  plain('status', 'Shows the members, the leader and the replication progress.'),
+  simpleCommand('status', 'Shows the members, the leader and the replication progress.'),
   add,
-  votersChange('promote', 'Promotes a learner to a voter.'),
-  votersChange('remove', 'Removes a member permanently. Its id cannot be reused.'),
+  votersCommand('promote', 'Promotes a learner to a voter.'),
+  votersCommand('remove', 'Removes a member permanently. Its id cannot be reused.'),
   replace,
-  plain('transfer', 'Makes a member the leader.', [id]),
-  plain('snapshot', 'Makes every member write a snapshot and compact its log.'),
-  plain('backup', 'Writes the whole state into a new file.', [
+  simpleCommand('transfer', 'Makes a member the leader.', [id]),
+  simpleCommand('snapshot', 'Makes every member write a snapshot and compact its log.'),
+  simpleCommand('backup', 'Writes the whole state into a new file.', [
     { name: 'FILE', about: 'it must not exist yet' },
   ]),
-  plain('restore', 'Restores a backup into a new, empty cluster.', [
+  simpleCommand('restore', 'Restores a backup into a new, empty cluster.', [
     { name: 'FILE', about: 'written by "cluster backup"' },
   ]),
 ]
 
-async function ask(
+async function execute(
   name: OperatorCommand,
-  values: OptionValues<typeof reach>,
-  more: Pick<OperatorRequest, 'words'> & Partial<OperatorRequest>,
+  values: OptionValues<typeof connectOptions>,
+  overrides: Pick<OperatorRequest, 'words'> & Partial<OperatorRequest>,
 ): Promise<number> {
-  const { operate } = await import('./cluster.ts')
+  const { runOperatorCommand } = await import('./cluster.ts')
   const { members } = values
-  const unset = { waits: true, force: false, voters: [], learners: [] }
-  return operate(name, { ...unset, ...more, members, ...(await accessOf(values)) })
+  const defaults = { waits: true, force: false, voters: [], learners: [] }
+  return runOperatorCommand(name, {
+    ...defaults,
+    ...overrides,
+    members,
+    ...(await loadAccess(values)),
+  })
 }
 
-async function accessOf(values: OptionValues<typeof access>): Promise<ClusterAccess> {
-  const { certificatesIn, secretIn } = await import('./cluster.ts')
+async function loadAccess(values: OptionValues<typeof accessOptions>): Promise<ClusterAccess> {
+  const { loadCertificates, loadSecrets } = await import('./cluster.ts')
   const { 'secret-file': secretFile, 'cluster-id': clusterId, json: asJson } = values
-  const tls = certificatesIn(values['tls-folder'])
-  return { credentials: { secret: secretIn(secretFile), tls, clusterId }, asJson }
+  const tls = loadCertificates(values['tls-folder'])
+  return { credentials: { secret: loadSecrets(secretFile), tls, clusterId }, asJson }
 }

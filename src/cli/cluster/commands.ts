@@ -11,11 +11,11 @@ import {
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { fileSize, progress } from '../progress.ts'
-import { type ClusterStatus, clusterStatusOf, clusterStatusText } from './cluster-status.ts'
+import { fileSize, withProgress } from '../progress.ts'
+import { type ClusterStatus, formatClusterStatus, mergeStatuses } from './cluster-status.ts'
 import type { OperatorRequest } from './request.ts'
 
-export interface Outcome {
+export interface CommandOutput {
   readonly json: object
   readonly text: string
   /** The exit code. The default is 0. */
@@ -33,37 +33,39 @@ export type OperatorCommand =
   | 'backup'
   | 'restore'
 
-type Run = (request: OperatorRequest) => Promise<Outcome>
+type Handler = (request: OperatorRequest) => Promise<CommandOutput>
 
 /** How long the command waits for a new member to catch up. Replication continues afterwards. */
 const catchUpMaxMs = 600_000
-const lookEveryMs = 250
+const pollEveryMs = 250
 /** A member within this lag counts as caught up, because new entries keep arriving. */
-const nearEntries = 100
+const lagEntriesMax = 100
 
-export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
+export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
   status: (request) =>
     withOperator(request, async (operator, runtime) => {
-      const status = await everyone(request, runtime, operator)
+      const status = await fetchClusterStatus(request, runtime, operator)
       return {
         json: status,
-        text: clusterStatusText(status),
+        text: formatClusterStatus(status),
         code: status.leader === undefined || status.conflict !== undefined ? 1 : 0,
       }
     }),
   add: (request) =>
     withOperator(request, async (operator, runtime) => {
-      const [id = '', address = ''] = request.words
-      const configuration = await progress(`adding ${id}`, () => operator.addLearner(id, address))
-      if (request.waits) await catchUp(id, operator, runtime)
+      const [id = '', address = ''] = request.operands
+      const configuration = await withProgress(`adding ${id}`, () =>
+        operator.addLearner(id, address),
+      )
+      if (request.waits) await waitForCatchUp(id, operator, runtime)
       const caughtUp = request.waits
       const text = `${id} listens in${caughtUp ? ' and has caught up: promote it' : ''}`
       return { json: { done: 'add', id, caughtUp, configuration }, text }
     }),
   promote: (request) =>
     withOperator(request, async (operator) => {
-      const [id = ''] = request.words
-      const configuration = await progress(`promoting ${id}`, () =>
+      const [id = ''] = request.operands
+      const configuration = await withProgress(`promoting ${id}`, () =>
         operator.promote(id, { force: request.force }),
       )
       const text = `${id} votes; voters: ${configuration.voters.join(', ')}`
@@ -71,8 +73,8 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
     }),
   remove: (request) =>
     withOperator(request, async (operator) => {
-      const [id = ''] = request.words
-      const configuration = await progress(`removing ${id}`, () =>
+      const [id = ''] = request.operands
+      const configuration = await withProgress(`removing ${id}`, () =>
         operator.remove(id, { force: request.force }),
       )
       const text = `${id} has left for good; voters: ${configuration.voters.join(', ')}`
@@ -81,7 +83,7 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
   replace: (request) =>
     withOperator(request, async (operator) => {
       const { voters, learners, force } = request
-      const configuration = await progress('replacing', () =>
+      const configuration = await withProgress('replacing', () =>
         operator.replace(voters, learners, { force }),
       )
       const text = `voters: ${configuration.voters.join(', ')}`
@@ -89,17 +91,17 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
     }),
   transfer: (request) =>
     withOperator(request, async (operator) => {
-      const [id = ''] = request.words
-      await progress(`handing over to ${id}`, () => operator.transfer(id))
+      const [id = ''] = request.operands
+      await withProgress(`handing over to ${id}`, () => operator.transfer(id))
       return { json: { done: 'transfer', leader: id }, text: `${id} leads` }
     }),
   snapshot: (request) =>
     withOperator(request, async (operator, runtime) => {
-      const { members } = await everyone(request, runtime, operator)
+      const { members } = await fetchClusterStatus(request, runtime, operator)
       const addresses = members.map(({ address }) => address)
       const all = clusterOperator(runtime, { members: addresses, ...request.credentials })
       try {
-        const taken = await progress('writing snapshots', () => all.snapshot())
+        const taken = await withProgress('writing snapshots', () => all.snapshot())
         if (taken === 0) throw new UnavailableError('no member wrote a snapshot')
         const text = `${taken} of ${members.length} members wrote a snapshot`
         return { json: { done: 'snapshot', taken, members: members.length }, text }
@@ -109,18 +111,18 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
     }),
   backup: (request) =>
     withOperator(request, async (operator) => {
-      const path = resolve(request.words[0] ?? '')
+      const path = resolve(request.operands[0] ?? '')
       if (existsSync(path)) throw new InvalidArgumentError(`${path} is there already`)
-      const soFar = (): string => `${fileSize(`${path}.new`)} bytes`
-      const sizeBytes = await progress('backup', () => operator.backup(path), soFar)
+      const progressText = (): string => `${fileSize(`${path}.new`)} bytes`
+      const sizeBytes = await withProgress('backup', () => operator.backup(path), progressText)
       const text = `${sizeBytes} bytes in ${path}`
       return { json: { done: 'backup', path, sizeBytes }, text }
     }),
   restore: (request) =>
     withOperator(request, async (operator) => {
-      const path = resolve(request.words[0] ?? '')
+      const path = resolve(request.operands[0] ?? '')
       if (!existsSync(path)) throw new InvalidArgumentError(`there is no ${path}`)
-      const namespaces = await progress('restore', () => operator.restore(path))
+      const namespaces = await withProgress('restore', () => operator.restore(path))
       const text = `restored ${namespaces} namespaces from ${path}`
       return { json: { done: 'restore', path, namespaces }, text }
     }),
@@ -128,8 +130,8 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
 
 async function withOperator(
   request: OperatorRequest,
-  work: (operator: ClusterOperator, runtime: NodeRuntime) => Promise<Outcome>,
-): Promise<Outcome> {
+  work: (operator: ClusterOperator, runtime: NodeRuntime) => Promise<CommandOutput>,
+): Promise<CommandOutput> {
   const runtime = nodeRuntime()
   try {
     const { members } = request
@@ -145,28 +147,32 @@ async function withOperator(
 }
 
 /** Queries the members on the command line, and then the others in the newest configuration. */
-async function everyone(
+async function fetchClusterStatus(
   request: OperatorRequest,
   runtime: NodeRuntime,
   operator: ClusterOperator,
 ): Promise<ClusterStatus> {
-  const named = await operator.status()
-  const known = clusterStatusOf(named)
-  const others = known.members
+  const statuses = await operator.status()
+  const status = mergeStatuses(statuses)
+  const others = status.members
     .map(({ address }) => address)
     .filter((address) => !request.members.includes(address))
-  if (others.length === 0) return known
-  const further = clusterOperator(runtime, { members: others, ...request.credentials })
+  if (others.length === 0) return status
+  const othersOperator = clusterOperator(runtime, { members: others, ...request.credentials })
   try {
-    const more: readonly MemberStatus[] = await further.status()
-    return clusterStatusOf([...named, ...more])
+    const otherStatuses: readonly MemberStatus[] = await othersOperator.status()
+    return mergeStatuses([...statuses, ...otherStatuses])
   } finally {
-    await further.close()
+    await othersOperator.close()
   }
 }
 
-async function catchUp(id: string, operator: ClusterOperator, runtime: NodeRuntime): Promise<void> {
-  let seen = 'nothing yet'
+async function waitForCatchUp(
+  id: string,
+  operator: ClusterOperator,
+  runtime: NodeRuntime,
+): Promise<void> {
+  let progressText = 'nothing yet'
   const wait = async (): Promise<void> => {
     const untilMs = runtime.clock.monotonicMs() + catchUpMaxMs
     while (runtime.clock.monotonicMs() < untilMs) {
@@ -174,12 +180,12 @@ async function catchUp(id: string, operator: ClusterOperator, runtime: NodeRunti
         if (report?.raft.role !== 'leader') continue
         const { followers, commit } = report.raft
         const match = followers.find((follower) => follower.id === id)?.match ?? 0
-        seen = `${match} of ${commit} entries`
-        if (match > 0 && commit - match <= nearEntries) return
+        progressText = `${match} of ${commit} entries`
+        if (match > 0 && commit - match <= lagEntriesMax) return
       }
-      await sleep(runtime.timers, lookEveryMs)
+      await sleep(runtime.timers, pollEveryMs)
     }
     throw new UnavailableError(`"${id}" was added, but has not caught up: is it running?`)
   }
-  await progress(`${id} catches up`, wait, () => seen)
+  await withProgress(`${id} catches up`, wait, () => progressText)
 }

@@ -12,7 +12,7 @@ export interface ClusterAccess {
 export interface OperatorRequest extends ClusterAccess {
   /** Seed addresses, through which the other members are discovered. */
   readonly members: readonly string[]
-  readonly words: readonly string[]
+  readonly operands: readonly string[]
   readonly waits: boolean
   readonly force: boolean
   readonly voters: readonly string[]

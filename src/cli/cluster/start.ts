@@ -27,8 +27,8 @@ export interface MemberRequest extends ClusterAccess {
 export async function startMember(request: MemberRequest): Promise<number> {
   const { id, peers, advertise, credentials, roles, asJson } = request
   const runtime = nodeRuntime({ process: id })
-  const say = (event: string, fields: Readonly<Record<string, unknown>>): void => {
-    const text = asJson ? JSON.stringify({ event, ...fields }) : sentence(event, fields)
+  const printEvent = (event: string, fields: Readonly<Record<string, unknown>>): void => {
+    const text = asJson ? JSON.stringify({ event, ...fields }) : formatEvent(event, fields)
     if (text !== undefined) process.stdout.write(`${text}\n`)
   }
   try {
@@ -40,19 +40,19 @@ export async function startMember(request: MemberRequest): Promise<number> {
       ...(advertise ? { advertise } : {}),
       ...credentials,
       ...roles,
-      observer: { ...silentObserver, event: (name, fields = {}) => say(name, fields) },
+      observer: { ...silentObserver, event: (name, fields = {}) => printEvent(name, fields) },
     })
-    say('memberStarted', { id, address: member.address })
+    printEvent('memberStarted', { id, address: member.address })
     void stopRequested().then(() => member.close())
     const reason = await member.stopped
-    say('memberStopped', { id, reason: reason.kind })
+    printEvent('memberStopped', { id, reason: reason.kind })
     return reason.kind === 'closed' || reason.kind === 'removed' ? 0 : 1
   } finally {
     await runtime.close()
   }
 }
 
-function sentence(
+function formatEvent(
   event: string,
   {
     id,

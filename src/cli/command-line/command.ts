@@ -44,22 +44,22 @@ export interface CommandDefinition<Table extends OptionTable> {
 
 export function command<Table extends OptionTable>(definition: CommandDefinition<Table>): Command {
   const { name, about, notes = '', operands = [], options } = definition
-  const shape = { name, about, notes, operands, options }
+  const spec = { name, about, notes, operands, options }
   return {
-    ...shape,
+    ...spec,
     async run(args) {
-      const given = parsed(shape, args)
+      const input = parseArguments(spec, args)
       const values = Object.entries(options).map(([option, { read }]) => [
         option,
-        read(`--${option}`, given.texts.get(option)),
+        read(`--${option}`, input.texts.get(option)),
       ])
-      return definition.run(Object.fromEntries(values), given.operands)
+      return definition.run(Object.fromEntries(values), input.operands)
     },
   }
 }
 
 /** `holdfast cluster add ID HOST:PORT [options]` */
-export function usageOf({ name, operands }: Pick<Command, 'name' | 'operands'>): string {
+export function formatUsage({ name, operands }: Pick<Command, 'name' | 'operands'>): string {
   const forms = operands.map(({ name: operand, count = 'one' }) => {
     if (count === 'one') return operand
     return count === 'any' ? `[${operand}…]` : `[${operand}]`
@@ -67,17 +67,17 @@ export function usageOf({ name, operands }: Pick<Command, 'name' | 'operands'>):
   return ['holdfast', name, ...forms, '[options]'].join(' ')
 }
 
-type Shape = Omit<Command, 'run'>
+type CommandSpec = Omit<Command, 'run'>
 
-interface Given {
+interface ParsedArguments {
   /** The raw value of each option. A flag that is set has the empty string. */
   readonly texts: ReadonlyMap<string, string>
   readonly operands: readonly string[]
 }
 
 /** If an option is repeated and does not accumulate, the last value wins, so users can override a script's defaults. */
-function parsed(shape: Shape, args: readonly string[]): Given {
-  const types = Object.entries(shape.options).map(([name, { kind }]) => [
+function parseArguments(spec: CommandSpec, args: readonly string[]): ParsedArguments {
+  const types = Object.entries(spec.options).map(([name, { kind }]) => [
     name,
     { type: kind === undefined ? 'boolean' : 'string' } as const,
   ])
@@ -95,18 +95,18 @@ function parsed(shape: Shape, args: readonly string[]): Given {
     if (token.kind === 'positional') operands.push(token.value)
     if (token.kind !== 'option') continue
     const { name, rawName, value, inlineValue } = token
-    const known = rawName.startsWith('--') && Object.hasOwn(shape.options, name)
-    const option = known ? shape.options[name] : undefined
-    if (option === undefined) throw unknownOption(shape, rawName)
-    const text = textOf(`--${name}`, option.kind?.expected, value, inlineValue === true)
-    const before = option.kind?.accumulates ? texts.get(name) : undefined
-    texts.set(name, before === undefined ? text : `${before},${text}`)
+    const isKnown = rawName.startsWith('--') && Object.hasOwn(spec.options, name)
+    const option = isKnown ? spec.options[name] : undefined
+    if (option === undefined) throw unknownOption(spec, rawName)
+    const text = readOptionText(`--${name}`, option.kind?.expected, value, inlineValue === true)
+    const previous = option.kind?.accumulates ? texts.get(name) : undefined
+    texts.set(name, previous === undefined ? text : `${previous},${text}`)
   }
-  requireOperands(shape, operands)
+  requireOperands(spec, operands)
   return { texts, operands }
 }
 
-function textOf(
+function readOptionText(
   name: string,
   expected: string | undefined,
   value: string | undefined,
@@ -123,22 +123,23 @@ function textOf(
   throw new InvalidArgumentError(`${name} has no value; expected ${expected}`)
 }
 
-function unknownOption({ name, options }: Shape, given: string): InvalidArgumentError {
-  const shown = given.length > 60 ? `${given.slice(0, 60)}…` : given
-  const close = closestWord(given.replace(/^-+/, ''), Object.keys(options))
-  const hint = close === undefined ? `see: holdfast ${name} --help` : `did you mean --${close}?`
+function unknownOption({ name, options }: CommandSpec, rawName: string): InvalidArgumentError {
+  const shown = rawName.length > 60 ? `${rawName.slice(0, 60)}…` : rawName
+  const suggestion = closestWord(rawName.replace(/^-+/, ''), Object.keys(options))
+  const hint =
+    suggestion === undefined ? `see: holdfast ${name} --help` : `did you mean --${suggestion}?`
   return new InvalidArgumentError(`"holdfast ${name}" has no option ${shown}; ${hint}`)
 }
 
-function requireOperands(shape: Shape, given: readonly string[]): void {
-  const { operands } = shape
+function requireOperands(spec: CommandSpec, values: readonly string[]): void {
+  const { operands } = spec
   const missing = operands.find(
-    ({ count = 'one' }, index) => count === 'one' && index >= given.length,
+    ({ count = 'one' }, index) => count === 'one' && index >= values.length,
   )
   if (missing !== undefined) {
-    throw new InvalidArgumentError(`${missing.name} is missing; expected: ${usageOf(shape)}`)
+    throw new InvalidArgumentError(`${missing.name} is missing; expected: ${formatUsage(spec)}`)
   }
-  const extra = given[operands.length]
+  const extra = values[operands.length]
   if (extra === undefined || operands.at(-1)?.count === 'any') return
-  throw new InvalidArgumentError(`${shownValue(extra)} is too much; expected: ${usageOf(shape)}`)
+  throw new InvalidArgumentError(`${shownValue(extra)} is too much; expected: ${formatUsage(spec)}`)
 }

@@ -7,8 +7,8 @@ import type { Command } from './command.ts'
 export function completionScript(commands: readonly Command[]): string {
   const words = [...new Set(commands.map(({ name }) => name.split(' ')[0] ?? ''))]
   const groups = words.flatMap((word) => {
-    const inside = commands.filter(({ name }) => name.startsWith(`${word} `))
-    const names = inside.map(({ name }) => name.slice(word.length + 1))
+    const subcommands = commands.filter(({ name }) => name.startsWith(`${word} `))
+    const names = subcommands.map(({ name }) => name.slice(word.length + 1))
     return names.length === 0 ? [] : [rule(`'${word} '`, names)]
   })
   const choices = commands.flatMap(({ name, options }) =>

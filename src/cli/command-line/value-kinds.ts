@@ -10,7 +10,7 @@ export function text(placeholder: string, lengthMax: number = textLengthMax): Va
   return {
     placeholder,
     expected: `1 to ${lengthMax} characters`,
-    parse: (given) => (given.trim() !== '' && given.length <= lengthMax ? given : undefined),
+    parse: (input) => (input.trim() !== '' && input.length <= lengthMax ? input : undefined),
   }
 }
 
@@ -20,8 +20,8 @@ export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER):
     placeholder: 'N',
     expected: `a whole number ${bounds}`,
     // Digits only: Number() would also take "0x10", "1e3" and "".
-    parse(given) {
-      const value = /^\d{1,16}$/.test(given) ? Number(given) : Number.NaN
+    parse(input) {
+      const value = /^\d{1,16}$/.test(input) ? Number(input) : Number.NaN
       return Number.isSafeInteger(value) && value >= min && value <= max ? value : undefined
     },
   }
@@ -30,8 +30,8 @@ export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER):
 export const positiveNumber: ValueKind<number> = {
   placeholder: 'N',
   expected: 'a number above 0',
-  parse(given) {
-    const value = /^\d{1,12}(\.\d{1,12})?$/.test(given) ? Number(given) : 0
+  parse(input) {
+    const value = /^\d{1,12}(\.\d{1,12})?$/.test(input) ? Number(input) : 0
     return value > 0 ? value : undefined
   },
 }
@@ -44,7 +44,7 @@ export function oneOf<const Choice extends string>(
     placeholder,
     expected: choices.length === 2 ? choices.join(' or ') : `one of ${choices.join(', ')}`,
     choices,
-    parse: (given) => choices.find((choice) => choice === given),
+    parse: (input) => choices.find((choice) => choice === input),
   }
 }
 
@@ -54,20 +54,20 @@ export function listOf<Value>(kind: ValueKind<Value>): ValueKind<readonly Value[
     placeholder: `${kind.placeholder},…`,
     expected: `${kind.expected}, or several with commas between them`,
     ...(kind.choices ? { choices: kind.choices } : {}),
-    parse(given) {
-      const values = given.split(',').map((part) => kind.parse(part.trim()))
+    parse(input) {
+      const values = input.split(',').map((part) => kind.parse(part.trim()))
       return values.includes(undefined) ? undefined : (values as readonly Value[])
     },
   }
 }
 
-const addressForm = /^(\[[^\]]+\]|[^:\s]+):(\d{1,5})$/
+const addressPattern = /^(\[[^\]]+\]|[^:\s]+):(\d{1,5})$/
 
 export const address: ValueKind<string> = {
   placeholder: 'HOST:PORT',
   expected: 'HOST:PORT',
-  parse(given) {
-    const port = Number(addressForm.exec(given)?.[2] ?? Number.NaN)
-    return port <= 65_535 ? given : undefined
+  parse(input) {
+    const port = Number(addressPattern.exec(input)?.[2] ?? Number.NaN)
+    return port <= 65_535 ? input : undefined
   },
 }

@@ -16,7 +16,7 @@ import { formatAddress } from '../../runtime/nodejs/network-address.ts'
 import { stopRequested } from '../stop-request.ts'
 import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { consoleToken, consoleUrl } from '../up/console-token.ts'
+import { consoleUrl, resolveToken } from '../up/console-token.ts'
 
 export interface ConsoleRequest extends StoreValues {
   readonly host: string
@@ -30,24 +30,24 @@ const idleMs = 3_600_000
 /** @returns the exit code. */
 export async function serveConsole(request: ConsoleRequest): Promise<number> {
   const { host, port, names = [], isReadOnly } = request
-  const token = consoleToken(host, process.env.HOLDFAST_TOKEN)
+  const token = resolveToken(host, process.env.HOLDFAST_TOKEN)
   const access = consoleAccess({ listensOn: host, names, token: token.value })
   const node = await openNode(request)
   // The node is never started, so it queries other processes without registering itself.
-  const part = inspectorOf(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
+  const inspector = inspectorOf(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
   const views = node.hasEngine('registry')
-    ? peerViews(node, part)
+    ? peerViews(node, inspector)
     : { name: node.namespace, processes: () => [], snapshots: async () => ({}) }
   const pages = consoleOf({
-    ...{ ...views, access, idleMs, ask: part.ask, work: storedWork(node) },
-    outage: trackOutage(node, { task: 'the console', signal: part.signal }),
+    ...{ ...views, access, idleMs, ask: inspector.ask, work: storedWork(node) },
+    outage: trackOutage(node, { task: 'the console', signal: inspector.signal }),
     role: isReadOnly ? 'view' : 'act',
   })
   const server = createServer((incoming, response) => {
     if (!pages.answer(incoming, response)) response.writeHead(404).end()
   })
   try {
-    const ended = stopRequested()
+    const stopping = stopRequested()
     await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
       const message = `cannot listen on ${formatAddress(host, port)}: ${errorMessage(cause)}; choose another with --port`
       throw new UnavailableError(message, { cause })
@@ -55,7 +55,7 @@ export async function serveConsole(request: ConsoleRequest): Promise<number> {
     const address = formatAddress(host, (server.address() as AddressInfo).port)
     const url = token.made ? consoleUrl(address, token.value) : `http://${address}/`
     process.stdout.write(`the console of "${node.namespace}" is ready: ${url}\n`)
-    await ended
+    await stopping
     return 0
   } finally {
     pages.close()

@@ -3,7 +3,7 @@
  */
 import process from 'node:process'
 import { requirePackageFile } from '../../runtime/nodejs/package-files/location.ts'
-import { bringUp, type UpRequest } from '../up/up.ts'
+import { runUp, type UpRequest } from '../up/up.ts'
 
 export interface DemoRequest extends Omit<UpRequest, 'plan'> {
   readonly idle: boolean
@@ -15,7 +15,7 @@ export async function runDemo({ idle, ...request }: DemoRequest): Promise<void> 
   process.env.HOLDFAST_SHOP_OBSERVE ??= 'traces'
   process.env.SHOP_CUSTOMERS = idle ? 'off' : 'on'
   stopWithParent()
-  await bringUp({ ...request, plan, isDisposable: true, isPrinted: withoutSimulatedFaults() })
+  await runUp({ ...request, plan, isDisposable: true, isPrinted: withoutSimulatedFaults() })
 }
 
 /** The simulated faults of `examples/shop/wholesale` and their stacks would push the console's address off the screen. */

@@ -26,7 +26,7 @@ export const dns: Command = command({
     'ttl-ms': withDefault(wholeNumber(1_000, 3_600_000), '5000', 'the TTL of the answers'),
   },
   async run({ 'ttl-ms': ttlMs, ...values }, [zone = '']) {
-    const { serveNames } = await import('./dns.ts')
-    return serveNames({ ...values, ttlMs, zone })
+    const { serveDns } = await import('./dns.ts')
+    return serveDns({ ...values, ttlMs, zone })
   },
 })

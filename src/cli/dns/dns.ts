@@ -4,10 +4,10 @@
 import process from 'node:process'
 import { holdfast } from '../../node/index.ts'
 import { dnsServer } from '../../services/index.ts'
-import { type EngineChoice, engineOf } from '../engine-choice.ts'
+import { type EngineChoice, loadEngines } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
-export interface NamesRequest extends EngineChoice {
+export interface DnsRequest extends EngineChoice {
   readonly zone: string
   readonly namespace: string
   readonly listen: string
@@ -15,15 +15,15 @@ export interface NamesRequest extends EngineChoice {
 }
 
 /** @returns the exit code. */
-export async function serveNames(request: NamesRequest): Promise<number> {
+export async function serveDns(request: DnsRequest): Promise<number> {
   const { zone, namespace, listen, ttlMs } = request
-  const node = holdfast({ namespace, ...(await engineOf(request)) })
+  const node = holdfast({ namespace, ...(await loadEngines(request)) })
   const server = dnsServer(node, zone, { listen, ttlMs })
-  const ended = stopRequested()
+  const stopping = stopRequested()
   try {
     await node.start()
     process.stdout.write(`${zone} is answered at ${server.address}\n`)
-    await ended
+    await stopping
   } finally {
     await node.stop()
   }

@@ -40,8 +40,8 @@ export const doctor: Command = command({
     json: flag('print the findings as one line of JSON'),
   },
   async run(values, [target]) {
-    const { examine } = await import('./doctor.ts')
+    const { runDoctor } = await import('./doctor.ts')
     const { 'url-env': urlEnv, 'every-page': everyPage, json: asJson, ...others } = values
-    return examine({ ...others, target, urlEnv, everyPage, asJson })
+    return runDoctor({ ...others, target, urlEnv, everyPage, asJson })
   },
 })

@@ -13,13 +13,10 @@ import { hasWalResetBug, loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-l
 import { checkHeader } from '../../runtime/nodejs/sqlite/sqlite-open.ts'
 import { primaryCode } from '../../runtime/sqlite/sql-failure.ts'
 import { sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
-import { type Finding, sizeText } from './finding.ts'
-import { userVersion } from './user-version.ts'
+import { type Finding, formatSize } from './finding.ts'
+import { readUserVersion } from './user-version.ts'
 
-export function databaseFindings(
-  folders: readonly string[],
-  everyPage: boolean,
-): readonly Finding[] {
+export function checkDatabases(folders: readonly string[], everyPage: boolean): readonly Finding[] {
   const paths = folders.flatMap((folder) =>
     readdirSync(folder)
       .filter((name) => name.endsWith('.db'))
@@ -28,29 +25,30 @@ export function databaseFindings(
   if (paths.length === 0) {
     return [{ verdict: 'good', subject: 'files', text: 'there are no database files yet' }]
   }
-  return fileFindings(paths, everyPage)
+  return checkFiles(paths, everyPage)
 }
 
-export function fileFindings(paths: readonly string[], everyPage: boolean): readonly Finding[] {
-  const holders = processesWith(paths)
-  return paths.map((path) => fileFinding(path, holders.get(path) ?? [], everyPage))
+export function checkFiles(paths: readonly string[], everyPage: boolean): readonly Finding[] {
+  const holders = findFileHolders(paths)
+  return paths.map((path) => checkFile(path, holders.get(path) ?? [], everyPage))
 }
 
-function fileFinding(path: string, holders: readonly string[], everyPage: boolean): Finding {
+function checkFile(path: string, holders: readonly string[], everyPage: boolean): Finding {
   const subject = path
   try {
     checkHeader(path)
-    const version = userVersion(path)
-    const known = migrations.length
-    const size = sizeText(statSync(path).size)
-    const held = holders.length === 0 ? 'no process has it open' : `open in ${holders.join(', ')}`
-    const text = `"${path}": ${size}, format ${version}, ${held}`
+    const version = readUserVersion(path)
+    const latestVersion = migrations.length
+    const size = formatSize(statSync(path).size)
+    const holdersText =
+      holders.length === 0 ? 'no process has it open' : `open in ${holders.join(', ')}`
+    const text = `"${path}": ${size}, format ${version}, ${holdersText}`
     if (everyPage) {
-      const damage = pagesFinding(path, holders.length > 0)
+      const damage = checkPages(path, holders.length > 0)
       if (damage !== undefined) return damage
     }
-    if (version <= known) return { verdict: 'good', subject, text }
-    const remedy = `this Holdfast knows formats up to ${known}; unless the tables are your own, upgrade it`
+    if (version <= latestVersion) return { verdict: 'good', subject, text }
+    const remedy = `this Holdfast knows formats up to ${latestVersion}; unless the tables are your own, upgrade it`
     return { verdict: 'doubtful', subject, text, remedy }
   } catch (error) {
     const text = errorMessage(error)
@@ -59,14 +57,14 @@ function fileFinding(path: string, holders: readonly string[], everyPage: boolea
 }
 
 /** @returns `undefined` if all pages are intact. */
-function pagesFinding(path: string, isShared: boolean): Finding | undefined {
+function checkPages(path: string, isShared: boolean): Finding | undefined {
   const subject = path
   if (isShared && hasWalResetBug(loadSqlite().version)) {
     const text = `"${path}" was not read: this SQLite must not share a file`
     return { verdict: 'doubtful', subject, text, remedy: 'stop the processes that have it open' }
   }
   const { size } = statSync(path)
-  if (size > 2e9) process.stderr.write(`reading ${path}, ${sizeText(size)}\n`)
+  if (size > 2e9) process.stderr.write(`reading ${path}, ${formatSize(size)}\n`)
   let findings: readonly string[]
   try {
     findings = checkSqliteFile(path)
@@ -85,21 +83,21 @@ function pagesFinding(path: string, isShared: boolean): Finding | undefined {
  * Returns the processes that have each file open, such as `4711 (node)`. It works only on Linux, and sees only processes that
  * this user may inspect.
  */
-function processesWith(paths: readonly string[]): ReadonlyMap<string, readonly string[]> {
-  const found = new Map<string, string[]>()
-  if (process.platform !== 'linux') return found
+function findFileHolders(paths: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const holders = new Map<string, string[]>()
+  if (process.platform !== 'linux') return holders
   const byTarget = new Map(paths.map((path) => [realpathSync(path), path]))
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    const targets = new Set(openFilesOf(pid))
+    const targets = new Set(listOpenFiles(pid))
     for (const [target, path] of byTarget) {
       if (!targets.has(target)) continue
-      found.set(path, [...(found.get(path) ?? []), `${pid} (${nameOf(pid)})`])
+      holders.set(path, [...(holders.get(path) ?? []), `${pid} (${readProcessName(pid)})`])
     }
   }
-  return found
+  return holders
 }
 
-function openFilesOf(pid: string): readonly string[] {
+function listOpenFiles(pid: string): readonly string[] {
   try {
     return readdirSync(`/proc/${pid}/fd`).flatMap((name) => {
       try {
@@ -113,7 +111,7 @@ function openFilesOf(pid: string): readonly string[] {
   }
 }
 
-function nameOf(pid: string): string {
+function readProcessName(pid: string): string {
   try {
     return readFileSync(`/proc/${pid}/comm`, 'utf8').trim()
   } catch {

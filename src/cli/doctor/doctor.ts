@@ -7,13 +7,13 @@ import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { engineOf } from '../engine-choice.ts'
-import { progress } from '../progress.ts'
-import { databaseFindings, fileFindings } from './database-files.ts'
+import { loadEngines } from '../engine-choice.ts'
+import { withProgress } from '../progress.ts'
+import { checkDatabases, checkFiles } from './database-files.ts'
 import type { Finding } from './finding.ts'
-import { accessFinding, fileSystemFinding, spaceFinding, syncFinding } from './folder.ts'
-import { clockFinding, nodeFinding, openFilesFinding, sqliteFinding } from './machine.ts'
-import { driverOfUrl, serverFindings } from './server.ts'
+import { checkAccess, checkFileSystem, checkSpace, checkSync } from './folder.ts'
+import { checkClock, checkNode, checkOpenFiles, checkSqlite } from './machine.ts'
+import { checkServer, createDriver } from './server.ts'
 
 export interface DoctorRequest {
   /** A folder, a file or a URL. */
@@ -28,52 +28,52 @@ export interface DoctorRequest {
   readonly asJson: boolean
 }
 
-type Place = { readonly folder: string } | { readonly file: string } | { readonly engine: string }
-type Report = Place & { readonly findings: readonly Finding[] }
+type Target = { readonly folder: string } | { readonly file: string } | { readonly engine: string }
+type Report = Target & { readonly findings: readonly Finding[] }
 
 /** @returns the exit code: 1 if something is bad. @throws {InvalidArgumentError} there is no such target. */
-export async function examine(request: DoctorRequest): Promise<number> {
-  const report = await progress('examining', () => reportOf(request))
+export async function runDoctor(request: DoctorRequest): Promise<number> {
+  const report = await withProgress('examining', () => checkTarget(request))
   const isBad = report.findings.some(({ verdict }) => verdict === 'bad')
   const text = request.asJson
     ? `${JSON.stringify({ ok: !isBad, ...report })}\n`
-    : report.findings.map(line).join('')
+    : report.findings.map(formatFinding).join('')
   // The user's client or a hanging connection would keep the process alive.
   const exit = (): void => void ('engine' in report && setImmediate(() => process.exit()))
   process.stdout.write(text, exit)
   return isBad ? 1 : 0
 }
 
-async function reportOf(request: DoctorRequest): Promise<Report> {
+async function checkTarget(request: DoctorRequest): Promise<Report> {
   const { urlEnv, engine, schema, namespace, everyPage } = request
-  if ([request.target, urlEnv, engine].filter((given) => given !== undefined).length > 1) {
+  if ([request.target, urlEnv, engine].filter((value) => value !== undefined).length > 1) {
     throw new InvalidArgumentError(
       'more than one of TARGET, --url-env and --engine was given; expected one',
     )
   }
-  const ofServer = async (driver: Driver<never>, url?: string): Promise<Report> => ({
+  const serverReport = async (driver: Driver<never>, url?: string): Promise<Report> => ({
     engine: driver.name,
-    findings: await serverFindings(driver, namespace, url),
+    findings: await checkServer(driver, namespace, url),
   })
   const target = urlEnv === undefined ? (request.target ?? '.') : process.env[urlEnv]
   if (!target)
     throw new InvalidArgumentError(
       'the variable that --url-env names is not set; expected a URL in it',
     )
-  const file = sqlitePathOf(target)
+  const file = parseSqlitePath(target)
   if (file === undefined && target.includes('://')) {
-    return ofServer(await driverOfUrl(target, schema), target)
+    return serverReport(await createDriver(target, schema), target)
   }
   if (schema !== undefined) {
     throw new InvalidArgumentError('--schema was given; expected it only with a URL of Postgres')
   }
   if (engine !== undefined) {
-    return ofServer((await engineOf({ file: undefined, engine })).otherwise as Driver<never>)
+    return serverReport((await loadEngines({ file: undefined, engine })).otherwise as Driver<never>)
   }
   const path = resolve(file ?? target)
-  const found = statSync(path, { throwIfNoEntry: false })
-  if (found?.isFile()) return fileReport(path, everyPage)
-  if (found?.isDirectory() && file === undefined) return folderReport(path, everyPage)
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (stats?.isFile()) return fileReport(path, everyPage)
+  if (stats?.isDirectory() && file === undefined) return folderReport(path, everyPage)
   // A mistyped URL or connection string may contain a password.
   const shown = /[@=]/.test(target) ? 'not found' : JSON.stringify(target)
   throw new InvalidArgumentError(
@@ -83,23 +83,23 @@ async function reportOf(request: DoctorRequest): Promise<Report> {
   )
 }
 
-function sqlitePathOf(target: string): string | undefined {
+function parseSqlitePath(target: string): string | undefined {
   if (target.startsWith('file://')) return fileURLToPath(target)
   return /^(?:sqlite:(?:\/\/)?|file:)(.*)/s.exec(target)?.[1]
 }
 
 async function folderReport(path: string, everyPage: boolean): Promise<Report> {
-  const own = join(path, '.holdfast')
-  const folders = existsSync(own) ? [own, path] : [path]
+  const dataFolder = join(path, '.holdfast')
+  const folders = existsSync(dataFolder) ? [dataFolder, path] : [path]
   const [folder = path] = folders
   const findings = [
-    nodeFinding(process.versions.node),
-    sqliteFinding(),
-    ...openFilesFinding(),
-    ...(await Promise.all([clockFinding(), syncFinding(folder)])),
-    fileSystemFinding(folder),
-    spaceFinding(folder),
-    ...databaseFindings(folders, everyPage),
+    checkNode(process.versions.node),
+    checkSqlite(),
+    ...checkOpenFiles(),
+    ...(await Promise.all([checkClock(), checkSync(folder)])),
+    checkFileSystem(folder),
+    checkSpace(folder),
+    ...checkDatabases(folders, everyPage),
   ]
   return { folder, findings }
 }
@@ -108,16 +108,16 @@ async function folderReport(path: string, everyPage: boolean): Promise<Report> {
 function fileReport(file: string, everyPage: boolean): Report {
   const folder = dirname(file)
   const findings = [
-    sqliteFinding(),
-    fileSystemFinding(folder),
-    spaceFinding(folder),
-    accessFinding(file),
-    ...fileFindings([file], everyPage),
+    checkSqlite(),
+    checkFileSystem(folder),
+    checkSpace(folder),
+    checkAccess(file),
+    ...checkFiles([file], everyPage),
   ]
   return { file, findings }
 }
 
-function line({ verdict, text, remedy, found }: Finding): string {
+function formatFinding({ verdict, text, remedy, found }: Finding): string {
   // The findings of a server are too long for one line.
   const separator = found === undefined ? ': ' : `\n${'  to fix:'.padEnd(10)}`
   return `${verdict.padEnd(10)}${text}${remedy === undefined ? '' : separator + remedy}\n`

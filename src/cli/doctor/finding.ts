@@ -15,7 +15,7 @@ export interface Finding {
   readonly remedy?: string
 }
 
-export function sizeText(bytes: number): string {
+export function formatSize(bytes: number): string {
   const units = ['bytes', 'kB', 'MB', 'GB', 'TB'] as const
   const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(bytes, 1)) / 3))
   const digits = power === 0 ? 0 : 1

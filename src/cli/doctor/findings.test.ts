@@ -2,17 +2,17 @@
 import { expect, it } from 'vitest'
 import { ConfigurationError } from '../../errors.ts'
 import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { sizeText } from './finding.ts'
-import { syncVerdict } from './folder.ts'
-import { nodeFinding, sqliteFinding } from './machine.ts'
+import { formatSize } from './finding.ts'
+import { assessSyncTimes } from './folder.ts'
+import { checkNode, checkSqlite } from './machine.ts'
 
 it('an old Node is doubtful', () => {
-  expect(nodeFinding('20.20.2').verdict).toBe('doubtful')
-  expect(nodeFinding('24.15.0').verdict).toBe('good')
+  expect(checkNode('20.20.2').verdict).toBe('doubtful')
+  expect(checkNode('24.15.0').verdict).toBe('good')
 })
 
 it('an SQLite that can lose writes is named with its remedy', () => {
-  const finding = sqliteFinding(() => ({ ...loadSqlite(), version: '3.45.1' }))
+  const finding = checkSqlite(() => ({ ...loadSqlite(), version: '3.45.1' }))
   expect(finding).toMatchObject({ verdict: 'doubtful', remedy: expect.stringMatching(/use Node/) })
   expect(finding.text).toContain('SQLite 3.45.1 of')
 })
@@ -21,12 +21,12 @@ it('without any SQLite nothing can be kept', () => {
   const none = (): never => {
     throw new ConfigurationError('no SQLite for Node 20')
   }
-  expect(sqliteFinding(none)).toMatchObject({ verdict: 'bad', remedy: 'no SQLite for Node 20' })
+  expect(checkSqlite(none)).toMatchObject({ verdict: 'bad', remedy: 'no SQLite for Node 20' })
 })
 
 it('a sync that takes no time reached no disk', () => {
-  expect(syncVerdict([0.002, 0.001, 9]).verdict).toBe('doubtful')
-  expect(syncVerdict([4, 0.001, 5])).toMatchObject({
+  expect(assessSyncTimes([0.002, 0.001, 9]).verdict).toBe('doubtful')
+  expect(assessSyncTimes([4, 0.001, 5])).toMatchObject({
     verdict: 'good',
     text: 'a sync takes 4.00 ms (median of 3)',
   })
@@ -38,5 +38,5 @@ it.each([
   [1_500_000, '1.5 MB'],
   [2e15, '2000.0 TB'],
 ])('%i bytes are %s', (bytes, text) => {
-  expect(sizeText(bytes)).toBe(text)
+  expect(formatSize(bytes)).toBe(text)
 })

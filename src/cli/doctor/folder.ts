@@ -9,12 +9,12 @@ import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
-import { type Finding, sizeText } from './finding.ts'
+import { type Finding, formatSize } from './finding.ts'
 
 /** The magic numbers of tmpfs and ramfs, from linux/magic.h. */
-const inMemory: readonly number[] = [0x0102_1994, 0x8584_58f6]
+const memoryFileSystems: readonly number[] = [0x0102_1994, 0x8584_58f6]
 
-export function fileSystemFinding(folder: string): Finding {
+export function checkFileSystem(folder: string): Finding {
   const subject = 'file system'
   try {
     refuseNetworkFileSystem(folder)
@@ -22,7 +22,7 @@ export function fileSystemFinding(folder: string): Finding {
     const text = errorMessage(error)
     return { verdict: 'bad', subject, text }
   }
-  if (process.platform === 'linux' && inMemory.includes(statfsSync(folder).type >>> 0)) {
+  if (process.platform === 'linux' && memoryFileSystems.includes(statfsSync(folder).type >>> 0)) {
     const text = `"${folder}" is in memory, and gone when the machine restarts`
     return { verdict: 'bad', subject, text, remedy: 'use a folder on a disk' }
   }
@@ -30,7 +30,7 @@ export function fileSystemFinding(folder: string): Finding {
 }
 
 /** SQLite creates its log beside the file. */
-export function accessFinding(file: string): Finding {
+export function checkAccess(file: string): Finding {
   const subject = 'access'
   try {
     for (const path of [file, dirname(file)]) accessSync(path, constants.R_OK | constants.W_OK)
@@ -43,9 +43,9 @@ export function accessFinding(file: string): Finding {
 
 const spaceMinBytes = 1e9
 
-export function spaceFinding(folder: string): Finding {
+export function checkSpace(folder: string): Finding {
   const { bavail, bsize } = statfsSync(folder)
-  const [subject, text] = ['space', `${sizeText(bavail * bsize)} free`]
+  const [subject, text] = ['space', `${formatSize(bavail * bsize)} free`]
   if (bavail * bsize >= spaceMinBytes) return { verdict: 'good', subject, text }
   return {
     verdict: 'doubtful',
@@ -58,23 +58,23 @@ export function spaceFinding(folder: string): Finding {
 const measureMs = 300
 const syncsMax = 500
 /** A system call alone takes about as long; the fastest disks with a protected cache take twice that. */
-const believableMs = 0.01
+const plausibleMinMs = 0.01
 
 /** Writes and syncs a small file for a while, and removes it. */
-export async function syncFinding(folder: string): Promise<Finding> {
+export async function checkSync(folder: string): Promise<Finding> {
   const subject = 'sync'
   const path = join(folder, `doctor-${process.pid}.tmp`)
   const page = new Uint8Array(4_096)
-  const tookMs: number[] = []
+  const durationsMs: number[] = []
   try {
     const file = await open(path, 'wx')
     try {
       const untilMs = performance.now() + measureMs
-      while (performance.now() < untilMs && tookMs.length < syncsMax) {
-        await file.write(page, 0, page.length, tookMs.length * page.length)
+      while (performance.now() < untilMs && durationsMs.length < syncsMax) {
+        await file.write(page, 0, page.length, durationsMs.length * page.length)
         const startedMs = performance.now()
         await file.sync()
-        tookMs.push(performance.now() - startedMs)
+        durationsMs.push(performance.now() - startedMs)
       }
     } finally {
       await file.close()
@@ -84,15 +84,15 @@ export async function syncFinding(folder: string): Promise<Finding> {
     const text = `"${folder}" cannot be written: ${errorMessage(error)}`
     return { verdict: 'bad', subject, text }
   }
-  return syncVerdict(tookMs)
+  return assessSyncTimes(durationsMs)
 }
 
-export function syncVerdict(tookMs: readonly number[]): Finding {
+export function assessSyncTimes(durationsMs: readonly number[]): Finding {
   const subject = 'sync'
-  const sorted = [...tookMs].sort((one, other) => one - other)
+  const sorted = [...durationsMs].sort((a, b) => a - b)
   const median = sorted[Math.floor(sorted.length / 2)] ?? 0
   const text = `a sync takes ${median.toFixed(2)} ms (median of ${sorted.length})`
-  if (median >= believableMs) return { verdict: 'good', subject, text }
+  if (median >= plausibleMinMs) return { verdict: 'good', subject, text }
   const remedy = 'no disk is so fast: a loss of power may take what was confirmed'
   return { verdict: 'doubtful', subject, text, remedy }
 }

@@ -15,7 +15,7 @@ import {
 } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Finding } from './finding.ts'
 
-export function nodeFinding(version: string): Finding {
+export function checkNode(version: string): Finding {
   const subject = 'node'
   const text = `Node ${version}`
   if (Number.parseInt(version, 10) >= 22) return { verdict: 'good', subject, text }
@@ -23,25 +23,30 @@ export function nodeFinding(version: string): Finding {
   return { verdict: 'doubtful', subject, text, remedy }
 }
 
-export function sqliteFinding(load: () => SqliteLibrary = loadSqlite): Finding {
+export function checkSqlite(load: () => SqliteLibrary = loadSqlite): Finding {
   const subject = 'sqlite'
   let library: SqliteLibrary
   try {
     library = load()
   } catch (error) {
-    const why = errorMessage(error)
-    return { verdict: 'bad', subject, text: 'without an engine nothing can be stored', remedy: why }
+    const reason = errorMessage(error)
+    return {
+      verdict: 'bad',
+      subject,
+      text: 'without an engine nothing can be stored',
+      remedy: reason,
+    }
   }
   const text = `SQLite ${library.version} of ${library.name}`
   if (!hasWalResetBug(library.version)) {
     return { verdict: 'good', subject, text: `${text}: processes can share a file` }
   }
-  const why = `${text} can lose writes of processes that share a file, so one process gets it alone`
-  return { verdict: 'doubtful', subject, text: why, remedy: sqliteRemedy }
+  const reason = `${text} can lose writes of processes that share a file, so one process gets it alone`
+  return { verdict: 'doubtful', subject, text: reason, remedy: sqliteRemedy }
 }
 
 /** Node has already raised the soft limit as far as it can. Windows has no such limit. */
-export function openFilesFinding(): readonly Finding[] {
+export function checkOpenFiles(): readonly Finding[] {
   if (process.platform === 'win32') return []
   const limit = execFileSync('/bin/sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).trim()
   const [subject, text] = ['open files', `up to ${limit} open files and connections`]
@@ -53,18 +58,18 @@ const watchMs = 300
 const stepMaxMs = 20
 
 /** Detects jumps of the wall clock, which affect schedules but not leases. */
-export async function clockFinding(): Promise<Finding> {
-  const ahead = (): number => Date.now() - performance.now()
-  const [subject, startedMs, before] = ['clock', performance.now(), ahead()]
-  let worst = 0
+export async function checkClock(): Promise<Finding> {
+  const offsetMs = (): number => Date.now() - performance.now()
+  const [subject, startedMs, initialMs] = ['clock', performance.now(), offsetMs()]
+  let worstMs = 0
   while (performance.now() - startedMs < watchMs) {
     await delay(10)
-    const step = ahead() - before
-    if (Math.abs(step) > Math.abs(worst)) worst = step
+    const stepMs = offsetMs() - initialMs
+    if (Math.abs(stepMs) > Math.abs(worstMs)) worstMs = stepMs
   }
-  if (Math.abs(worst) <= stepMaxMs) {
+  if (Math.abs(worstMs) <= stepMaxMs) {
     return { verdict: 'good', subject, text: 'the wall clock keeps step with the monotonic clock' }
   }
-  const text = `the wall clock moved by ${Math.round(worst)} ms within ${watchMs} ms`
+  const text = `the wall clock moved by ${Math.round(worstMs)} ms within ${watchMs} ms`
   return { verdict: 'doubtful', subject, text, remedy: 'let NTP slew it, not step it' }
 }

@@ -12,10 +12,10 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { schemeOf, serverDriver } from '../store/drivers.ts'
 import type { Finding } from './finding.ts'
 
-const answerWithinMs = 60_000
+const timeoutMs = 60_000
 
 /** @throws {InvalidArgumentError} */
-export function driverOfUrl(url: string, schema: string | undefined): Promise<Driver<never>> {
+export function createDriver(url: string, schema: string | undefined): Promise<Driver<never>> {
   if (schema !== undefined && !schemeOf(url)?.startsWith('postgres')) {
     throw new InvalidArgumentError('--schema was given; expected it only with a URL of Postgres')
   }
@@ -32,7 +32,7 @@ export function driverOfUrl(url: string, schema: string | undefined): Promise<Dr
  * A server that cannot be checked is a bad finding, so that `--json` always prints a report.
  * @param url only to hide its password.
  */
-export async function serverFindings(
+export async function checkServer(
   driver: Driver<never>,
   namespace: string,
   url = '',
@@ -43,16 +43,16 @@ export async function serverFindings(
     )
   }
   const runtime = nodeRuntime()
-  let findings = [unreachable(`no answer within ${answerWithinMs / 1_000} s`)]
+  let findings = [unreachable(`no answer within ${timeoutMs / 1_000} s`)]
   const examining = driver.examine({ runtime, namespace, observer: silentObserver }).then(
-    (found) => {
-      findings = found.map(findingOf)
+    (results) => {
+      findings = results.map(toFinding)
     },
     (error: unknown) => {
-      findings = [unreachable(withoutPassword(errorMessage(error), url))]
+      findings = [unreachable(redactPassword(errorMessage(error), url))]
     },
   )
-  await settledWithin(runtime.timers, answerWithinMs, examining)
+  await settledWithin(runtime.timers, timeoutMs, examining)
   await runtime.close()
   return findings
 }
@@ -63,27 +63,27 @@ const unreachable = (reason: string): Finding => ({
   text: `the server could not be checked: ${reason}`,
 })
 
-export function findingOf(finding: ServerFinding): Finding {
+export function toFinding(finding: ServerFinding): Finding {
   const { setting: subject, found, server } = finding
-  const own = { subject, found, ...(server !== undefined && { server }) }
+  const fields = { subject, found, ...(server !== undefined && { server }) }
   const text = `${server === undefined ? '' : `${server}: `}${subject}: ${found}`
-  if (finding.severity === 'ok') return { verdict: 'good', ...own, text }
+  if (finding.severity === 'ok') return { verdict: 'good', ...fields, text }
   const verdict = finding.severity === 'error' ? 'bad' : 'doubtful'
-  return { verdict, ...own, text: `${text}; ${finding.breaks}`, remedy: finding.change }
+  return { verdict, ...fields, text: `${text}; ${finding.breaks}`, remedy: finding.change }
 }
 
 /** A server or client may quote a password without its URL, as Redis does with the arguments of an unknown command. */
-export function withoutPassword(message: string, url: string): string {
-  const written = [/:\/\/[^:@]*:(.+)@/, /[?&]password=([^&#]+)/].flatMap(
+export function redactPassword(message: string, url: string): string {
+  const passwords = [/:\/\/[^:@]*:(.+)@/, /[?&]password=([^&#]+)/].flatMap(
     (pattern) => pattern.exec(url)?.[1] ?? [],
   )
-  return [...written, ...written.map(decoded)].reduce(
+  return [...passwords, ...passwords.map(tryDecode)].reduce(
     (text, password) => text.replaceAll(password, '***'),
     redact(message),
   )
 }
 
-function decoded(text: string): string {
+function tryDecode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

@@ -4,21 +4,21 @@
  */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 
-const versionAt = 60
+const versionOffset = 60
 const logHeaderBytes = 32
 const frameHeaderBytes = 24
 
 /** @returns 0 for a file without a version, or an empty one. */
-export function userVersion(path: string): number {
-  const inFile = withFile(path, (read) => read(versionAt, 4)?.readUInt32BE(0))
+export function readUserVersion(path: string): number {
+  const inFile = withFile(path, (read) => read(versionOffset, 4)?.readUInt32BE(0))
   const log = `${path}-wal`
-  return (existsSync(log) ? withFile(log, versionInLog) : undefined) ?? inFile ?? 0
+  return (existsSync(log) ? withFile(log, readVersionFromLog) : undefined) ?? inFile ?? 0
 }
 
 /** @returns `undefined` past the end. */
 type Read = (position: number, length: number) => Buffer | undefined
 
-function versionInLog(read: Read): number | undefined {
+function readVersionFromLog(read: Read): number | undefined {
   const header = read(0, logHeaderBytes)
   if (header === undefined) return undefined
   const frameBytes = frameHeaderBytes + header.readUInt32BE(8)
@@ -30,7 +30,7 @@ function versionInLog(read: Read): number | undefined {
     // Frames from before the last reset of the log have different salts.
     if (frame === undefined || !frame.subarray(8, 16).equals(salts)) return committed
     if (frame.readUInt32BE(0) === 1) {
-      pending = read(position + frameHeaderBytes + versionAt, 4)?.readUInt32BE(0)
+      pending = read(position + frameHeaderBytes + versionOffset, 4)?.readUInt32BE(0)
     }
     if (frame.readUInt32BE(4) !== 0) committed = pending
   }

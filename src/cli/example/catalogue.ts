@@ -17,7 +17,7 @@ export interface Example {
 const unlisted = ['shop', 'frameworks']
 const suggestionsMax = 3
 
-export function examplesIn(folder: string): readonly Example[] {
+export function findExamples(folder: string): readonly Example[] {
   const files = readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     if (!entry.isDirectory()) return [entry.name]
     if (unlisted.includes(entry.name)) return []
@@ -30,19 +30,19 @@ export function examplesIn(folder: string): readonly Example[] {
       const about = /^\/\*\* (.+) \*\//.exec(readFileSync(join(folder, file), 'utf8'))?.[1]
       return about === undefined ? [] : [{ name: file.replace(/(\/main)?\.mjs$/, ''), file, about }]
     })
-    .sort((one, other) => (one.name < other.name ? -1 : 1))
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 /** First the names that contain the text, then the descriptions that do, then the names with the fewest typing errors. */
-export function nearestNames(given: string, examples: readonly Example[]): readonly string[] {
-  const text = given.slice(0, 40).toLowerCase()
+export function suggestNames(input: string, examples: readonly Example[]): readonly string[] {
+  const text = input.slice(0, 40).toLowerCase()
   const rank = ({ name, about }: Example): number => {
     if (name.startsWith(text) || text.startsWith(name)) return -3
     if (name.includes(text)) return -2
     return about.toLowerCase().includes(text) ? -1 : editDistance(text, name)
   }
   return examples
-    .toSorted((one, other) => rank(one) - rank(other))
+    .toSorted((a, b) => rank(a) - rank(b))
     .slice(0, suggestionsMax)
     .map(({ name }) => name)
 }

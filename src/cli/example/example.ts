@@ -12,13 +12,13 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import { requirePackageFile } from '../../runtime/nodejs/package-files/location.ts'
 import { stopRequested } from '../stop-request.ts'
-import { examplesIn, nearestNames } from './catalogue.ts'
+import { findExamples, suggestNames } from './catalogue.ts'
 
 const examplesFolder = (): string => requirePackageFile('../examples', 'holdfast example')
 
 export function listExamples(): number {
   const folder = examplesFolder()
-  const examples = examplesIn(folder)
+  const examples = findExamples(folder)
   const width = Math.max(...examples.map(({ name }) => name.length))
   const lines = examples.map(({ name, about }) => `${name.padEnd(width)}  ${about}\n`)
   process.stdout.write(
@@ -30,11 +30,11 @@ export function listExamples(): number {
 /** @returns the exit code of the example. @throws {InvalidArgumentError} there is no such example. */
 export async function runExample(name: string, args: readonly string[]): Promise<number> {
   const folder = examplesFolder()
-  const examples = examplesIn(folder)
-  const example = examples.find((one) => one.name === name || one.file === name)
+  const examples = findExamples(folder)
+  const example = examples.find((entry) => entry.name === name || entry.file === name)
   if (example === undefined) {
     throw new InvalidArgumentError(
-      `there is no example ${shownValue(name)}; the nearest are ${nearestNames(name, examples).join(', ')}; "holdfast example" lists all`,
+      `there is no example ${shownValue(name)}; the nearest are ${suggestNames(name, examples).join(', ')}; "holdfast example" lists all`,
     )
   }
   const source = join(folder, example.file)

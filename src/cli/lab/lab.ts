@@ -38,11 +38,11 @@ export async function serveLab(listen: string, fragment: string): Promise<void> 
       { cause },
     )
   })
-  const ended = stopRequested()
+  const stopping = stopRequested()
   process.stdout.write(
     `The Lab is at http://${host}:${(server.address() as AddressInfo).port}/${fragment}\n`,
   )
-  await ended
+  await stopping
   server.close()
   server.closeAllConnections()
 }

@@ -6,7 +6,7 @@ import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { LogFilter } from '../../log-collector/line-search.ts'
 import { type LogsOptions, logs } from '../../log-collector/logs.ts'
-import { type EngineChoice, nodeOf, withNode } from '../engine-choice.ts'
+import { createNode, type EngineChoice, withNode } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
 export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 'otlp'> {
@@ -21,7 +21,7 @@ export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 
 }
 
 /** `name=value,name=value`, with percent-encoded values, as OpenTelemetry's exporters read it. */
-function otlpHeaders(): Record<string, string> {
+function readOtlpHeaders(): Record<string, string> {
   const pairs = (process.env.OTEL_EXPORTER_OTLP_HEADERS ?? '').matchAll(/([^,=\s]+)\s*=([^,]*)/g)
   return Object.fromEntries(
     [...pairs].map(([, name, value = '']) => [name, decodeURIComponent(value.trim())]),
@@ -34,16 +34,16 @@ export async function collectLogs(request: LogsRequest): Promise<number> {
   if (request.find ?? request.level ?? request.trace) {
     throw new InvalidArgumentError('a PATTERN and a search were given; expected one of them')
   }
-  const node = await nodeOf(request)
-  const ended = stopRequested()
+  const node = await createNode(request)
+  const stopping = stopRequested()
   try {
-    const otlp = url === undefined ? undefined : { url, protocol, headers: otlpHeaders() }
-    const collected = logs(node, name, { files, retainMs, machine, timeZone, otlp })
+    const otlp = url === undefined ? undefined : { url, protocol, headers: readOtlpHeaders() }
+    const collector = logs(node, name, { files, retainMs, machine, timeZone, otlp })
     await node.start()
     process.stdout.write(`collecting ${files.join(' ')}\n`)
-    if (!request.once) return await ended.then(() => 0)
-    const flushed = collected.flush({ timeoutMs: 86_400_000, final: true })
-    return await Promise.race([flushed.then(() => 0), ended.then(() => 1)])
+    if (!request.once) return await stopping.then(() => 0)
+    const flushed = collector.flush({ timeoutMs: 86_400_000, final: true })
+    return await Promise.race([flushed.then(() => 0), stopping.then(() => 1)])
   } finally {
     await node.stop()
   }
@@ -56,8 +56,8 @@ export function printLogs(request: LogsRequest): Promise<number> {
     throw new InvalidArgumentError('PATTERN is missing; expected the files to collect')
   }
   return withNode(request, async (node) => {
-    const found = logs(node, name, { files: [], retainMs }).find(find, { level, trace, limit })
-    for await (const line of found) {
+    const lines = logs(node, name, { files: [], retainMs }).find(find, { level, trace, limit })
+    for await (const line of lines) {
       const text = json
         ? JSON.stringify(line)
         : `${line.at.toISOString()} ${line.level.padEnd(5)} ${line.process} ${line.text}`

@@ -15,27 +15,27 @@ export interface ProcessLogs {
 }
 
 /** This cannot clash with an instance name, which always ends in a number. */
-const ownName = 'supervisor'
+const supervisorName = 'supervisor'
 /** A file is rotated at this size, and one rotated file is kept. */
 const fileBytesMax = 16_000_000
 const retainMs = 7 * 86_400_000
 const levelOfState: Readonly<Record<string, string>> = { resting: 'warn', quarantined: 'error' }
 
-async function collecting(name: string, folder: string) {
+async function openCollector(name: string, folder: string) {
   const { holdfast } = await import('../../node/index.ts')
   const { sqlite } = await import('../../drivers/sqlite/index.ts')
   const { logs } = await import('../../log-collector/logs.ts')
-  const node = holdfast({ namespace: ownName, otherwise: sqlite(`${folder}/index.db`) })
-  const options = { files: [`${folder}/*.log`], retainMs, machine: ownName }
+  const node = holdfast({ namespace: supervisorName, otherwise: sqlite(`${folder}/index.db`) })
+  const options = { files: [`${folder}/*.log`], retainMs, machine: supervisorName }
   return { node, collected: logs(node, name, options) }
 }
 
-export function processLogs(planName: string, dataFolder: string): ProcessLogs {
+export function createProcessLogs(planName: string, dataFolder: string): ProcessLogs {
   const name = planName.slice(0, 50)
   const folder = `${dataFolder}/logs`
   mkdirSync(folder, { recursive: true })
   const states = new Map<string, string>()
-  let opened: ReturnType<typeof collecting> | undefined
+  let opened: ReturnType<typeof openCollector> | undefined
   let isFailing = false
 
   function write(instance: string, line: string): void {
@@ -68,11 +68,11 @@ export function processLogs(planName: string, dataFolder: string): ProcessLogs {
       ...supervisor,
       snapshots: async (timeoutMs) => ({
         ...(await supervisor.snapshots(timeoutMs)),
-        [ownName]: { commands: { [`logs/${name}/find`]: 'act' } },
+        [supervisorName]: { commands: { [`logs/${name}/find`]: 'act' } },
       }),
       async ask(instance, request) {
-        if (instance !== ownName) return supervisor.ask(instance, request)
-        opened ??= collecting(name, folder)
+        if (instance !== supervisorName) return supervisor.ask(instance, request)
+        opened ??= openCollector(name, folder)
         const { node, collected } = await opened
         await node.start()
         // After a timeout, the response reports how much is not yet indexed.

@@ -11,7 +11,7 @@ import {
   pendingMigrations,
 } from '../../migrations/index.ts'
 import { standardErrorEvents } from '../../runtime/nodejs/index.ts'
-import { engineOf } from '../engine-choice.ts'
+import { loadEngines } from '../engine-choice.ts'
 import { type OpenStore, openStore } from './open-store.ts'
 
 export interface MigrateRequest {
@@ -31,28 +31,28 @@ export async function runMigrate(
   const { print, check } = request
   if (print && check)
     throw new InvalidArgumentError('--print and --check were given; expected one of them')
-  const named = engines.find((name) => name === request.store)
-  if (named !== undefined && print) return written(await migrationSql(named, options), 0)
-  const { driver, isOldFile, close } = await storeOf(request, options.schema)
+  const engineName = engines.find((name) => name === request.store)
+  if (engineName !== undefined && print) return finish(await migrationSql(engineName, options), 0)
+  const { driver, isOldFile, close } = await resolveStore(request, options.schema)
   try {
     if (isOldFile) {
       const remedy = 'run the command without --check and --print'
-      return written(`-- pending: the upgrade of this file from release 0.1; ${remedy}\n`, 1)
+      return finish(`-- pending: the upgrade of this file from release 0.1; ${remedy}\n`, 1)
     }
-    if (print) return written((await migrationSql(driver, options)) || '-- up to date\n', 0)
+    if (print) return finish((await migrationSql(driver, options)) || '-- up to date\n', 0)
     if (check) {
       const pending = await pendingMigrations(driver, options)
-      return written(lines('pending', pending), pending.length === 0 ? 0 : 1)
+      return finish(formatNames('pending', pending), pending.length === 0 ? 0 : 1)
     }
     const applied = await migrate(driver, { ...options, observe: [standardErrorEvents()] })
     const granted = options.grant === undefined ? '' : `granted privileges to ${options.grant}\n`
-    return written(lines('applied', applied) + granted, 0)
+    return finish(formatNames('applied', applied) + granted, 0)
   } finally {
     close?.()
   }
 }
 
-async function storeOf(
+async function resolveStore(
   { store, engine, print, check }: MigrateRequest,
   schema: string | undefined,
 ): Promise<OpenStore> {
@@ -66,16 +66,16 @@ async function storeOf(
   if (store !== undefined) {
     throw new InvalidArgumentError('STORE and --engine were given; expected one of them')
   }
-  const { otherwise } = await engineOf({ file: undefined, engine })
+  const { otherwise } = await loadEngines({ file: undefined, engine })
   // The module's own client would keep the process alive.
   const exit = () => process.stdout.write('', () => process.exit())
   return { driver: otherwise as OpenStore['driver'], close: () => void setImmediate(exit) }
 }
 
-const lines = (verb: string, names: readonly string[]): string =>
+const formatNames = (verb: string, names: readonly string[]): string =>
   names.map((name) => `${verb} ${name}\n`).join('') || 'up to date\n'
 
-function written(text: string, exitCode: number): number {
+function finish(text: string, exitCode: number): number {
   process.stdout.write(text)
   return exitCode
 }

@@ -41,10 +41,10 @@ async function openSqlite(path: string, isReadOnly: boolean): Promise<OpenStore>
   }
   const database = loadSqlite().open(path)
   database.exec('PRAGMA busy_timeout = 1000')
-  const has = (table: string): boolean =>
+  const hasTable = (table: string): boolean =>
     database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?1').run([table]).rows.length > 0
-  const isOwn = has('holdfast_lease')
-  if (isOwn && !isReadOnly) {
+  const isHoldfastFile = hasTable('holdfast_lease')
+  if (isHoldfastFile && !isReadOnly) {
     database.close()
     return { driver: sqlite(path) }
   }
@@ -55,6 +55,6 @@ async function openSqlite(path: string, isReadOnly: boolean): Promise<OpenStore>
       run: (...values) => database.prepare(text).run(values),
     }),
   }
-  const isOldFile = isOwn && !has('holdfast_format')
+  const isOldFile = isHoldfastFile && !hasTable('holdfast_format')
   return { driver: sqlite(connection), isOldFile, close: () => database.close() }
 }

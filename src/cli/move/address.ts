@@ -8,12 +8,12 @@ import type { StoreAddress } from '../../move/store.ts'
 import { schemeOf, serverDriver } from '../store/drivers.ts'
 import { storeForms } from '../store/store-options.ts'
 
-export async function addressOf(
+export async function resolveAddress(
   option: 'from' | 'to',
-  given: string,
+  input: string,
   schema: string | undefined,
 ): Promise<StoreAddress> {
-  const store = given.trim()
+  const store = input.trim()
   if (schema !== undefined && !schemeOf(store)?.startsWith('postgres')) {
     throw new InvalidArgumentError(
       `--${option}-schema was given, and --${option} is not on Postgres`,
@@ -21,7 +21,7 @@ export async function addressOf(
   }
   // The driver refuses a URL in which the login could be taken for the host or the path.
   const driver = await serverDriver(store, { schema })
-  if (driver !== undefined) return { driver, place: placeOf(store, schema) }
+  if (driver !== undefined) return { driver, place: describeUrl(store, schema) }
 
   const path = store.replace(/^(sqlite|file):(\/\/)?/, '')
   const looksLikeFile = path !== store || /\.(db|sqlite3?)$/.test(path)
@@ -33,10 +33,10 @@ export async function addressOf(
       `--${option} is neither a known URL nor a file; expected ${storeForms}, whose name ends in .db or follows "sqlite:"`,
     )
   }
-  const needed = resolve(option === 'from' ? path : dirname(path))
-  if (!existsSync(needed)) {
+  const requiredPath = resolve(option === 'from' ? path : dirname(path))
+  if (!existsSync(requiredPath)) {
     throw new InvalidArgumentError(
-      `the ${option === 'from' ? 'file' : 'folder'} ${needed} of --${option} does not exist`,
+      `the ${option === 'from' ? 'file' : 'folder'} ${requiredPath} of --${option} does not exist`,
     )
   }
   const { sqlite } = await import('../../drivers/sqlite/index.ts')
@@ -44,12 +44,12 @@ export async function addressOf(
 }
 
 /** Omits the credentials and the query parameters, which can also contain a password. */
-function placeOf(url: string, schema: string | undefined): string {
+function describeUrl(url: string, schema: string | undefined): string {
   const [, scheme, authority = '', path, query] =
     /^(\w+):\/\/([^/?]*)([^?]*)\??(.*)$/s.exec(url) ?? []
   const keyPrefix = new URLSearchParams(query).get('keyPrefix')
-  const within = schema === undefined ? keyPrefix && `key prefix ${keyPrefix}` : `schema ${schema}`
+  const scope = schema === undefined ? keyPrefix && `key prefix ${keyPrefix}` : `schema ${schema}`
   const hosts = authority.slice(authority.lastIndexOf('@') + 1)
   // A list of hosts may repeat the scheme and the login.
-  return `${scheme}://${hosts}${path?.includes('@') ? '' : path}${within ? `, ${within}` : ''}`
+  return `${scheme}://${hosts}${path?.includes('@') ? '' : path}${scope ? `, ${scope}` : ''}`
 }

@@ -6,10 +6,10 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { moveNamespace, unlockSource } from '../../move/move.ts'
 import type { MovablePort } from '../../ports/transfer/move-mark.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { progress } from '../progress.ts'
+import { withProgress } from '../progress.ts'
 import { defaultFile } from '../store/sqlite-store.ts'
-import { addressOf } from './address.ts'
-import { reportText } from './report.ts'
+import { resolveAddress } from './address.ts'
+import { formatReport } from './report.ts'
 
 export interface MoveValues
   extends Readonly<Record<'from' | 'to' | 'from-schema' | 'to-schema', string | undefined>> {
@@ -32,7 +32,7 @@ export async function runMove(values: MoveValues): Promise<number> {
     throw new InvalidArgumentError('there is no target; expected --to STORE, or HOLDFAST_MOVE_TO')
   }
   const source = values.from ?? (HOLDFAST_MOVE_FROM || defaultFile(namespace))
-  const from = await addressOf('from', source, values['from-schema'])
+  const from = await resolveAddress('from', source, values['from-schema'])
   const runtime = nodeRuntime()
   if (unlock || target === undefined) {
     const [first, ...more] = await unlockSource({ runtime, namespace, from, ports })
@@ -45,7 +45,7 @@ export async function runMove(values: MoveValues): Promise<number> {
     process.stdout.write(`${text}\n`)
     return 0
   }
-  const to = await addressOf('to', target, values['to-schema'])
+  const to = await resolveAddress('to', target, values['to-schema'])
   const startMs = runtime.clock.monotonicMs()
   let step = 'connecting'
   const onStep = (text: string): void => {
@@ -57,14 +57,14 @@ export async function runMove(values: MoveValues): Promise<number> {
     )
     process.exit(130)
   })
-  const report = await progress(
+  const report = await withProgress(
     'moving',
     () => moveNamespace({ runtime, namespace, from, to, ports, replace, progress: onStep }),
     () => step,
   )
   const seconds = (runtime.clock.monotonicMs() - startMs) / 1_000
   process.stdout.write(
-    `${reportText(report, { namespace, from: from.place, to: to.place, schema: values['to-schema'], seconds })}\n`,
+    `${formatReport(report, { namespace, from: from.place, to: to.place, schema: values['to-schema'], seconds })}\n`,
   )
   return 0
 }

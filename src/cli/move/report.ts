@@ -4,9 +4,9 @@
 import type { MoveReport } from '../../move/move.ts'
 import { type Leftover, leftoversCountedMax } from '../../ports/transfer/transfer.ts'
 
-const nameWords = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space' }
+const nameLabels = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space' }
 /** The types of items that a user would count. The others are settings and bookkeeping. */
-const itemWords: Readonly<Record<string, readonly [one: string, many: string]>> = {
+const itemLabels: Readonly<Record<string, readonly [one: string, many: string]>> = {
   'jobs job': ['job or run', 'jobs and runs'],
   'queues message': ['message or dead letter', 'messages and dead letters'],
   'logs entry': ['entry', 'entries'],
@@ -16,17 +16,17 @@ const itemWords: Readonly<Record<string, readonly [one: string, many: string]>> 
 /** A smaller skew could be just the delay between reading the two clocks. */
 const skewMsMax = 2_000
 
-const counted = (count: number, one: string, many = `${one}s`): string =>
-  `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
+const formatCount = (count: number, singular: string, plural = `${singular}s`): string =>
+  `${count.toLocaleString('en-US')} ${count === 1 ? singular : plural}`
 
-function leftoverLine({ what, count, consequence }: Leftover): string {
+function formatLeftover({ what, count, consequence }: Leftover): string {
   const number = `${count.toLocaleString('en-US')}${count >= leftoversCountedMax ? ' or more' : ''}`
   return `  ${what}: ${number}${consequence ? `; ${consequence}` : ''}`
 }
 
-export function reportText(
+export function formatReport(
   { ports, summaries, replaced, leftovers, missingPorts, unsupported, skewMs }: MoveReport,
-  about: {
+  context: {
     readonly namespace: string
     readonly from: string
     readonly to: string
@@ -34,7 +34,7 @@ export function reportText(
     readonly seconds: number
   },
 ): string {
-  const { namespace, from, to, schema, seconds } = about
+  const { namespace, from, to, schema, seconds } = context
   const lines = [
     summaries === undefined
       ? `"${namespace}" was already moved from ${from} to ${to}.`
@@ -42,13 +42,13 @@ export function reportText(
   ]
   for (const { kind, names, counts } of summaries ?? []) {
     const items = Object.entries(counts).flatMap(([type, count]) => {
-      const words = itemWords[`${kind} ${type}`]
-      return words ? [counted(count, ...words)] : []
+      const labels = itemLabels[`${kind} ${type}`]
+      return labels ? [formatCount(count, ...labels)] : []
     })
-    lines.push(`  ${kind.padEnd(8)} ${[counted(names, nameWords[kind]), ...items].join(', ')}`)
+    lines.push(`  ${kind.padEnd(8)} ${[formatCount(names, nameLabels[kind]), ...items].join(', ')}`)
   }
   if (replaced.length > 0) lines.push(`Deleted from the target first: ${replaced.join(', ')}.`)
-  if (leftovers.length > 0) lines.push('Left in the source:', ...leftovers.map(leftoverLine))
+  if (leftovers.length > 0) lines.push('Left in the source:', ...leftovers.map(formatLeftover))
   if (missingPorts.length > 0) {
     lines.push(
       `The target does not offer ${missingPorts.join(', ')}. If you use one of these ports, name another engine for it.`,

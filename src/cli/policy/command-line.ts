@@ -27,9 +27,9 @@ export const policy: Command = command({
     if (!existsSync(file)) {
       throw new InvalidArgumentError(`MODULE is ${shownValue(file)}; expected a file that exists`)
     }
-    const { networkPolicies } = await import('./network-policies.ts')
+    const { renderNetworkPolicies } = await import('./network-policies.ts')
     const options = { port, label, tokensFrom: carriers?.split(',') }
-    process.stdout.write(networkPolicies(await import(pathToFileURL(file).href), options))
+    process.stdout.write(renderNetworkPolicies(await import(pathToFileURL(file).href), options))
     return 0
   },
 })

@@ -24,7 +24,7 @@ export interface PolicyOptions {
 }
 
 /** @returns YAML. @throws {InvalidArgumentError} */
-export function networkPolicies(
+export function renderNetworkPolicies(
   { allow, pods = {} }: AccessModule,
   options: PolicyOptions,
 ): string {
@@ -48,18 +48,22 @@ export function networkPolicies(
     throw new InvalidArgumentError(`${shownValue(entry)} names no pod; expected --tokens-from`)
   }
   const sources = new Map<string, readonly string[]>()
-  for (const [service, own] of Object.entries(allow)) {
-    const lists = parseAllowList(`allow of "${service}"`, own, Object.keys(own ?? {}))
+  for (const [service, allowList] of Object.entries(allow)) {
+    const lists = parseAllowList(`allow of "${service}"`, allowList, Object.keys(allowList ?? {}))
     const callers = [...lists.values()].flatMap((entries) => [...entries]).flatMap(sourcesOf)
     const pod = podOf(service)
     sources.set(pod, [...(sources.get(pod) ?? []), ...callers.map(podOf)])
   }
   return [...sources]
-    .map(([pod, from]) => policyOf(pod, [...new Set(from)].sort(), options))
+    .map(([pod, from]) => renderPolicy(pod, [...new Set(from)].sort(), options))
     .join('---\n')
 }
 
-function policyOf(pod: string, from: readonly string[], { label, port }: PolicyOptions): string {
+function renderPolicy(
+  pod: string,
+  from: readonly string[],
+  { label, port }: PolicyOptions,
+): string {
   const selector = (name: string) => `podSelector: { matchLabels: { "${label}": "${name}" } }`
   const rule = `
     - ports: [{ protocol: TCP, port: ${port} }]

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { networkPolicies } from './network-policies.ts'
+import { renderNetworkPolicies } from './network-policies.ts'
 
 it('SC-3: a pod accepts the callers of its services, and nobody if there are none', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-policy-'))
@@ -50,11 +50,11 @@ it.each([
   ['token:ada', 'expected --tokens-from'],
 ])('refuses the caller %j', (caller, message) => {
   const allow = { stock: { reserve: [caller] } }
-  expect(() => networkPolicies({ allow }, { port: 7_000, label: 'app' })).toThrow(message)
+  expect(() => renderNetworkPolicies({ allow }, { port: 7_000, label: 'app' })).toThrow(message)
 })
 
 it('a label value that is no DNS name selects its pods, under a substitute name', () => {
-  const yaml = networkPolicies(
+  const yaml = renderNetworkPolicies(
     { allow: { orderService: { get: ['web_1'] } } },
     { port: 1, label: 'app' },
   )
@@ -63,5 +63,5 @@ it('a label value that is no DNS name selects its pods, under a substitute name'
 
 it.each(['a..b/app', '-a/app', '/app', 'a/b/c'])('refuses the label key %j', (label) => {
   const allow = { stock: { reserve: [] } }
-  expect(() => networkPolicies({ allow }, { port: 1, label })).toThrow('expected a label key')
+  expect(() => renderNetworkPolicies({ allow }, { port: 1, label })).toThrow('expected a label key')
 })

@@ -7,8 +7,8 @@ import { type Command, command } from '../command-line/command.ts'
 import { flag, optional } from '../command-line/option.ts'
 import { listOf, text } from '../command-line/value-kinds.ts'
 import { storeForms, storeOptions } from '../store/store-options.ts'
-import { place } from '../transactions/command-line.ts'
-import { reportText } from './report.ts'
+import { nodeOptions } from '../transactions/command-line.ts'
+import { formatReport } from './report.ts'
 
 export const reencrypt: Command = command({
   name: 'reencrypt',
@@ -18,7 +18,7 @@ export const reencrypt: Command = command({
     'Without --store, --file and --engine it takes HOLDFAST_STORE, or else the file in .holdfast. ' +
     'The module of --engine may also export "records", "queues", "logs", "jobs" and "database", and a list "databases".',
   options: {
-    ...place,
+    ...nodeOptions,
     store: optional(text('URL'), storeForms),
     schema: storeOptions.schema,
     queues: storeOptions.queues,
@@ -35,14 +35,15 @@ export const reencrypt: Command = command({
     if (!process.env.HOLDFAST_SECRETS) {
       throw new InvalidArgumentError('HOLDFAST_SECRETS is not set; expected NEW,OLD')
     }
-    const { engineModule } = await import('../engine-choice.ts')
+    const { importEngineModule } = await import('../engine-choice.ts')
     const { withRotatedNode } = await import('./rotated-node.ts')
     const { reencrypt: run } = await import('../../node/index.ts')
     const { check, ignore, json, engine } = values
     return withRotatedNode(values, async (node) => {
-      const databases = engine === undefined ? undefined : (await engineModule(engine)).databases
+      const databases =
+        engine === undefined ? undefined : (await importEngineModule(engine)).databases
       const report = await run(node, { check, ignore, databases })
-      process.stdout.write(`${json ? JSON.stringify(report) : reportText(report, check)}\n`)
+      process.stdout.write(`${json ? JSON.stringify(report) : formatReport(report, check)}\n`)
       return check && report.oldSecrets !== 'unused' ? 1 : 0
     })
   },

@@ -10,7 +10,7 @@ const verdicts = {
     'No stored value needs an older secret. Backups from before the rotation still do.\nKeep the first secret of HOLDFAST_SECRETS: it was taken as the newest.',
 }
 
-export function reportText(
+export function formatReport(
   { oldSecrets, secrets, kinds, unchecked }: RotationReport,
   isCheck: boolean,
 ): string {

@@ -16,7 +16,7 @@ import type { LedgerRequest, SimulateRequest } from './request.ts'
 const commitName = {
   placeholder: 'ID',
   expected: '4 to 100 letters and digits',
-  parse: (given: string) => (/^[0-9a-zA-Z._/-]{4,100}$/.test(given) ? given : undefined),
+  parse: (input: string) => (/^[0-9a-zA-Z._/-]{4,100}$/.test(input) ? input : undefined),
 }
 const faultNames = listOf(
   oneOf<FaultKind | 'all' | 'none'>(['all', 'none', ...faultKinds, ...optionalFaultKinds], 'KIND'),
@@ -65,34 +65,34 @@ export const simulate: Command = command({
   options,
   async run(values, targets) {
     const [target] = targets
-    const { listScenarios, simulateCommand } = await import('./simulate.ts')
+    const { listScenarios, runSimulate } = await import('./simulate.ts')
     if (target === undefined) return listScenarios()
-    return simulateCommand(requestOf(values, target, targets), values.json)
+    return runSimulate(toRequest(values, target, targets), values.json)
   },
 })
 
-function requestOf(values: Values, target: string, targets: readonly string[]): SimulateRequest {
+function toRequest(values: Values, target: string, targets: readonly string[]): SimulateRequest {
   const { seed, seeds, minutes, plan, twice, html } = values
-  const ledger = ledgerRequest(values, targets)
+  const ledger = toLedgerRequest(values, targets)
   if (targets.length > 1 && ledger === undefined) {
     throw new InvalidArgumentError(
       `${targets.length} scenarios were named; expected one (several go with --ledger)`,
     )
   }
-  const isOpen = minutes !== undefined || ledger !== undefined
+  const isUnbounded = minutes !== undefined || ledger !== undefined
   const isOneSeed = plan !== undefined || (seed !== undefined && minutes === undefined)
   return {
     ...{ target, minutes, twice, html, ledger },
     firstSeed: seed ?? 1,
-    seeds: seeds ?? (isOpen ? Number.POSITIVE_INFINITY : isOneSeed ? 1 : 100),
+    seeds: seeds ?? (isUnbounded ? Number.POSITIVE_INFINITY : isOneSeed ? 1 : 100),
     workers: values.workers ?? Math.min(availableParallelism(), 16),
-    faults: values.faults === undefined ? undefined : kindsOf(values.faults),
-    plan: plan === undefined ? undefined : fixtureIn(plan),
+    faults: values.faults === undefined ? undefined : toFaultKinds(values.faults),
+    plan: plan === undefined ? undefined : readFixture(plan),
     seedSecondsMax: values['seed-seconds'],
   }
 }
 
-function ledgerRequest(values: Values, targets: readonly string[]): LedgerRequest | undefined {
+function toLedgerRequest(values: Values, targets: readonly string[]): LedgerRequest | undefined {
   const { ledger: file, until, 'from-commit': commit, 'new-section': newSection } = values
   if (file === undefined) {
     if (until === undefined && commit === undefined && !newSection) return undefined
@@ -106,7 +106,7 @@ function ledgerRequest(values: Values, targets: readonly string[]): LedgerReques
   throw new InvalidArgumentError('--until is missing; --ledger expects how many seeds shall count')
 }
 
-function kindsOf(names: readonly (FaultKind | 'all' | 'none')[]): SimulateOptions['faults'] {
+function toFaultKinds(names: readonly (FaultKind | 'all' | 'none')[]): SimulateOptions['faults'] {
   const [first] = names
   if (names.length === 1 && (first === 'all' || first === 'none')) return first
   return names.map((name) => {
@@ -115,7 +115,7 @@ function kindsOf(names: readonly (FaultKind | 'all' | 'none')[]): SimulateOption
   })
 }
 
-function fixtureIn(path: string): Fixture {
+function readFixture(path: string): Fixture {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as Fixture
   } catch (cause) {

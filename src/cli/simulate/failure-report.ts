@@ -13,11 +13,11 @@ export interface ExplainedFailure {
 /** Shrinks the failure, renders its timeline and adds the command that replays it. */
 export async function explainFailure(
   request: SimulateRequest,
-  found: SeedFailure,
+  failure: SeedFailure,
 ): Promise<ExplainedFailure> {
-  const again = await explainSeed(request, found.seed)
-  const { seed, name, message, atMs, fixture, text, html } = again?.failure ?? found
-  const replay = replayLine(request, seed)
+  const rerun = await explainSeed(request, failure.seed)
+  const { seed, name, message, atMs, fixture, text, html } = rerun?.failure ?? failure
+  const replay = replayCommand(request, seed)
   const lines = [
     `FAILED  seed ${seed} at ${atMs} ms: ${name}: ${message}`,
     '',
@@ -42,17 +42,17 @@ export async function explainFailure(
 export function reportHung(request: SimulateRequest, seed: number): void {
   process.stdout.write(
     `seed ${seed} did not come back within ${request.seedSecondsMax} s: an endless loop?\n` +
-      `replay: ${replayLine(request, seed)}\n`,
+      `replay: ${replayCommand(request, seed)}\n`,
   )
 }
 
-export function replayLine({ target, faults }: SimulateRequest, seed: number): string {
+export function replayCommand({ target, faults }: SimulateRequest, seed: number): string {
   const kinds = typeof faults === 'string' ? faults : faults?.join(',')
   return `holdfast simulate ${target} --seed ${seed}${kinds === undefined ? '' : ` --faults ${kinds}`}`
 }
 
 /** Updates one line on a terminal, and otherwise prints a line every five seconds. */
-export function progressLine(line: () => string): { stop(): void } {
+export function startProgress(line: () => string): { stop(): void } {
   const { stderr } = process
   const show = (): void => void stderr.write(stderr.isTTY ? `\r\x1b[K${line()}` : `${line()}\n`)
   const timer = setInterval(show, stderr.isTTY ? 200 : 5_000)

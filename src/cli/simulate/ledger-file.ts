@@ -18,7 +18,7 @@ export interface Section {
 }
 
 /** The results of a scenario's seeds with the indexes `first` to `first + seeds - 1`. */
-export interface Stretch extends Readonly<Sums> {
+export interface SeedRange extends Readonly<Sums> {
   readonly format: 1
   readonly scenario: string
   readonly commit: string
@@ -30,49 +30,49 @@ export interface Stretch extends Readonly<Sums> {
   readonly failure?: { readonly seed: number; readonly name: string; readonly message: string }
 }
 
-export interface ScenarioBook {
+export interface ScenarioTotals {
   readonly sums: Readonly<Sums>
   /** The next seed's index. */
   readonly next: number
   readonly elapsedMs: number
   readonly file: string | undefined
-  readonly failure: Stretch['failure']
+  readonly failure: SeedRange['failure']
 }
 
 export interface Ledger {
   /** Returns the latest section, if there is one. */
   section(): Section['section'] | undefined
   /** Returns a scenario's totals in the latest section. */
-  book(scenario: string): ScenarioBook
+  totals(scenario: string): ScenarioTotals
   begin(section: Section['section']): void
-  add(stretch: Stretch): void
+  add(range: SeedRange): void
 }
 
 /** @throws {InvalidArgumentError} the file is not a ledger; the message names the line. */
-export function ledgerIn(path: string): Ledger {
+export function openLedger(path: string): Ledger {
   let section: Section['section'] | undefined
-  let books = new Map<string, ScenarioBook>()
+  let byScenario = new Map<string, ScenarioTotals>()
 
-  function take(line: Section | Stretch): void {
+  function apply(line: Section | SeedRange): void {
     if ('section' in line) {
       section = line.section
-      books = new Map()
-    } else books.set(line.scenario, after(books.get(line.scenario), line))
+      byScenario = new Map()
+    } else byScenario.set(line.scenario, addRange(byScenario.get(line.scenario), line))
   }
-  function write(line: Section | Stretch): void {
+  function write(line: Section | SeedRange): void {
     appendFileSync(path, `${JSON.stringify(line)}\n`)
-    take(line)
+    apply(line)
   }
-  for (const line of linesOf(path)) take(line)
+  for (const line of readLines(path)) apply(line)
   return {
     section: () => section,
-    book: (scenario) => books.get(scenario) ?? emptyBook,
-    begin: (begun) => write({ format: 1, section: begun }),
+    totals: (scenario) => byScenario.get(scenario) ?? emptyTotals,
+    begin: (header) => write({ format: 1, section: header }),
     add: write,
   }
 }
 
-const emptyBook: ScenarioBook = {
+const emptyTotals: ScenarioTotals = {
   sums: emptySums(),
   next: 0,
   elapsedMs: 0,
@@ -80,37 +80,37 @@ const emptyBook: ScenarioBook = {
   failure: undefined,
 }
 
-function after(book: ScenarioBook = emptyBook, stretch: Stretch): ScenarioBook {
-  if (stretch.first !== book.next) {
-    const { scenario, first } = stretch
+function addRange(totals: ScenarioTotals = emptyTotals, range: SeedRange): ScenarioTotals {
+  if (range.first !== totals.next) {
+    const { scenario, first } = range
     throw new InvalidArgumentError(
-      `${scenario}: ${first} follows ${book.next}: a stretch is missing`,
+      `${scenario}: ${first} follows ${totals.next}: a stretch is missing`,
     )
   }
   const sums = emptySums()
-  addSums(sums, book.sums)
-  addSums(sums, stretch)
+  addSums(sums, totals.sums)
+  addSums(sums, range)
   return {
     sums,
-    next: stretch.first + stretch.seeds,
-    elapsedMs: book.elapsedMs + stretch.elapsedMs,
-    file: stretch.file,
-    failure: book.failure ?? stretch.failure,
+    next: range.first + range.seeds,
+    elapsedMs: totals.elapsedMs + range.elapsedMs,
+    file: range.file,
+    failure: totals.failure ?? range.failure,
   }
 }
 
-function linesOf(path: string): (Section | Stretch)[] {
+function readLines(path: string): (Section | SeedRange)[] {
   if (!existsSync(path)) return []
   const text = readFileSync(path, 'utf8')
-  const whole = text.slice(0, text.lastIndexOf('\n') + 1)
-  if (whole.length < text.length) truncateSync(path, Buffer.byteLength(whole))
-  return whole
+  const complete = text.slice(0, text.lastIndexOf('\n') + 1)
+  if (complete.length < text.length) truncateSync(path, Buffer.byteLength(complete))
+  return complete
     .split('\n')
     .slice(0, -1)
-    .map((line, index) => parsed(line, `${path}:${index + 1}`))
+    .map((line, index) => parseLine(line, `${path}:${index + 1}`))
 }
 
-function parsed(text: string, where: string): Section | Stretch {
+function parseLine(text: string, location: string): Section | SeedRange {
   try {
     const line = JSON.parse(text)
     if (line.format === 1 && (line.section !== undefined || line.scenario !== undefined))
@@ -118,5 +118,5 @@ function parsed(text: string, where: string): Section | Stretch {
   } catch {
     // The error below covers this case.
   }
-  throw new InvalidArgumentError(`${where}: not a line of a ledger of format 1`)
+  throw new InvalidArgumentError(`${location}: not a line of a ledger of format 1`)
 }

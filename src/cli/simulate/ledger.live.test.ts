@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeEach, describe, expect, it } from 'vitest'
-import { seedOf } from './ledger.ts'
+import { deriveSeed } from './ledger.ts'
 
 const command = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'ledger-'))
@@ -82,7 +82,7 @@ describe('holdfast simulate --ledger', () => {
     expect(last).toMatchObject({ scenario: 'planted.mjs', failure: { seed: Number(seed) } })
     // The first in order, whatever the threads did.
     const place = Array.from({ length: 100 }, (_, index) => index).find(
-      (index) => seedOf('abcd1234', 'planted.mjs', index) % 7 === 3,
+      (index) => deriveSeed('abcd1234', 'planted.mjs', index) % 7 === 3,
     )
     expect(Number(last?.first) + Number(last?.seeds) - 1).toBe(place)
     const again = simulate('planted.mjs', '--until', '200')
@@ -137,11 +137,11 @@ describe('holdfast simulate --ledger', () => {
 })
 
 it('seeds come from commit, scenario and place, and from nothing else', () => {
-  expect(seedOf('abcd1234', 'lock', 0)).toBe(seedOf('abcd1234', 'lock', 0))
+  expect(deriveSeed('abcd1234', 'lock', 0)).toBe(deriveSeed('abcd1234', 'lock', 0))
   const seeds = new Set<number>()
   for (const commit of ['a', 'b']) {
     for (const name of ['lock', 'saga']) {
-      for (let index = 0; index < 1_000; index++) seeds.add(seedOf(commit, name, index))
+      for (let index = 0; index < 1_000; index++) seeds.add(deriveSeed(commit, name, index))
     }
   }
   expect(seeds.size).toBe(4_000)

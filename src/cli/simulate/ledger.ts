@@ -8,40 +8,41 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { InvalidArgumentError } from '../../errors.ts'
-import { explainFailure, progressLine, replayLine, reportHung } from './failure-report.ts'
-import { type Ledger, ledgerIn, type Stretch } from './ledger-file.ts'
+import { explainFailure, replayCommand, reportHung, startProgress } from './failure-report.ts'
+import { type Ledger, openLedger, type SeedRange } from './ledger-file.ts'
 import { scenarioFile } from './load-scenario.ts'
 import type { LedgerRequest, SimulateRequest } from './request.ts'
 import { runSeeds, type SeedSource } from './seed-pool.ts'
 import type { SeedReport } from './seed-worker.ts'
-import { addSums, duration, emptySums, sumsOf } from './summary.ts'
+import { addSums, emptySums, formatDuration, sumsOf } from './summary.ts'
 
 const writeEveryMs = 15_000
 
 /** @returns the exit code: 0, or 1 if a seed failed. @throws {InvalidArgumentError} */
-export async function ledgerCommand(
-  request: SimulateRequest,
-  asked: LedgerRequest,
-): Promise<number> {
-  const ledger = ledgerIn(asked.file)
-  const commit = sectionFor(ledger, asked)
+export async function runLedger(request: SimulateRequest, options: LedgerRequest): Promise<number> {
+  const ledger = openLedger(options.file)
+  const commit = ensureSection(ledger, options)
   const { minutes } = request
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000
   let code = 0
-  for (const target of asked.targets) {
-    const own = { ...request, target }
-    const good = await runScenario(own, ledger, { commit, until: asked.until, endMs })
-    if (!good) {
+  for (const target of options.targets) {
+    const scenarioRequest = { ...request, target }
+    const passed = await runScenario(scenarioRequest, ledger, {
+      commit,
+      until: options.until,
+      endMs,
+    })
+    if (!passed) {
       code = 1
       break
     }
   }
-  for (const target of asked.targets) process.stdout.write(`${lineOf(target, ledger)}\n`)
+  for (const target of options.targets) process.stdout.write(`${formatTotals(target, ledger)}\n`)
   return code
 }
 
 /** Derives a seed from 48 bits of a hash. */
-export function seedOf(commit: string, scenario: string, index: number): number {
+export function deriveSeed(commit: string, scenario: string, index: number): number {
   const hash = createHash('sha256').update(`${commit}\n${scenario}\n${index}`).digest()
   return hash.readUIntBE(0, 6)
 }
@@ -55,40 +56,40 @@ interface Goal {
 /** @returns `false` if a seed failed or hung, or the ledger already has a failure. */
 async function runScenario(request: SimulateRequest, ledger: Ledger, goal: Goal): Promise<boolean> {
   const { target } = request
-  const before = ledger.book(target)
+  const totals = ledger.totals(target)
   const path = await scenarioFile(target)
-  const file = path === undefined ? undefined : hashOf([path])
-  if (before.next > 0 && before.file !== file) {
+  const file = path === undefined ? undefined : hashFiles([path])
+  if (totals.next > 0 && totals.file !== file) {
     throw new InvalidArgumentError(
       `${target} is not what the ledger counted; restart the count with --new-section`,
     )
   }
-  if (before.failure !== undefined) {
-    const { seed, name, message } = before.failure
+  if (totals.failure !== undefined) {
+    const { seed, name, message } = totals.failure
     process.stdout.write(
-      `FAILED  seed ${seed}: ${name}: ${message}\nreplay: ${replayLine(request, seed)}\n`,
+      `FAILED  seed ${seed}: ${name}: ${message}\nreplay: ${replayCommand(request, seed)}\n`,
     )
     return false
   }
-  const book = stretches(ledger, target, goal.commit, file)
+  const writer = createRangeWriter(ledger, target, goal.commit, file)
   let hung: number | undefined
-  const showing = progressLine(() => lineOf(target, ledger))
+  const progress = startProgress(() => formatTotals(target, ledger))
   try {
     await runSeeds(
       request,
-      seedsFor(target, goal, before.next, () => book.counted()),
+      createSeedSource(target, goal, totals.next, () => writer.counted()),
       {
-        ran: (index, report) => book.ran(index, report),
-        hung(_, seed) {
+        onResult: (index, report) => writer.add(index, report),
+        onHang(_, seed) {
           hung = seed
         },
       },
     )
   } finally {
-    showing.stop()
-    book.write()
+    progress.stop()
+    writer.write()
   }
-  const failure = book.failure()
+  const failure = writer.failure()
   if (failure !== undefined) {
     const { text } = await explainFailure(request, failure)
     process.stdout.write(`${text}\n`)
@@ -96,7 +97,7 @@ async function runScenario(request: SimulateRequest, ledger: Ledger, goal: Goal)
   return failure === undefined && hung === undefined
 }
 
-function seedsFor(
+function createSeedSource(
   scenario: string,
   { commit, until, endMs }: Goal,
   first: number,
@@ -105,12 +106,12 @@ function seedsFor(
   let index = first
   return () => {
     if (counted() >= until || Date.now() >= endMs) return undefined
-    return { index, seed: seedOf(commit, scenario, index++) }
+    return { index, seed: deriveSeed(commit, scenario, index++) }
   }
 }
 
-interface Stretches {
-  ran(index: number, report: SeedReport): void
+interface RangeWriter {
+  add(index: number, report: SeedReport): void
   counted(): number
   /** Appends the results up to the first unfinished seed. */
   write(): void
@@ -118,19 +119,19 @@ interface Stretches {
 }
 
 /** Buffers results, because threads finish seeds out of order and the ledger must have no gaps. */
-function stretches(
+function createRangeWriter(
   ledger: Ledger,
   scenario: string,
   commit: string,
   file: string | undefined,
-): Stretches {
+): RangeWriter {
   const reports = new Map<number, SeedReport>()
-  let counted = ledger.book(scenario).sums.counted
+  let counted = ledger.totals(scenario).sums.counted
   let failure: SeedReport['failure']
   let writtenMs = Date.now()
 
   function write(): void {
-    const first = ledger.book(scenario).next
+    const first = ledger.totals(scenario).next
     const sums = emptySums()
     let failed: SeedReport['failure']
     for (let index = first; failed === undefined; index++) {
@@ -145,7 +146,7 @@ function stretches(
     const elapsedMs = nowMs - writtenMs
     writtenMs = nowMs
     failure = failed
-    const stretch: Stretch = {
+    const range: SeedRange = {
       format: 1,
       scenario,
       commit,
@@ -154,13 +155,13 @@ function stretches(
       ...sums,
       virtualMs: Math.round(sums.virtualMs),
       elapsedMs,
-      ...(failed === undefined ? {} : { failure: told(failed) }),
+      ...(failed === undefined ? {} : { failure: toStoredFailure(failed) }),
     }
-    ledger.add(stretch)
+    ledger.add(range)
   }
 
   return {
-    ran(index, report) {
+    add(index, report) {
       reports.set(index, report)
       counted += report.seedsThatCount
       if (Date.now() - writtenMs > writeEveryMs) write()
@@ -171,11 +172,11 @@ function stretches(
   }
 }
 
-const told = ({
+const toStoredFailure = ({
   seed,
   name,
   message,
-}: NonNullable<SeedReport['failure']>): NonNullable<Stretch['failure']> => ({
+}: NonNullable<SeedReport['failure']>): NonNullable<SeedRange['failure']> => ({
   seed,
   name,
   message: message.slice(0, 300),
@@ -185,8 +186,8 @@ const told = ({
  * @returns the commit from which seeds are derived.
  * @throws {InvalidArgumentError} if the code or commit differs from the ledger's.
  */
-function sectionFor(ledger: Ledger, { commit, newSection }: LedgerRequest): string {
-  const code = hashOf(packageFiles())
+function ensureSection(ledger: Ledger, { commit, newSection }: LedgerRequest): string {
+  const code = hashFiles(listPackageFiles())
   const last = ledger.section()
   if (last === undefined || newSection) {
     if (commit === undefined) {
@@ -197,8 +198,8 @@ function sectionFor(ledger: Ledger, { commit, newSection }: LedgerRequest): stri
     ledger.begin({ commit, code })
     return commit
   }
-  const other = commit !== undefined && commit !== last.commit
-  if (!other && code === last.code) return last.commit
+  const isOtherCommit = commit !== undefined && commit !== last.commit
+  if (!isOtherCommit && code === last.code) return last.commit
   throw new InvalidArgumentError(
     `the ledger counts for ${last.commit} with code ${last.code.slice(0, 12)}; ` +
       `this is ${commit ?? last.commit} with ${code.slice(0, 12)}. ` +
@@ -207,7 +208,7 @@ function sectionFor(ledger: Ledger, { commit, newSection }: LedgerRequest): stri
 }
 
 /** All code of the package as it is installed or built. */
-function packageFiles(): string[] {
+function listPackageFiles(): string[] {
   const root = fileURLToPath(new URL('../..', import.meta.url))
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.js') && !path.includes('node_modules'))
@@ -215,19 +216,19 @@ function packageFiles(): string[] {
     .map((path) => join(root, path))
 }
 
-function hashOf(paths: readonly string[]): string {
+function hashFiles(paths: readonly string[]): string {
   const hash = createHash('sha256')
   for (const path of paths) hash.update(readFileSync(path)).update('\0')
   return hash.digest('hex')
 }
 
-function lineOf(target: string, ledger: Ledger): string {
-  const { sums, elapsedMs, failure } = ledger.book(target)
+function formatTotals(target: string, ledger: Ledger): string {
+  const { sums, elapsedMs, failure } = ledger.totals(target)
   const { seeds, counted, events, virtualMs } = sums
   const rate = (seeds / Math.max(0.001, elapsedMs / 1_000)).toFixed(1)
   const end = failure === undefined ? '' : `, FAILED at seed ${failure.seed}`
   return (
     `${target}: ${seeds} seeds (${counted} count), ${events} events, ` +
-    `${duration(virtualMs)} simulated, ${rate} seeds/s${end}`
+    `${formatDuration(virtualMs)} simulated, ${rate} seeds/s${end}`
   )
 }

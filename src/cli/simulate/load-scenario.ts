@@ -13,14 +13,14 @@ import type { SimulateOptions } from '../../testing/simulator/world.ts'
 import type { Scenario } from '../../testing/world.ts'
 
 // Holdfast's own test scenarios exist only in the repository. The package has only the shop's.
-const ending = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
-const registry = new URL(`../../testing/scenarios/registry.${ending}`, import.meta.url)
+const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+const registry = new URL(`../../testing/scenarios/registry.${extension}`, import.meta.url)
 const shop = {
   about: 'the example shop: every order ends as its customer expects, exactly once',
   module: new URL('../../examples/shop/scenario.js', import.meta.url),
 }
 
-async function builtIn(): Promise<Readonly<Record<string, NamedScenario>>> {
+async function loadBuiltIn(): Promise<Readonly<Record<string, NamedScenario>>> {
   if (!existsSync(fileURLToPath(registry))) return {}
   const { scenarios } = (await import(registry.href)) as {
     readonly scenarios: Readonly<Record<string, NamedScenario>>
@@ -29,41 +29,43 @@ async function builtIn(): Promise<Readonly<Record<string, NamedScenario>>> {
 }
 
 /** Returns the sorted names and descriptions of the available built-in scenarios. */
-export async function knownScenarios(): Promise<readonly (readonly [string, string])[]> {
-  const all = Object.entries(await builtIn()).map(([name, { about }]) => [name, about] as const)
-  if (existsSync(fileURLToPath(shop.module))) all.push(['shop', shop.about])
-  return all.sort(([one], [other]) => (one < other ? -1 : 1))
+export async function listBuiltIn(): Promise<readonly (readonly [string, string])[]> {
+  const entries = Object.entries(await loadBuiltIn()).map(
+    ([name, { about }]) => [name, about] as const,
+  )
+  if (existsSync(fileURLToPath(shop.module))) entries.push(['shop', shop.about])
+  return entries.sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
 const currentName = (target: string): string => renamedScenarios.get(target) ?? target
 
 /** Returns the path of a scenario's module, or `undefined` for a built-in scenario. */
 export async function scenarioFile(target: string): Promise<string | undefined> {
-  const known = (await knownScenarios()).some(([name]) => name === currentName(target))
-  return known ? undefined : resolve(target)
+  const isBuiltIn = (await listBuiltIn()).some(([name]) => name === currentName(target))
+  return isBuiltIn ? undefined : resolve(target)
 }
 
 /** @throws {InvalidArgumentError} there is no such scenario, or the module exports none. */
 export async function loadScenario(target: string): Promise<NamedScenario> {
-  const scenarios = await builtIn()
+  const scenarios = await loadBuiltIn()
   const name = currentName(target)
-  const known = Object.hasOwn(scenarios, name) ? scenarios[name] : undefined
-  if (known !== undefined) return known
+  const scenario = Object.hasOwn(scenarios, name) ? scenarios[name] : undefined
+  if (scenario !== undefined) return scenario
   if (target === 'shop' && existsSync(fileURLToPath(shop.module))) {
-    return scenarioIn(target, shop.about, await import(shop.module.href))
+    return toScenario(target, shop.about, await import(shop.module.href))
   }
   const path = resolve(target)
   if (!existsSync(path)) {
-    const names = (await knownScenarios()).map(([name]) => name)
+    const names = (await listBuiltIn()).map(([name]) => name)
     const orName = names.length > 0 ? `, nor one of: ${names.join(', ')}` : ''
     throw new InvalidArgumentError(
       `there is no file "${target}"${orName}; a scenario is a module that exports a function named \`scenario\``,
     )
   }
-  return scenarioIn(target, target, await imported(target, path))
+  return toScenario(target, target, await importModule(target, path))
 }
 
-async function imported(target: string, path: string): Promise<unknown> {
+async function importModule(target: string, path: string): Promise<unknown> {
   try {
     return await import(pathToFileURL(path).href)
   } catch (cause) {
@@ -75,7 +77,7 @@ async function imported(target: string, path: string): Promise<unknown> {
   }
 }
 
-function scenarioIn(target: string, about: string, module: unknown): NamedScenario {
+function toScenario(target: string, about: string, module: unknown): NamedScenario {
   const { scenario, options } = module as {
     readonly scenario?: unknown
     readonly options?: SimulateOptions

@@ -6,20 +6,20 @@
 import { Worker } from 'node:worker_threads'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SimulateRequest } from './request.ts'
-import type { SeedNews, SeedOrder, SeedReport } from './seed-worker.ts'
+import type { SeedReport, WorkerCommand, WorkerMessage } from './seed-worker.ts'
 
 export interface SeedPoolEvents {
   /** `index` is the seed's position in the order of assignment. */
-  ran(index: number, report: SeedReport): void
+  onResult(index: number, report: SeedReport): void
   /** Called when a seed has timed out and its thread is terminated. */
-  hung(index: number, seed: number): void
+  onHang(index: number, seed: number): void
 }
 
 /** Returns the next seed, or `undefined` at the end. */
 export type SeedSource = () => { readonly index: number; readonly seed: number } | undefined
 
 /** Small batches let all threads finish at about the same time. */
-const orderMax = 8
+const batchSizeMax = 8
 
 /**
  * Runs until all seeds are done, or one has failed and all before it are done.
@@ -31,9 +31,12 @@ export async function runSeeds(
   events: SeedPoolEvents,
 ): Promise<void> {
   let failedAt = Number.POSITIVE_INFINITY
-  const size = Math.max(1, Math.min(orderMax, Math.floor(request.seeds / (2 * request.workers))))
+  const size = Math.max(
+    1,
+    Math.min(batchSizeMax, Math.floor(request.seeds / (2 * request.workers))),
+  )
   const pool: Pool = {
-    order() {
+    nextBatch() {
       if (failedAt < Number.POSITIVE_INFINITY) return undefined
       const seeds: { readonly index: number; readonly seed: number }[] = []
       while (seeds.length < size) {
@@ -43,20 +46,20 @@ export async function runSeeds(
       }
       return seeds.length === 0 ? undefined : { seeds, explain: false }
     },
-    isPast: (index) => index > failedAt,
-    ran(index, report) {
+    isAfterFailure: (index) => index > failedAt,
+    onResult(index, report) {
       if (index > failedAt) return
       if (report.failure !== undefined) failedAt = index
-      events.ran(index, report)
+      events.onResult(index, report)
     },
-    hung(index, seed) {
+    onHang(index, seed) {
       if (index > failedAt) return
       failedAt = index
-      events.hung(index, seed)
+      events.onHang(index, seed)
     },
   }
   const threads = Math.min(request.workers, request.seeds)
-  await Promise.all(Array.from({ length: threads }, () => thread(request, pool)))
+  await Promise.all(Array.from({ length: threads }, () => runThread(request, pool)))
 }
 
 /** Reruns one seed to shrink its failure and render the timeline. */
@@ -64,42 +67,42 @@ export async function explainSeed(
   request: SimulateRequest,
   seed: number,
 ): Promise<SeedReport | undefined> {
-  let told: SeedReport | undefined
-  const orders: SeedOrder[] = [{ seeds: [{ index: 0, seed }], explain: true }]
-  await thread(request, {
-    order: () => orders.pop(),
-    isPast: () => false,
-    ran(_, report) {
-      told = report
+  let result: SeedReport | undefined
+  const batches: WorkerCommand[] = [{ seeds: [{ index: 0, seed }], explain: true }]
+  await runThread(request, {
+    nextBatch: () => batches.pop(),
+    isAfterFailure: () => false,
+    onResult(_, report) {
+      result = report
     },
-    hung() {},
+    onHang() {},
   })
-  return told
+  return result
 }
 
 interface Pool extends SeedPoolEvents {
-  order(): SeedOrder | undefined
+  nextBatch(): WorkerCommand | undefined
   /** Whether an earlier seed has failed, which makes this one irrelevant. */
-  isPast(index: number): boolean
+  isAfterFailure(index: number): boolean
 }
 
-function thread(request: SimulateRequest, pool: Pool): Promise<void> {
+function runThread(request: SimulateRequest, pool: Pool): Promise<void> {
   const worker = new Worker(new URL('./seed-worker.js', import.meta.url), { workerData: request })
-  let at = { index: -1, seed: request.firstSeed }
-  let begunMs = Date.now()
+  let current = { index: -1, seed: request.firstSeed }
+  let lastMessageMs = Date.now()
   let failure: Error | undefined
-  let leaving = false
+  let isStopping = false
   // Terminating a thread inside a SQLite call can crash the process, so the thread is asked to exit after its current seed.
-  const leave = (): void => {
-    if (!leaving) worker.postMessage('leave' satisfies SeedOrder)
-    leaving = true
+  const stop = (): void => {
+    if (!isStopping) worker.postMessage('leave' satisfies WorkerCommand)
+    isStopping = true
   }
   return new Promise<void>((resolve, reject) => {
     const watchdog = setInterval(() => {
-      if (pool.isPast(at.index)) leave()
-      if (Date.now() - begunMs < request.seedSecondsMax * 1_000) return
+      if (pool.isAfterFailure(current.index)) stop()
+      if (Date.now() - lastMessageMs < request.seedSecondsMax * 1_000) return
       clearInterval(watchdog)
-      if (!pool.isPast(at.index)) pool.hung(at.index, at.seed)
+      if (!pool.isAfterFailure(current.index)) pool.onHang(current.index, current.seed)
       worker.terminate().then(
         () => resolve(),
         () => resolve(),
@@ -113,23 +116,23 @@ function thread(request: SimulateRequest, pool: Pool): Promise<void> {
       if (failure === undefined) resolve()
       else reject(failure)
     })
-    worker.on('message', (news: SeedNews) => {
-      begunMs = Date.now()
-      if (news.kind === 'begun') at = news
-      else if (news.kind === 'ran') pool.ran(news.index, news.report)
-      else if (news.kind === 'broken') {
-        failure ??= failureOf(news)
-        leave()
+    worker.on('message', (message: WorkerMessage) => {
+      lastMessageMs = Date.now()
+      if (message.kind === 'begun') current = message
+      else if (message.kind === 'ran') pool.onResult(message.index, message.report)
+      else if (message.kind === 'broken') {
+        failure ??= toError(message)
+        stop()
       } else {
-        const given = pool.order()
-        if (given === undefined) leave()
-        else worker.postMessage(given)
+        const batch = pool.nextBatch()
+        if (batch === undefined) stop()
+        else worker.postMessage(batch)
       }
-      if (pool.isPast(at.index)) leave()
+      if (pool.isAfterFailure(current.index)) stop()
     })
   })
 }
 
-function failureOf({ message, isUsage }: { message: string; isUsage: boolean }): Error {
+function toError({ message, isUsage }: { message: string; isUsage: boolean }): Error {
   return isUsage ? new InvalidArgumentError(message) : new Error(message)
 }

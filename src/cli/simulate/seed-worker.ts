@@ -10,15 +10,15 @@ import { loadScenario } from './load-scenario.ts'
 import type { SimulateRequest } from './request.ts'
 
 /** A batch to run, or `'leave'` to exit after the current seed. */
-export type SeedOrder = SeedRun | 'leave'
+export type WorkerCommand = SeedBatch | 'leave'
 
-export interface SeedRun {
+export interface SeedBatch {
   readonly seeds: readonly { readonly index: number; readonly seed: number }[]
   /** Whether to shrink and render a failure. This takes seconds, so only the reported failure gets it. */
   readonly explain: boolean
 }
 
-export type SeedNews =
+export type WorkerMessage =
   | { readonly kind: 'ready' }
   | { readonly kind: 'begun'; readonly index: number; readonly seed: number }
   | { readonly kind: 'ran'; readonly index: number; readonly report: SeedReport }
@@ -44,48 +44,48 @@ export interface SeedFailure {
 if (parentPort !== null) await serve(parentPort, workerData as SimulateRequest)
 
 async function serve(port: MessagePort, request: SimulateRequest): Promise<void> {
-  const tell = (news: SeedNews): void => port.postMessage(news)
+  const send = (message: WorkerMessage): void => port.postMessage(message)
   let busy = false
-  let leaving = false
+  let isStopping = false
 
-  async function run({ seeds, explain }: SeedRun): Promise<void> {
+  async function run({ seeds, explain }: SeedBatch): Promise<void> {
     for (const { index, seed } of seeds) {
-      if (leaving) return
-      tell({ kind: 'begun', index, seed })
+      if (isStopping) return
+      send({ kind: 'begun', index, seed })
       const report = await simulate(optionsFor(seed, explain, request, options), scenario)
-      tell({ kind: 'ran', index, report: await portable(report, explain) })
+      send({ kind: 'ran', index, report: await toSeedReport(report, explain) })
     }
   }
-  function broken(error: unknown): void {
+  function reportError(error: unknown): void {
     const outcome = (error as { readonly outcome?: unknown } | null)?.outcome
     const message = errorMessage(error)
-    tell({ kind: 'broken', message, isUsage: outcome === 'invalid' })
+    send({ kind: 'broken', message, isUsage: outcome === 'invalid' })
   }
 
-  const loaded = await loadScenario(request.target).catch(broken)
+  const loaded = await loadScenario(request.target).catch(reportError)
   if (loaded === undefined) return
   const { scenario, options } = loaded
-  port.on('message', async (order: SeedOrder) => {
-    if (order === 'leave') leaving = true
+  port.on('message', async (command: WorkerCommand) => {
+    if (command === 'leave') isStopping = true
     else {
       busy = true
-      await run(order).then(() => tell({ kind: 'ready' }), broken)
+      await run(command).then(() => send({ kind: 'ready' }), reportError)
       busy = false
     }
     // Closing the port lets the thread exit.
-    if (leaving && !busy) port.close()
+    if (isStopping && !busy) port.close()
   })
-  tell({ kind: 'ready' })
+  send({ kind: 'ready' })
 }
 
 function optionsFor(
   seed: number,
   explain: boolean,
   { faults, plan, twice }: SimulateRequest,
-  own: SimulateOptions,
+  defaults: SimulateOptions,
 ): SimulateOptions {
   return {
-    ...own,
+    ...defaults,
     ...(faults === undefined ? {} : { faults }),
     ...(plan === undefined ? {} : { plan }),
     ...(twice ? { twiceEvery: 1 } : {}),
@@ -96,7 +96,7 @@ function optionsFor(
   }
 }
 
-async function portable(
+async function toSeedReport(
   { failures, ...rest }: SimulationReport,
   explain: boolean,
 ): Promise<SeedReport> {

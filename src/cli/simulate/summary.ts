@@ -48,15 +48,15 @@ export function sumsOf(report: SeedReport): Sums {
 export interface Summary {
   readonly sums: Readonly<Sums>
   add(report: SeedReport): void
-  line(): string
+  formatProgress(): string
   /** @returns the exit code: 1 if no seed counted, otherwise 0. */
-  verdict(output: { write(text: string): unknown }): number
+  printVerdict(output: { write(text: string): unknown }): number
 }
 
-export function summary(): Summary {
+export function createSummary(): Summary {
   const startMs = Date.now()
   const sums = emptySums()
-  const listed = (counts: Readonly<Record<string, number>>): string =>
+  const formatCounts = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
       .map(([name, count]) => `\n  ${count}  ${name}`)
       .join('')
@@ -64,29 +64,31 @@ export function summary(): Summary {
   return {
     sums,
     add: (report) => addSums(sums, sumsOf(report)),
-    line() {
+    formatProgress() {
       const { seeds, counted, events, virtualMs } = sums
       const seconds = Math.max(0.001, (Date.now() - startMs) / 1_000)
       const rate = (seeds / seconds).toFixed(1)
       return (
         `${seeds} seeds (${counted} count), ${events} events, ${rate} seeds/s, ` +
-        `${duration(virtualMs / seconds)} simulated per second`
+        `${formatDuration(virtualMs / seconds)} simulated per second`
       )
     },
-    verdict(output) {
+    printVerdict(output) {
       const { struck, notCounted, undecided, counted, errors = {} } = sums
-      const some = (counts: object): boolean => Object.keys(counts).length > 0
-      if (some(struck)) output.write(`faults that hit:${listed(struck)}\n`)
-      if (some(errors)) output.write(`errors that nodes caught, by seeds:${listed(errors)}\n`)
-      if (some(notCounted)) output.write(`seeds that do not count:${listed(notCounted)}\n`)
-      if (some(undecided)) output.write(`UNDECIDED by a checker:${listed(undecided)}\n`)
+      const hasEntries = (counts: object): boolean => Object.keys(counts).length > 0
+      if (hasEntries(struck)) output.write(`faults that hit:${formatCounts(struck)}\n`)
+      if (hasEntries(errors))
+        output.write(`errors that nodes caught, by seeds:${formatCounts(errors)}\n`)
+      if (hasEntries(notCounted))
+        output.write(`seeds that do not count:${formatCounts(notCounted)}\n`)
+      if (hasEntries(undecided)) output.write(`UNDECIDED by a checker:${formatCounts(undecided)}\n`)
       output.write(counted > 0 ? 'ok\n' : 'FAILED  no seed did anything worth counting\n')
       return counted > 0 ? 0 : 1
     },
   }
 }
 
-export function duration(milliseconds: number): string {
+export function formatDuration(milliseconds: number): string {
   const seconds = milliseconds / 1_000
   if (seconds < 120) return `${seconds.toFixed(1)} s`
   return seconds < 7_200 ? `${(seconds / 60).toFixed(1)} min` : `${(seconds / 3_600).toFixed(1)} h`

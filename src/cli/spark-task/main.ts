@@ -28,7 +28,7 @@ export async function main(): Promise<void> {
   }
   try {
     const load = (url: string) => import(url)
-    await runTask({ runtime: nodeRuntime(), lines: inputLines(), emit, load }, setup)
+    await runTask({ runtime: nodeRuntime(), lines: readLines(), emit, load }, setup)
     flush()
   } catch (error) {
     writeSync(2, `${errorReport(error)}\n`)
@@ -39,13 +39,13 @@ export async function main(): Promise<void> {
 }
 
 /** Not `readline`, which also ends a line at U+2028. */
-async function* inputLines(): AsyncGenerator<string[]> {
-  let open = ''
+async function* readLines(): AsyncGenerator<string[]> {
+  let partial = ''
   for await (const chunk of process.stdin.setEncoding('utf8')) {
     const lines = (chunk as string).split('\n')
-    lines[0] = open + lines[0]
-    open = lines.pop() as string
+    lines[0] = partial + lines[0]
+    partial = lines.pop() as string
     yield lines
   }
-  if (open !== '') throw new Error('the input from Spark ends in the middle of a line')
+  if (partial !== '') throw new Error('the input from Spark ends in the middle of a line')
 }

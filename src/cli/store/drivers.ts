@@ -8,19 +8,19 @@ export interface UrlOptions {
   readonly migrate?: boolean
 }
 
-type DriverOf = (url: string, options: UrlOptions) => Promise<Driver<never>>
+type DriverFactory = (url: string, options: UrlOptions) => Promise<Driver<never>>
 
-const postgres: DriverOf = async (url, options) =>
+const postgres: DriverFactory = async (url, options) =>
   (await import('../../drivers/postgres/index.ts')).postgres(url, options)
-const mysql: DriverOf = async (url, { migrate = true }) =>
+const mysql: DriverFactory = async (url, { migrate = true }) =>
   (await import('../../drivers/mysql/index.ts')).mysql(url, { migrate })
-const mariadb: DriverOf = async (url, { migrate = true }) =>
+const mariadb: DriverFactory = async (url, { migrate = true }) =>
   (await import('../../drivers/mariadb/index.ts')).mariadb(url, { migrate })
-const redis: DriverOf = async (url, { migrate = true }) =>
+const redis: DriverFactory = async (url, { migrate = true }) =>
   (await import('../../drivers/redis/index.ts')).redis(url, { migrate })
-const rabbitmq: DriverOf = async (url) =>
+const rabbitmq: DriverFactory = async (url) =>
   (await import('../../drivers/rabbitmq/index.ts')).rabbitmq(url)
-const nats: DriverOf = async (url) => (await import('../../drivers/nats/index.ts')).nats(url)
+const nats: DriverFactory = async (url) => (await import('../../drivers/nats/index.ts')).nats(url)
 
 const servers = { postgres, postgresql: postgres, mysql, mariadb, redis, rediss: redis }
 const brokers = { amqp: rabbitmq, amqps: rabbitmq, nats }
@@ -28,11 +28,11 @@ const brokers = { amqp: rabbitmq, amqps: rabbitmq, nats }
 export const schemeOf = (url: string): string | undefined =>
   /^([\w+]+):\/\//.exec(url)?.[1]?.toLowerCase()
 
-const among =
-  (drivers: Readonly<Record<string, DriverOf>>) =>
+const byScheme =
+  (drivers: Readonly<Record<string, DriverFactory>>) =>
   (url: string, options: UrlOptions = {}): Promise<Driver<never>> | undefined =>
     new Map(Object.entries(drivers)).get(schemeOf(url) ?? '')?.(url, options)
 
 /** `undefined` unless it is the URL of a SQL server or of Redis. */
-export const serverDriver: ReturnType<typeof among> = among(servers)
-export const brokerDriver: ReturnType<typeof among> = among(brokers)
+export const serverDriver: ReturnType<typeof byScheme> = byScheme(servers)
+export const brokerDriver: ReturnType<typeof byScheme> = byScheme(brokers)

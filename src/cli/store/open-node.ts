@@ -9,21 +9,21 @@ import { holdfast } from '../../node/index.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { engineOf, secretsOfEnvironment } from '../engine-choice.ts'
+import { loadEngines, readEnvSecrets } from '../engine-choice.ts'
 import { brokerDriver, schemeOf, serverDriver } from './drivers.ts'
-import { chosenNamespace, defaultFile, sqliteNamespaces } from './sqlite-store.ts'
+import { chooseNamespace, defaultFile, listSqliteNamespaces } from './sqlite-store.ts'
 import { type StoreValues, storeForms } from './store-options.ts'
 
-interface Opened {
+interface OpenStore {
   readonly driver: Driver<never>
   readonly namespaces: () => Promise<readonly string[]>
 }
 
-async function open(subject: string, store: string, values: StoreValues): Promise<Opened> {
+async function open(subject: string, store: string, values: StoreValues): Promise<OpenStore> {
   const { schema, namespace } = values
   const broker = subject === '--queues' ? brokerDriver(store) : undefined
   const driver = await (serverDriver(store, { schema, migrate: false }) ?? broker)
-  if (driver !== undefined) return { driver, namespaces: () => namespacesOf(driver, namespace) }
+  if (driver !== undefined) return { driver, namespaces: () => listNamespaces(driver, namespace) }
   const path = store.replace(/^(sqlite|file):(\/\/)?/, '')
   // It may be a URL with a password, so it is not shown.
   if (schemeOf(path) !== undefined || !existsSync(path)) {
@@ -31,18 +31,18 @@ async function open(subject: string, store: string, values: StoreValues): Promis
       `${subject} is neither a known URL nor a file that exists; expected ${storeForms}, or --engine`,
     )
   }
-  const found = sqliteNamespaces(path)
-  if (found !== undefined) return { driver: sqlite(path), namespaces: async () => found }
+  const namespaces = listSqliteNamespaces(path)
+  if (namespaces !== undefined) return { driver: sqlite(path), namespaces: async () => namespaces }
   throw new InvalidArgumentError(
     `${path} is not a store of Holdfast 0.2 or later. For your own SQLite database, use --engine`,
   )
 }
 
-async function namespacesOf(driver: Driver<never>, wanted?: string): Promise<readonly string[]> {
+async function listNamespaces(driver: Driver<never>, wanted?: string): Promise<readonly string[]> {
   return (await driver.namespaces?.({ runtime: nodeRuntime(), wanted })) ?? []
 }
 
-async function engines(values: StoreValues) {
+async function openEngines(values: StoreValues) {
   const { engine, namespace, store = process.env.HOLDFAST_STORE || undefined } = values
   if (engine === undefined) {
     const { driver, namespaces } = await open('the store', store ?? defaultFile(namespace), values)
@@ -51,21 +51,21 @@ async function engines(values: StoreValues) {
   if (values.store !== undefined) {
     throw new InvalidArgumentError('a store and --engine were given; expected one of them')
   }
-  const drivers = await engineOf({ engine, file: undefined })
-  const found = namespace === undefined && drivers.otherwise && namespacesOf(drivers.otherwise)
+  const drivers = await loadEngines({ engine, file: undefined })
+  const found = namespace === undefined && drivers.otherwise && listNamespaces(drivers.otherwise)
   return { drivers, found: (await found) || [] }
 }
 
 export async function openNode(values: StoreValues): Promise<HoldfastNode> {
-  const { drivers, found } = await engines(values)
-  const all = new Set(found)
+  const { drivers, found } = await openEngines(values)
+  const allNamespaces = new Set(found)
   for (const port of ['queues', 'jobs', 'database'] as const) {
     const url = values[port]
     if (url === undefined) continue
     const { driver, namespaces } = await open(`--${port}`, url, values)
-    for (const one of await namespaces()) all.add(one)
+    for (const name of await namespaces()) allNamespaces.add(name)
     Object.assign(drivers, { [port]: driver })
   }
-  const namespace = chosenNamespace(values.namespace, [...all])
-  return holdfast({ namespace, secrets: secretsOfEnvironment(), ...drivers })
+  const namespace = chooseNamespace(values.namespace, [...allNamespaces])
+  return holdfast({ namespace, secrets: readEnvSecrets(), ...drivers })
 }

@@ -16,32 +16,32 @@ export function defaultFile(namespace: string | undefined): string {
   const wanted = namespace === undefined ? files : [`${encodeURIComponent(namespace)}.db`]
   const [file = ''] = wanted
   if (wanted.length === 1 && files.includes(file)) return `${folder}/${file}`
-  const found = files.map((name) => name.slice(0, -3)).join(', ')
+  const available = files.map((name) => name.slice(0, -3)).join(', ')
   const sought = namespace === undefined ? 'single namespace' : `namespace ${shownValue(namespace)}`
   throw new InvalidArgumentError(
-    found === ''
+    available === ''
       ? `there is no data in ${resolve(folder)}; run this in the application's folder, or name its store`
-      : `${resolve(folder)} has no ${sought}; expected --namespace with one of: ${found}`,
+      : `${resolve(folder)} has no ${sought}; expected --namespace with one of: ${available}`,
   )
 }
 
 /** @returns `undefined` if it is not a store, such as the application's own database. */
-export function sqliteNamespaces(path: string): readonly string[] | undefined {
+export function listSqliteNamespaces(path: string): readonly string[] | undefined {
   const database = loadSqlite().open(path)
   try {
     database.exec('PRAGMA busy_timeout = 5000')
-    const names = (text: string): string[] =>
+    const queryNames = (text: string): string[] =>
       database
         .prepare(text)
         .run([])
         .rows.map(({ name }) => String(name))
-    const tables = names('SELECT name FROM sqlite_master')
+    const tables = queryNames('SELECT name FROM sqlite_master')
     if (!tables.includes('holdfast_format')) return undefined
     const listed = ['holdfast_queue', 'holdfast_log', 'holdfast_job_name']
       .filter((table) => tables.includes(table))
-      .flatMap((table) => names(`SELECT DISTINCT namespace AS name FROM ${table}`))
+      .flatMap((table) => queryNames(`SELECT DISTINCT namespace AS name FROM ${table}`))
     const spaces = tables.includes('holdfast_document')
-      ? names('SELECT DISTINCT space AS name FROM holdfast_document')
+      ? queryNames('SELECT DISTINCT space AS name FROM holdfast_document')
       : []
     return [...new Set([...listed, ...spaces.flatMap((space) => namespaceOfScope(space) ?? [])])]
   } finally {
@@ -53,17 +53,22 @@ export function sqliteNamespaces(path: string): readonly string[] | undefined {
  * @throws {InvalidArgumentError} if the store has only other namespaces, or if none was requested and the store does not have
  * exactly one.
  */
-export function chosenNamespace(given: string | undefined, found: readonly string[]): string {
-  const [only] = found
-  if (given !== undefined && (only === undefined || found.includes(given))) return given
-  if (given === undefined && only !== undefined && found.length === 1) return only
+export function chooseNamespace(
+  requested: string | undefined,
+  available: readonly string[],
+): string {
+  const [only] = available
+  if (requested !== undefined && (only === undefined || available.includes(requested)))
+    return requested
+  if (requested === undefined && only !== undefined && available.length === 1) return only
   if (only === undefined) {
     throw new InvalidArgumentError(
       'no namespace was found in the store; check its address and --schema, or give --namespace',
     )
   }
-  const problem = given === undefined ? 'several namespaces' : `no namespace ${shownValue(given)}`
+  const problem =
+    requested === undefined ? 'several namespaces' : `no namespace ${shownValue(requested)}`
   throw new InvalidArgumentError(
-    `the store has ${problem}; expected --namespace with one of: ${found.toSorted().slice(0, 50).join(', ')}`,
+    `the store has ${problem}; expected --namespace with one of: ${available.toSorted().slice(0, 50).join(', ')}`,
   )
 }

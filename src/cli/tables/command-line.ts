@@ -28,8 +28,8 @@ export const tables: Command = command({
   },
   async run({ schema }, [name = '']) {
     requireOneOf('DATABASE', name, [...dialects.keys()])
-    const { tablesOf } = await import('./tables.ts')
-    process.stdout.write(tablesOf(dialects.get(name) ?? 'postgres', schema))
+    const { renderTablesSql } = await import('./tables.ts')
+    process.stdout.write(renderTablesSql(dialects.get(name) ?? 'postgres', schema))
     return 0
   },
 })

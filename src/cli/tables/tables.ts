@@ -33,7 +33,7 @@ const parts: Readonly<Record<string, PartTables>> = {
   'two-phase and three-phase commit': branchTables,
 }
 
-export function tablesOf(dialect: SqlDialect, schema?: string): string {
+export function renderTablesSql(dialect: SqlDialect, schema?: string): string {
   requireSchemaName(schema)
   if (schema !== undefined && dialect !== 'postgres') {
     throw new InvalidArgumentError('--schema was given; expected it only for postgres')

@@ -6,7 +6,7 @@ import { flag, type Option, optional, required, withDefault } from '../command-l
 import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
 
 /** The options that select the namespace and its store. */
-export const place: {
+export const nodeOptions: {
   readonly namespace: Option<string>
   readonly file: Option<string | undefined>
   readonly engine: Option<string | undefined>
@@ -33,7 +33,7 @@ export const transactionCommands: readonly Command[] = [
     name: 'transactions list',
     about: 'Lists sagas, TCC, two-phase and three-phase commits.',
     options: {
-      ...place,
+      ...nodeOptions,
       name: optional(text('NAME', 100), 'only those of this name'),
       status: optional(oneOf(['running', 'parked', 'ended']), 'only these'),
       limit: withDefault(wholeNumber(1), '100', 'the most transactions to list'),
@@ -45,13 +45,13 @@ export const transactionCommands: readonly Command[] = [
     name: 'transactions show',
     about: 'Shows the transactions of one id, with their steps and times.',
     operands: [idOperand],
-    options: { ...place, json },
+    options: { ...nodeOptions, json },
     run: async (values, [id = '']) => (await load()).show(values, id),
   }),
   command({
     ...{ name: 'transactions retry', notes, operands },
     about: 'Retries the step of a parked transaction.',
-    options: place,
+    options: nodeOptions,
     run: async (values, [name = '', id = '']) =>
       (await load()).act({ ...values, action: 'retry', name, id }),
   }),
@@ -59,7 +59,7 @@ export const transactionCommands: readonly Command[] = [
     ...{ name: 'transactions skip', notes, operands },
     about: 'Skips the step of a parked transaction, as if it had completed.',
     options: {
-      ...place,
+      ...nodeOptions,
       step: required(text('STEP', 100), 'the step that you have fixed by hand'),
     },
     run: async (values, [name = '', id = '']) =>
@@ -69,7 +69,7 @@ export const transactionCommands: readonly Command[] = [
     ...{ name: 'transactions roll-back', notes, operands },
     about: 'Rolls back a saga that is parked at a pivot which did not take effect.',
     options: {
-      ...place,
+      ...nodeOptions,
       reason: required(text('TEXT', 500), 'the reason, which is stored with the outcome'),
     },
     run: async (values, [name = '', id = '']) =>
@@ -79,7 +79,7 @@ export const transactionCommands: readonly Command[] = [
     ...{ name: 'transactions force', notes, operands },
     about: 'Ends a parked transaction as it is, as mixed.',
     options: {
-      ...place,
+      ...nodeOptions,
       reason: required(text('TEXT', 500), 'the reason, which is stored with the outcome'),
     },
     run: async (values, [name = '', id = '']) =>

@@ -12,13 +12,13 @@ import {
   type TransactionView,
 } from '../../transactions/find-transactions/stored-transactions.ts'
 import { type EngineChoice, withNode } from '../engine-choice.ts'
-import { chosenNamespace, sqliteNamespaces } from '../store/sqlite-store.ts'
+import { chooseNamespace, listSqliteNamespaces } from '../store/sqlite-store.ts'
 
-interface Place extends EngineChoice {
+interface NodeTarget extends EngineChoice {
   readonly namespace: string
 }
 
-interface ListRequest extends Place {
+interface ListRequest extends NodeTarget {
   readonly name: string | undefined
   readonly status: string | undefined
   readonly limit: number
@@ -26,55 +26,55 @@ interface ListRequest extends Place {
 }
 
 /** A misspelt namespace must not look like one without parked transactions. */
-const withRecords: typeof withNode = (place, work) => {
-  const { file, namespace } = place
-  if (file && existsSync(file)) chosenNamespace(namespace, sqliteNamespaces(file) ?? [])
-  return withNode(place, work)
+const withRecords: typeof withNode = (target, work) => {
+  const { file, namespace } = target
+  if (file && existsSync(file)) chooseNamespace(namespace, listSqliteNamespaces(file) ?? [])
+  return withNode(target, work)
 }
 
-export function list({ name, status, limit, json, ...place }: ListRequest): Promise<number> {
-  return withRecords(place, async (node) => {
+export function list({ name, status, limit, json, ...target }: ListRequest): Promise<number> {
+  return withRecords(target, async (node) => {
     let count = 0
     for await (const view of listStoredTransactions(node, name)) {
       if (view.status !== (status ?? view.status)) continue
-      if (count++ === limit) return remark(`there are more than ${limit}; raise --limit`, 0)
-      print(json ? JSON.stringify(view) : headline(view))
+      if (count++ === limit) return warn(`there are more than ${limit}; raise --limit`, 0)
+      print(json ? JSON.stringify(view) : formatHeadline(view))
     }
-    return count === 0 ? remark('there is none', 0) : 0
+    return count === 0 ? warn('there is none', 0) : 0
   })
 }
 
-export function show(place: Place & { readonly json: boolean }, id: string): Promise<number> {
-  return withRecords(place, async (node) => {
+export function show(target: NodeTarget & { readonly json: boolean }, id: string): Promise<number> {
+  return withRecords(target, async (node) => {
     const views = await findTransactions(node, id)
     for (const view of views) {
-      const lines = place.json
+      const lines = target.json
         ? [JSON.stringify(view)]
-        : [headline(view), ...view.steps.map(stepLine)]
+        : [formatHeadline(view), ...view.steps.map(formatStep)]
       for (const line of lines) print(line)
     }
-    return views.length > 0 ? 0 : remark(`no transaction has the id ${shownValue(id)}`, 1)
+    return views.length > 0 ? 0 : warn(`no transaction has the id ${shownValue(id)}`, 1)
   })
 }
 
-export function act(request: Place & OperatorRequest): Promise<number> {
+export function act(request: NodeTarget & OperatorRequest): Promise<number> {
   const { action, name, id, step } = request
   return withRecords(request, async (node) => {
     if (!(await runOperatorAction(node, request))) {
       const where = step === undefined ? '' : ` at step ${step}`
-      return remark(`${name} ${id} is not parked${where}; nothing was changed`, 1)
+      return warn(`${name} ${id} is not parked${where}; nothing was changed`, 1)
     }
     print(`${name} ${id}: ${action} is requested; "holdfast transactions show" tells the result`)
     return 0
   })
 }
 
-function headline({ name, id, status, end, reason: parked }: TransactionView): string {
+function formatHeadline({ name, id, status, end, reason: parked }: TransactionView): string {
   const reason = end === undefined || end.status === 'committed' ? parked : end.reason
   return `${name}  ${id}  ${end?.status ?? status}${reason === undefined ? '' : `: ${reason}`}`
 }
 
-function stepLine({
+function formatStep({
   name,
   status,
   attempts,
@@ -93,7 +93,7 @@ function print(line: string): void {
   process.stdout.write(`${line.replaceAll(/\p{Cc}/gu, ' ')}\n`)
 }
 
-function remark(text: string, exitCode: number): number {
+function warn(text: string, exitCode: number): number {
   process.stderr.write(`${text}\n`)
   return exitCode
 }

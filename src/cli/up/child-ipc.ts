@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
-import type { FromChild, Question, Sections } from './ipc-messages.ts'
+import type { ChildRequest, FromChild, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
   readonly pid: number | null
@@ -20,30 +20,30 @@ export interface ChildOptions {
   readonly entry: string
   readonly environment: Readonly<Record<string, string>>
   log(line: string): void
-  ready(httpAddress: string | undefined): void
-  died(how: string): void
+  onReady(httpAddress: string | undefined): void
+  onExit(reason: string): void
 }
 
-export function childIpc({ entry, environment, log, ready, died }: ChildOptions): ChildIpc {
+export function spawnChild({ entry, environment, log, onReady, onExit }: ChildOptions): ChildIpc {
   const child = spawn(process.execPath, [entry], {
     env: { ...process.env, ...environment },
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     serialization: 'json',
   })
-  const waiting = new Map<number, (reply: unknown) => void>()
+  const pending = new Map<number, (reply: unknown) => void>()
   let nextRequest = 1
 
   for (const stream of [child.stdout, child.stderr]) {
     if (stream) createInterface({ input: stream }).on('line', log)
   }
   child.on('message', (message: FromChild) => {
-    if (message.type === 'ready') return ready(message.httpAddress)
-    waiting.get(message.request)?.(message.type === 'snapshots' ? message.sections : message.result)
+    if (message.type === 'ready') return onReady(message.httpAddress)
+    pending.get(message.request)?.(message.type === 'snapshots' ? message.sections : message.result)
   })
-  const gone = new Promise<void>((resolve) => {
-    const end = (how: string): void => {
-      for (const answer of [...waiting.values()]) answer(undefined)
-      died(how)
+  const exited = new Promise<void>((resolve) => {
+    const end = (reason: string): void => {
+      for (const settle of [...pending.values()]) settle(undefined)
+      onExit(reason)
       resolve()
     }
     child.on('error', (error) => {
@@ -57,29 +57,33 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
   return {
     pid: child.pid ?? null,
     kill: (signal) => child.kill(signal),
-    gone,
-    snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs, { type: 'snapshot' }),
+    gone: exited,
+    snapshots: (timeoutMs) =>
+      sendRequest(child, pending, nextRequest++, timeoutMs, { type: 'snapshot' }),
     command: (request) =>
-      ask(child, waiting, nextRequest++, request.timeoutMs, { type: 'command', ...request }),
+      sendRequest(child, pending, nextRequest++, request.timeoutMs, {
+        type: 'command',
+        ...request,
+      }),
   }
 }
 
-function ask<Reply>(
+function sendRequest<Reply>(
   child: ChildProcess,
-  waiting: Map<number, (reply: unknown) => void>,
+  pending: Map<number, (reply: unknown) => void>,
   request: number,
   timeoutMs: number,
-  question: Question,
+  message: ChildRequest,
 ): Promise<Reply | undefined> {
   if (!child.connected) return Promise.resolve(undefined)
   return new Promise((resolve) => {
-    const answer = (reply: unknown): void => {
+    const settle = (reply: unknown): void => {
       clearTimeout(timer)
-      waiting.delete(request)
+      pending.delete(request)
       resolve(reply as Reply | undefined)
     }
-    const timer = setTimeout(() => answer(undefined), timeoutMs)
-    waiting.set(request, answer)
-    child.send({ ...question, request }, () => {})
+    const timer = setTimeout(() => settle(undefined), timeoutMs)
+    pending.set(request, settle)
+    child.send({ ...message, request }, () => {})
   })
 }

@@ -59,8 +59,8 @@ export const up: Command = command({
   operands: [{ name: 'PLAN', about: 'a JavaScript module that exports "plan"' }],
   options: upOptions,
   async run({ 'drain-ms': drainMaxMs, names = [], ...values }, [plan = '']) {
-    const { bringUp } = await import('./up.ts')
-    await bringUp({ ...values, plan, drainMaxMs, names })
+    const { runUp } = await import('./up.ts')
+    await runUp({ ...values, plan, drainMaxMs, names })
     return 0
   },
 })

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { consoleToken, consoleUrl } from './console-token.ts'
+import { consoleUrl, resolveToken } from './console-token.ts'
 
 it('needs no token on this machine, takes the one that is given, and makes one for the others', () => {
-  expect(consoleToken('127.0.0.1', undefined).value).toBe(undefined)
-  expect(consoleToken('127.0.0.1', 'given')).toEqual({ made: false, value: 'given' })
-  expect(consoleToken('0.0.0.0', 'given')).toEqual({ made: false, value: 'given' })
-  const [one, other] = [consoleToken('0.0.0.0', undefined), consoleToken('::', '')]
+  expect(resolveToken('127.0.0.1', undefined).value).toBe(undefined)
+  expect(resolveToken('127.0.0.1', 'given')).toEqual({ made: false, value: 'given' })
+  expect(resolveToken('0.0.0.0', 'given')).toEqual({ made: false, value: 'given' })
+  const [one, other] = [resolveToken('0.0.0.0', undefined), resolveToken('::', '')]
   expect(one.value).toMatch(/^[\w-]{32}$/)
   expect(one.value).not.toBe(other.value)
 })

@@ -10,20 +10,21 @@ export type ConsoleToken =
   | { readonly made: true; readonly value: string }
 
 /** The token comes from the environment, because any local user can read a process's arguments. */
-export function consoleToken(host: string, given: string | undefined): ConsoleToken {
-  if (given !== undefined && given !== '') return { made: false, value: given }
+export function resolveToken(host: string, configured: string | undefined): ConsoleToken {
+  if (configured !== undefined && configured !== '') return { made: false, value: configured }
   if (isLoopback(host)) return { made: false, value: undefined }
   return { made: true, value: randomBytes(24).toString('base64url') }
 }
 
 /** Browsers do not send the fragment, so the token appears in no access log. */
 export function consoleUrl(address: string, token: string): string {
-  const anywhere = /^(0\.0\.0\.0|\[::\]):/.exec(address)
-  const reachable = anywhere === null ? address : address.replace(anywhere[0], `${ownAddress()}:`)
+  const wildcard = /^(0\.0\.0\.0|\[::\]):/.exec(address)
+  const reachable =
+    wildcard === null ? address : address.replace(wildcard[0], `${findExternalAddress()}:`)
   return `http://${reachable}/#token=${token}`
 }
 
-function ownAddress(): string {
-  const all = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
+function findExternalAddress(): string {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? [])
   return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address ?? '127.0.0.1'
 }

@@ -10,15 +10,15 @@ import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { SqliteFailure, sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
 
 /** Makes the folder, or a temporary one. @throws {ConfigurationError} it cannot be made or written. */
-export function dataFolderOf(asked: string | undefined): string {
+export function createDataFolder(path: string | undefined): string {
   try {
-    if (asked === undefined) return mkdtempSync(join(tmpdir(), 'holdfast-'))
-    const folder = resolve(asked)
+    if (path === undefined) return mkdtempSync(join(tmpdir(), 'holdfast-'))
+    const folder = resolve(path)
     mkdirSync(folder, { recursive: true })
     accessSync(folder, constants.W_OK | constants.X_OK)
     return folder
   } catch (cause) {
-    const subject = asked === undefined ? `the folder ${tmpdir()}` : `--data ${resolve(asked)}`
+    const subject = path === undefined ? `the folder ${tmpdir()}` : `--data ${resolve(path)}`
     throw new ConfigurationError(
       `${subject} cannot be used: ${(cause as Error).message}; choose a writable folder with --data`,
       { cause },

@@ -9,11 +9,11 @@ export type FromChild =
   | { readonly type: 'snapshots'; readonly request: number; readonly sections: Sections }
   | { readonly type: 'commanded'; readonly request: number; readonly result: CommandResult }
 
-export type Question =
+export type ChildRequest =
   | { readonly type: 'snapshot' }
   | ({ readonly type: 'command' } & CommandRequest)
 
-export type ToChild = Question & { readonly request: number }
+export type ToChild = ChildRequest & { readonly request: number }
 
 /** Snapshots by section, as observability published them. */
 export type Sections = Readonly<Record<string, unknown>>

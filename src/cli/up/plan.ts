@@ -6,7 +6,7 @@
 import { formerDriver } from '../../compat/features/command-line.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
-import { chosenPorts, type DriverNames, defaultDriver } from './driver-names.ts'
+import { type DriverNames, defaultDriver, selectablePorts } from './driver-names.ts'
 
 export interface Plan {
   /** The display name of the system. */
@@ -42,21 +42,22 @@ export interface ServicePlan {
 /** The plan with the services that the chosen drivers need. @throws {InvalidArgumentError} */
 export function withDrivers(plan: Plan, names: DriverNames): Plan {
   const { drivers = {}, engines = [] } = plan
-  const known = [defaultDriver, ...Object.keys(drivers)]
-  for (const port of ['otherwise', ...chosenPorts] as const) {
+  const driverNames = [defaultDriver, ...Object.keys(drivers)]
+  for (const port of ['otherwise', ...selectablePorts] as const) {
     const name = names[port]
     if (name === formerDriver) continue
-    if (known.includes(name) || engines.some((engine) => name.startsWith(`${engine}://`))) continue
-    const offered = [...known, ...engines.map((engine) => `${engine}://…`)].join(', ')
+    if (driverNames.includes(name) || engines.some((engine) => name.startsWith(`${engine}://`)))
+      continue
+    const offered = [...driverNames, ...engines.map((engine) => `${engine}://…`)].join(', ')
     throw new InvalidArgumentError(`--${port} is "${name}"; plan "${plan.name}" offers ${offered}`)
   }
-  const chosen = [...new Set(chosenPorts.map((port) => names[port]))]
+  const chosen = [...new Set(selectablePorts.map((port) => names[port]))]
   const needed = chosen.flatMap((name) => (Object.hasOwn(drivers, name) ? drivers[name] : []) ?? [])
   return { ...plan, services: [...needed, ...plan.services] }
 }
 
 /** Checks a plan and applies `--instances order=3,inventory=1`. @throws {InvalidArgumentError} */
-export function checkedPlan(plan: Plan, instances: string | undefined): Plan {
+export function resolvePlan(plan: Plan, instances: string | undefined): Plan {
   requireText('plan name', plan.name, 100)
   if (!Array.isArray(plan.services) || plan.services.length === 0) {
     throw new InvalidArgumentError(`plan "${plan.name}" has no services`)
@@ -64,9 +65,9 @@ export function checkedPlan(plan: Plan, instances: string | undefined): Plan {
   if (plan.page !== undefined && !/^\/\w[\w/.-]*$/.test(plan.page)) {
     throw new InvalidArgumentError(`page is "${plan.page}"; expected a path such as /shop`)
   }
-  const wanted = parseInstances(instances)
+  const counts = parseInstances(instances)
   const names = new Set(plan.services.map(({ name }) => name))
-  for (const name of [...wanted.keys(), plan.front]) {
+  for (const name of [...counts.keys(), plan.front]) {
     if (names.has(name)) continue
     throw new InvalidArgumentError(
       `service "${name}" is not in the plan; it has ${[...names].join(', ')}`,
@@ -81,7 +82,7 @@ export function checkedPlan(plan: Plan, instances: string | undefined): Plan {
         `service name "${service.name}" is not valid; expected lower-case letters, digits and dashes`,
       )
     }
-    const count = wanted.get(service.name) ?? service.instances
+    const count = counts.get(service.name) ?? service.instances
     requireInteger(`instances of ${service.name}`, count, 1, 100)
     return { ...service, instances: count }
   })
@@ -89,7 +90,7 @@ export function checkedPlan(plan: Plan, instances: string | undefined): Plan {
 }
 
 function parseInstances(text: string | undefined): Map<string, number> {
-  const wanted = new Map<string, number>()
+  const counts = new Map<string, number>()
   for (const part of (text ?? '').split(',').filter((piece) => piece !== '')) {
     const [, name, count] = /^([a-z0-9-]+)=(\d+)$/.exec(part) ?? []
     if (name === undefined || count === undefined) {
@@ -97,7 +98,7 @@ function parseInstances(text: string | undefined): Map<string, number> {
         `--instances has "${part}"; expected service=number,service=number`,
       )
     }
-    wanted.set(name, Number(count))
+    counts.set(name, Number(count))
   }
-  return wanted
+  return counts
 }

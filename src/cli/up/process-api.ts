@@ -14,24 +14,24 @@ const bodyBytesMax = 1_024
 
 export interface ProcessApi {
   /** Handles the request and returns `true` if its path belongs to this API. */
-  answer(request: IncomingMessage, response: ServerResponse): boolean
+  handle(request: IncomingMessage, response: ServerResponse): boolean
 }
 
 interface Route {
   readonly path: RegExp
   readonly method: 'GET' | 'POST'
   /** The route needs no token. */
-  readonly open?: true
-  answer(request: IncomingMessage, response: ServerResponse, part: string): Promise<void> | void
+  readonly isPublic?: true
+  handle(request: IncomingMessage, response: ServerResponse, segment: string): Promise<void> | void
 }
 
-export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
+export function createProcessApi(supervisor: Supervisor, access: Access): ProcessApi {
   const routes: readonly Route[] = [
     {
       path: /^\/healthz$/,
       method: 'GET',
-      open: true,
-      answer(_, response) {
+      isPublic: true,
+      handle(_, response) {
         const ready = supervisor.allReady()
         respondJson(response, ready ? 200 : 503, { ready }, ready ? {} : { 'retry-after': '1' })
       },
@@ -39,25 +39,27 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
     {
       path: /^\/api\/processes$/,
       method: 'GET',
-      answer(_, response) {
-        const listed = supervisor.statuses().map(({ instance, service, pid, state, restarts }) => {
-          return { instance, service, pid, state, restarts }
-        })
-        respondJson(response, 200, listed)
+      handle(_, response) {
+        const processes = supervisor
+          .statuses()
+          .map(({ instance, service, pid, state, restarts }) => {
+            return { instance, service, pid, state, restarts }
+          })
+        respondJson(response, 200, processes)
       },
     },
     {
       path: /^\/api\/processes\/([^/]+)\/kill$/,
       method: 'POST',
-      answer: (request, response, part) => kill(supervisor, part, request, response),
+      handle: (request, response, segment) => kill(supervisor, segment, request, response),
     },
   ]
   return {
-    answer(request, response) {
+    handle(request, response) {
       const path = (request.url ?? '/').split('?')[0] ?? '/'
-      const route = routes.find((each) => each.path.test(path))
+      const route = routes.find((candidate) => candidate.path.test(path))
       if (route === undefined) return false
-      if (!route.open && !access.admitsOperator(request, response)) return true
+      if (!route.isPublic && !access.admitsOperator(request, response)) return true
       const method = request.method === 'HEAD' ? 'GET' : request.method
       if (method !== route.method) {
         const message = `${request.method} is not allowed here; use ${route.method}`
@@ -65,9 +67,9 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
         respondError(response, 405, error, { allow: route.method })
         return true
       }
-      const [, part = ''] = route.path.exec(path) ?? []
+      const [, segment = ''] = route.path.exec(path) ?? []
       // The handler rejects only if the request body cannot be read.
-      Promise.resolve(route.answer(request, response, part)).catch(() => response.destroy())
+      Promise.resolve(route.handle(request, response, segment)).catch(() => response.destroy())
       return true
     },
   }
@@ -75,22 +77,22 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
 
 async function kill(
   supervisor: Supervisor,
-  part: string,
+  segment: string,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const body = await readJson(request, bodyBytesMax)
-  const asked =
+  const requested =
     typeof body === 'object' && body !== null && 'signal' in body ? body.signal : undefined
-  const signal = signals.find((allowed): allowed is AllowedSignal => allowed === asked)
+  const signal = signals.find((allowed): allowed is AllowedSignal => allowed === requested)
   if (signal === undefined) {
-    const message = `signal is ${JSON.stringify(asked)}; expected one of ${signals.join(', ')}`
+    const message = `signal is ${JSON.stringify(requested)}; expected one of ${signals.join(', ')}`
     return respondError(response, 400, { code: 'invalid-argument', message, outcome: 'invalid' })
   }
-  const name = decoded(part)
+  const name = tryDecode(segment)
   const instance = name === undefined ? undefined : supervisor.find(name)
   if (instance === undefined) {
-    const message = `there is no instance "${name ?? part}"`
+    const message = `there is no instance "${name ?? segment}"`
     return respondError(response, 404, { code: 'not-found', message, outcome: 'invalid' })
   }
   const { pid } = instance.status()
@@ -101,9 +103,9 @@ async function kill(
   return respondJson(response, 200, { instance: name, signal, pid })
 }
 
-function decoded(part: string): string | undefined {
+function tryDecode(segment: string): string | undefined {
   try {
-    return decodeURIComponent(part)
+    return decodeURIComponent(segment)
   } catch {
     return undefined
   }

@@ -15,7 +15,7 @@ import { endpointPool } from '../../services/gateway/endpoint-pool.ts'
 import { type GatewayContext, gatewayServer } from '../../services/gateway/gateway-server.ts'
 import type { RouteTargets } from '../../services/gateway/route-set.ts'
 import type { Plan } from './plan.ts'
-import { processApi } from './process-api.ts'
+import { createProcessApi } from './process-api.ts'
 import type { Supervisor } from './supervisor.ts'
 
 export interface PublicServer {
@@ -27,7 +27,7 @@ export interface PublicServer {
 }
 
 /** The timeout frees the clients of a paused instance. `access` has already checked the origin. */
-const rules = { path: '/*', timeoutMs: 15_000, attemptsMax: 1, origins: ['*'] }
+const routeDefaults = { path: '/*', timeoutMs: 15_000, attemptsMax: 1, origins: ['*'] }
 /** The front service limits its bodies itself. */
 const bodyBytesMax = 2 ** 40
 const drainMs = 5_000
@@ -47,17 +47,17 @@ export async function openPublicServer(
     snapshots: () => supervisor.snapshots(400),
   })
   supervisor.subscribe(console.refresh)
-  const processes = processApi(supervisor, access)
+  const processes = createProcessApi(supervisor, access)
   let server: NodeHttpServer | undefined
   const context: GatewayContext = {
-    ...frontService(supervisor, plan.front),
+    ...createRouteTargets(supervisor, plan.front),
     async serveHttp(options) {
       server = await httpServer(
         options,
         (request, response) =>
           // This check also protects the front service from cross-origin requests.
           !access.admits(request, response) ||
-          processes.answer(request, response) ||
+          processes.handle(request, response) ||
           console.answer(request, response),
       )
       return server
@@ -67,10 +67,10 @@ export async function openPublicServer(
       error: { code: document.code, message: document.detail, outcome: document.outcome },
     }),
   }
-  const routes = [{ ...rules, to: plan.front }]
+  const routes = [{ ...routeDefaults, to: plan.front }]
   const options = { listen: formatAddress(host, port), routes, bodyBytesMax }
   const gateway = await gatewayServer(context, plan.name, options).catch((error: unknown) => {
-    throw portError(error, host, port)
+    throw toListenError(error, host, port)
   })
   return {
     address: formatAddress(host, Number(gateway.address.split(':').at(-1))),
@@ -83,25 +83,25 @@ export async function openPublicServer(
 }
 
 /** The supervisor takes the place of discovery. */
-function frontService(supervisor: Supervisor, service: string): RouteTargets {
+function createRouteTargets(supervisor: Supervisor, service: string): RouteTargets {
   const runtime = nodeRuntime()
   const observer = tellAll([standardErrorEvents()])
   const pool = endpointPool(roundRobin(), { runtime, observer, service })
   supervisor.subscribe(() => {
     const ready = supervisor
       .statuses()
-      .filter((one) => one.service === service && one.state === 'ready')
+      .filter((status) => status.service === service && status.state === 'ready')
     pool.update(ready.flatMap(({ httpAddress }) => httpAddress ?? []).map(endpointAt))
   })
   return { runtime, observer, backends: { open: async () => ({ pool }), keepOnly() {} } }
 }
 
-function portError(error: unknown, host: string, port: number): unknown {
+function toListenError(error: unknown, host: string, port: number): unknown {
   const { cause } = error as { readonly cause?: NodeJS.ErrnoException }
   if (cause === undefined) return error
-  const why =
+  const reason =
     cause.code === 'EADDRINUSE'
       ? 'is taken; stop the process that uses it, or choose another with --port (0 takes any free one)'
       : `cannot be had: ${cause.message}`
-  return new ConfigurationError(`port ${port} on ${host} ${why}`, { cause })
+  return new ConfigurationError(`port ${port} on ${host} ${reason}`, { cause })
 }

@@ -4,7 +4,7 @@
  */
 import { createRestartBackoff } from '../../compute/agent/restart-backoff.ts'
 import { terminate } from '../../runtime/nodejs/processes/signals.ts'
-import { type ChildIpc, childIpc } from './child-ipc.ts'
+import { type ChildIpc, spawnChild } from './child-ipc.ts'
 import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
 
@@ -24,7 +24,7 @@ export interface InstanceOptions {
   readonly dataFolder: string
   log(line: string): void
   readonly output?: ((instance: string, line: string) => void) | undefined
-  changed(): void
+  onChange(): void
 }
 
 export interface InstanceStatus {
@@ -55,30 +55,30 @@ export interface Instance {
   readonly command: ChildIpc['command']
 }
 
-export function supervisedInstance(options: InstanceOptions): Instance {
-  const { service, name, entry, drivers, dataFolder, log, changed } = options
-  const rests = createRestartBackoff()
+export function createInstance(options: InstanceOptions): Instance {
+  const { service, name, entry, drivers, dataFolder, log, onChange } = options
+  const backoff = createRestartBackoff()
   let child: ChildIpc | undefined
   let state: InstanceState = 'stopped'
   let restarts = 0
   let startedAtMs = 0
   let httpAddress: string | undefined
   let lastExit: string | undefined
-  let restTimer: NodeJS.Timeout | undefined
+  let restartTimer: NodeJS.Timeout | undefined
   let onPurpose = false
   let paused = false
   let last: { readonly atMs?: number; readonly sections: Sections } = { sections: {} }
 
-  function become(next: InstanceState): void {
+  function setState(next: InstanceState): void {
     state = next
-    changed()
+    onChange()
   }
 
   function start(): void {
     startedAtMs = Date.now()
     onPurpose = false
     paused = false
-    child = childIpc({
+    child = spawnChild({
       entry,
       environment: {
         HOLDFAST_INSTANCE: name,
@@ -94,67 +94,67 @@ export function supervisedInstance(options: InstanceOptions): Instance {
         log(`${name}: ${line}`)
         options.output?.(name, line)
       },
-      ready(address) {
+      onReady(address) {
         httpAddress = address
         if (state !== 'starting') return
         if (restarts > 0) log(`${name} is back`)
-        become('ready')
+        setState('ready')
       },
-      died,
+      onExit,
     })
-    become('starting')
+    setState('starting')
   }
 
-  const died = (how: string): void => {
+  const onExit = (reason: string): void => {
     child = undefined
     paused = false
     httpAddress = undefined
-    lastExit = how
+    lastExit = reason
     if (state === 'stopping') {
-      if (how !== 'exit 0') log(`${name} did not shut down gracefully (${how})`)
-      become('stopped')
+      if (reason !== 'exit 0') log(`${name} did not shut down gracefully (${reason})`)
+      setState('stopped')
       return
     }
     const now = Date.now()
-    const rest = rests.onExit({ atMs: now, livedMs: now - startedAtMs, onPurpose })
-    const end = how === 'exit 0' ? 'ended by itself, and is restarted' : `died (${how})`
-    log(`${name} ${end}${rest.quarantined ? ' again and again: quarantined' : ''}`)
-    restTimer = setTimeout(() => {
+    const restart = backoff.onExit({ atMs: now, livedMs: now - startedAtMs, onPurpose })
+    const end = reason === 'exit 0' ? 'ended by itself, and is restarted' : `died (${reason})`
+    log(`${name} ${end}${restart.quarantined ? ' again and again: quarantined' : ''}`)
+    restartTimer = setTimeout(() => {
       restarts += 1
       start()
-    }, rest.pauseMs)
-    become(rest.quarantined ? 'quarantined' : 'resting')
+    }, restart.pauseMs)
+    setState(restart.quarantined ? 'quarantined' : 'resting')
   }
 
   async function stop(drainMs: number): Promise<void> {
-    clearTimeout(restTimer)
-    const leaving = child
-    if (leaving === undefined) {
-      become('stopped')
+    clearTimeout(restartTimer)
+    const current = child
+    if (current === undefined) {
+      setState('stopped')
       return
     }
-    become('stopping')
-    await terminate(leaving, drainMs)
+    setState('stopping')
+    await terminate(current, drainMs)
   }
 
   const status = (): InstanceStatus => {
     const pid = child?.pid ?? null
-    const seen = { instance: name, service, pid, state, restarts, paused }
-    return { ...seen, httpAddress, startedAtMs, lastExit, answeredAtMs: last.atMs }
+    const fields = { instance: name, service, pid, state, restarts, paused }
+    return { ...fields, httpAddress, startedAtMs, lastExit, answeredAtMs: last.atMs }
   }
-  const signal = (which: NodeJS.Signals): boolean => {
+  const signal = (signalName: NodeJS.Signals): boolean => {
     if (child === undefined) return false
-    if (which === 'SIGKILL') onPurpose = true
-    if (!child.kill(which)) return false
-    if (which === 'SIGSTOP' || which === 'SIGCONT') {
-      paused = which === 'SIGSTOP'
-      changed()
+    if (signalName === 'SIGKILL') onPurpose = true
+    if (!child.kill(signalName)) return false
+    if (signalName === 'SIGSTOP' || signalName === 'SIGCONT') {
+      paused = signalName === 'SIGSTOP'
+      onChange()
     }
     return true
   }
   const snapshots = async (timeoutMs: number): Promise<Sections> => {
-    const answer = state === 'ready' ? await child?.snapshots(timeoutMs) : undefined
-    if (answer !== undefined) last = { atMs: Date.now(), sections: answer }
+    const sections = state === 'ready' ? await child?.snapshots(timeoutMs) : undefined
+    if (sections !== undefined) last = { atMs: Date.now(), sections }
     return last.sections
   }
   const command: Instance['command'] = async (request) => child?.command(request)

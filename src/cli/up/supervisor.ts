@@ -9,10 +9,10 @@ import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
 import type { Plan } from './plan.ts'
 import {
+  createInstance,
   type Instance,
   type InstanceOptions,
   type InstanceStatus,
-  supervisedInstance,
 } from './supervised-process.ts'
 
 export interface Supervisor {
@@ -27,7 +27,7 @@ export interface Supervisor {
   snapshots(timeoutMs: number): Promise<Readonly<Record<string, Sections>>>
   /** Runs a command in one instance. */
   ask(instance: string, request: CommandRequest): Promise<CommandResult>
-  subscribe(changed: () => void): () => void
+  subscribe(listener: () => void): () => void
   /** Stops the services in reverse order, and the instances of each service concurrently. */
   stop(drainMs: number): Promise<void>
 }
@@ -44,12 +44,12 @@ export interface SupervisorOptions {
   readonly output?: InstanceOptions['output']
 }
 
-export function supervisor(options: SupervisorOptions): Supervisor {
+export function createSupervisor(options: SupervisorOptions): Supervisor {
   const { plan, drivers, dataFolder, baseFolder, log } = options
   const changes = subscribers()
   const groups = plan.services.map(({ name: service, entry, instances }) =>
     Array.from({ length: instances }, (_, index) =>
-      supervisedInstance({
+      createInstance({
         service,
         name: `${service}-${index + 1}`,
         entry: resolve(baseFolder, entry),
@@ -57,7 +57,7 @@ export function supervisor(options: SupervisorOptions): Supervisor {
         dataFolder,
         log,
         output: options.output,
-        changed: changes.notify,
+        onChange: changes.notify,
       }),
     ),
   )
@@ -75,39 +75,39 @@ export function supervisor(options: SupervisorOptions): Supervisor {
     allReady,
     subscribe: changes.add,
     find,
-    ask: (name, request) => ask(find(name), name, request),
+    ask: (name, request) => runCommand(find(name), name, request),
     whenReady: (timeoutMs) =>
       new Promise((resolve, reject) => {
-        const end = (): void => {
-          clearTimeout(late)
+        const cleanUp = (): void => {
+          clearTimeout(timer)
           unsubscribe()
         }
-        const fail = (why: string): void => {
-          end()
+        const fail = (reason: string): void => {
+          cleanUp()
           const missing = statuses().filter(({ state }) => state !== 'ready')
-          const told = missing.map(
+          const details = missing.map(
             ({ instance, state, lastExit }) =>
               `${instance} (${state}${lastExit === undefined ? '' : `, last ${lastExit}`})`,
           )
-          reject(new Error(`${why}: ${told.join(', ')}`))
+          reject(new Error(`${reason}: ${details.join(', ')}`))
         }
-        const late = setTimeout(() => fail(`not ready after ${timeoutMs} ms`), timeoutMs)
-        const look = (): void => {
+        const timer = setTimeout(() => fail(`not ready after ${timeoutMs} ms`), timeoutMs)
+        const check = (): void => {
           const looping = statuses().some(({ state }) => state === 'quarantined')
           if (looping) fail('does not start')
           if (!allReady()) return
-          end()
+          cleanUp()
           resolve()
         }
-        const unsubscribe = changes.add(look)
-        look()
+        const unsubscribe = changes.add(check)
+        check()
       }),
     async snapshots(timeoutMs) {
-      const answers = all.map(async (instance) => {
+      const entries = all.map(async (instance) => {
         const sections = await instance.snapshots(timeoutMs)
         return [instance.status().instance, sections] as const
       })
-      return Object.fromEntries(await Promise.all(answers))
+      return Object.fromEntries(await Promise.all(entries))
     },
     async stop(drainMs) {
       // Callers stop before their dependencies, so that no request goes to a stopped service.
@@ -118,7 +118,7 @@ export function supervisor(options: SupervisorOptions): Supervisor {
   }
 }
 
-async function ask(
+async function runCommand(
   instance: Instance | undefined,
   name: string,
   request: CommandRequest,

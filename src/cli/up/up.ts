@@ -8,14 +8,14 @@ import { pathToFileURL } from 'node:url'
 import { consoleAccess } from '../../console/server/index.ts'
 import { errorMessage, errorText } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
-import { processLogs } from '../logs/process-logs.ts'
+import { createProcessLogs } from '../logs/process-logs.ts'
 import { stopRequested } from '../stop-request.ts'
-import { consoleToken, consoleUrl } from './console-token.ts'
-import { dataFolderOf, lockFolder } from './data-folder.ts'
+import { consoleUrl, resolveToken } from './console-token.ts'
+import { createDataFolder, lockFolder } from './data-folder.ts'
 import type { DriverNames } from './driver-names.ts'
-import { checkedPlan, type Plan, withDrivers } from './plan.ts'
+import { type Plan, resolvePlan, withDrivers } from './plan.ts'
 import { openPublicServer, type PublicServer } from './public-server.ts'
-import { supervisor } from './supervisor.ts'
+import { createSupervisor } from './supervisor.ts'
 
 export interface UpRequest {
   /** The path of the module that exports the plan. */
@@ -43,9 +43,9 @@ export interface UpRequest {
 const readyMaxMs = 60_000
 
 /** Resolves when all instances are ready. The process then runs until it receives a signal. */
-export async function bringUp(request: UpRequest): Promise<void> {
+export async function runUp(request: UpRequest): Promise<void> {
   const { host, port, names, drainMaxMs, otherwise } = request
-  const token = consoleToken(host, process.env.HOLDFAST_TOKEN)
+  const token = resolveToken(host, process.env.HOLDFAST_TOKEN)
   // Services inherit this environment, and must not get operator access to each other.
   delete process.env.HOLDFAST_TOKEN
   const access = consoleAccess({ listensOn: host, names, token: token.value })
@@ -58,56 +58,56 @@ export async function bringUp(request: UpRequest): Promise<void> {
     records: request.records ?? otherwise,
     queues: request.queues ?? otherwise,
   }
-  const plan = checkedPlan(withDrivers(await loadPlan(path), drivers), request.instances)
+  const plan = resolvePlan(withDrivers(await loadPlan(path), drivers), request.instances)
   requireEntries(plan, dirname(path))
-  const dataFolder = dataFolderOf(request.data)
+  const dataFolder = createDataFolder(request.data)
   if (request.data !== undefined) lockFolder(dataFolder, plan.name)
   const log = (line: string): void => {
     if (request.isPrinted?.(line) !== false) process.stdout.write(`${line}\n`)
   }
   log(`${plan.name}: data in ${dataFolder}`)
-  const { attach, write: output } = processLogs(plan.name, dataFolder)
+  const { attach, write: output } = createProcessLogs(plan.name, dataFolder)
   const running = attach(
-    supervisor({ plan, drivers, dataFolder, baseFolder: dirname(path), log, output }),
+    createSupervisor({ plan, drivers, dataFolder, baseFolder: dirname(path), log, output }),
   )
 
-  let front: PublicServer | undefined
-  let leaving: Promise<void> | undefined
-  const leave = (code: number): Promise<void> => {
-    leaving ??= (async () => {
+  let server: PublicServer | undefined
+  let stopping: Promise<void> | undefined
+  const shutDown = (code: number): Promise<void> => {
+    stopping ??= (async () => {
       log('stopping: draining every service')
-      const hammer = setTimeout(() => process.exit(1), drainMaxMs * (plan.services.length + 1))
-      hammer.unref()
+      const exitTimer = setTimeout(() => process.exit(1), drainMaxMs * (plan.services.length + 1))
+      exitTimer.unref()
       // An open WebSocket would hold its service for the whole drain.
-      front?.closeWebSockets()
+      server?.closeWebSockets()
       await running.stop(drainMaxMs)
-      await front?.close()
+      await server?.close()
       if (code === 0 && request.isDisposable && request.data === undefined)
         rmSync(dataFolder, { recursive: true, force: true })
       process.exit(code)
     })()
-    return leaving
+    return stopping
   }
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void leave(0))
-  void stopRequested().then(() => leave(0))
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void shutDown(0))
+  void stopRequested().then(() => shutDown(0))
 
   // Bind the port first, so that no service has started if it is in use.
-  front = await openPublicServer(running, plan, { host, port, access }).catch((error: unknown) => {
+  server = await openPublicServer(running, plan, { host, port, access }).catch((error: unknown) => {
     if (request.data === undefined) rmSync(dataFolder, { recursive: true })
     throw error
   })
   try {
-    if (leaving === undefined) running.start()
+    if (stopping === undefined) running.start()
     await running.whenReady(readyMaxMs)
-    if (leaving !== undefined) return
-    log(`${plan.name} is ready: http://${front.address}/`)
-    if (plan.page) log(`try it: http://${front.address}${plan.page}`)
+    if (stopping !== undefined) return
+    log(`${plan.name} is ready: http://${server.address}/`)
+    if (plan.page) log(`try it: http://${server.address}${plan.page}`)
     if (token.made)
-      log(`open the console with its token: ${consoleUrl(front.address, token.value)}`)
+      log(`open the console with its token: ${consoleUrl(server.address, token.value)}`)
   } catch (error) {
     const message = errorMessage(error)
     process.stderr.write(`holdfast: ${message}\n`)
-    await leave(1)
+    await shutDown(1)
   }
 }
 

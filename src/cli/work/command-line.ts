@@ -33,18 +33,22 @@ const name: Operand = { name: 'NAME', about: 'the name of the job, queue, saga, 
 const reason = required(text('TEXT', 500), 'why, for the history and the log of actions')
 const load = () => import('./work.ts')
 
-const onEntries = (action: WorkAction, about: string, more: OptionTable = {}): Command =>
+const entriesCommand = (
+  action: WorkAction,
+  about: string,
+  extraOptions: OptionTable = {},
+): Command =>
   command({
     name: `work ${action}`,
     about,
     notes: `It acts on the ids, or on all entries that match --status. ${storeNotes}`,
     operands: [kind, name, { name: 'ID', about: 'up to 1,000 ids', count: 'any' }],
-    options: { ...common, ...filter, ...more },
+    options: { ...common, ...filter, ...extraOptions },
     run: async (values, [kind = '', name = '', ...ids]) =>
       (await load()).act({ ...values, action, kind, name, ids }),
   })
 
-const onName = (action: WorkAction, about: string): Command =>
+const nameCommand = (action: WorkAction, about: string): Command =>
   command({
     ...{ name: `work ${action}`, about, notes: storeNotes, operands: [kind, name] },
     options: common,
@@ -92,22 +96,22 @@ export const workCommands: readonly Command[] = [
     run: async (values, [kind = '', name = '']) =>
       (await load()).workers({ ...values, kind, name }),
   }),
-  onEntries('retry', 'Retries failed jobs, runs and sagas, and redrives dead letters.'),
-  onEntries('cancel', 'Cancels work that has not ended.'),
-  onEntries('discard', 'Deletes ended work and dead letters.'),
-  onEntries('run-now', 'Starts delayed jobs and runs, or one run of a schedule, now.'),
-  onEntries('run-again', 'Begins a copy of ended jobs and runs, under a new id.'),
-  onEntries('reschedule', 'Changes the time or priority of delayed and waiting jobs.', {
+  entriesCommand('retry', 'Retries failed jobs, runs and sagas, and redrives dead letters.'),
+  entriesCommand('cancel', 'Cancels work that has not ended.'),
+  entriesCommand('discard', 'Deletes ended work and dead letters.'),
+  entriesCommand('run-now', 'Starts delayed jobs and runs, or one run of a schedule, now.'),
+  entriesCommand('run-again', 'Begins a copy of ended jobs and runs, under a new id.'),
+  entriesCommand('reschedule', 'Changes the time or priority of delayed and waiting jobs.', {
     at: optional(text('TIME', 50), 'when it is due: 2027-01-15T08:00Z, or in 90m, 12h or 7d'),
     priority: optional(wholeNumber(0, 1_000), 'its priority; higher starts first'),
   }),
-  onEntries('signal', 'Sends a signal to runs of a workflow.', {
+  entriesCommand('signal', 'Sends a signal to runs of a workflow.', {
     signal: required(text('NAME', 200), 'the name of the signal'),
     payload: optional(json, 'its payload, which no schema checks'),
   }),
-  onEntries('skip', 'Lets parked runs go on past the step that has failed.'),
-  onEntries('roll-back', 'Compensates parked runs.', { reason }),
-  onEntries('force', 'Fails parked runs, without further compensation.', { reason }),
-  onName('pause', 'Pauses a name for all processes.'),
-  onName('resume', 'Resumes a paused name.'),
+  entriesCommand('skip', 'Lets parked runs go on past the step that has failed.'),
+  entriesCommand('roll-back', 'Compensates parked runs.', { reason }),
+  entriesCommand('force', 'Fails parked runs, without further compensation.', { reason }),
+  nameCommand('pause', 'Pauses a name for all processes.'),
+  nameCommand('resume', 'Resumes a paused name.'),
 ]

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { detailText } from './lines.ts'
+import { formatDetail } from './lines.ts'
 
 it('names the child of a step, so that a command can act on it', () => {
   const link = { kind: 'workflow', name: 'ship', id: 'order/o/shipping@1' }
-  const text = detailText({
+  const text = formatDetail({
     ...{ kind: 'workflow', name: 'order', id: 'o', status: 'running', facts: [], values: [] },
     timeline: [{ type: 'child', label: 'shipping', status: 'parked', link }],
   })

@@ -11,58 +11,72 @@ import type {
 } from '../../console/work/contract.ts'
 import type { LiveWorker } from '../../jobs/core/types.ts'
 
-const time = (atMs: number | undefined): string =>
+const formatTime = (atMs: number | undefined): string =>
   atMs === undefined ? '' : (new Date(atMs).toJSON() ?? 'never')
-const joined = (...words: readonly (string | undefined)[]): string =>
-  words.filter((word) => word).join('  ')
-const indented = (text: string): string => text.replace(/^/gm, '  ')
+const joinFields = (...fields: readonly (string | undefined)[]): string =>
+  fields.filter((field) => field).join('  ')
+const indent = (text: string): string => text.replace(/^/gm, '  ')
 
 /** Ids and errors are untrusted, so they must not inject terminal escapes. */
-export const harmless = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd')
+export const sanitize = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd')
 
-export function entryLine(entry: WorkEntry): string {
+export function formatEntry(entry: WorkEntry): string {
   const { kind, name, id, status, atMs, tags = {}, summary, error } = entry
   const pairs = Object.entries(tags).map((pair) => pair.join('='))
-  const line = joined(kind, name, id, status, time(atMs), pairs.join(), error ?? summary)
+  const line = joinFields(kind, name, id, status, formatTime(atMs), pairs.join(), error ?? summary)
   return line.replaceAll('\n', ' ')
 }
 
-export function workerLine(worker: LiveWorker): string {
+export function formatWorker(worker: LiveWorker): string {
   const { process, machine, release, inFlight, concurrency, startedAtMs, jobIds } = worker
   const load = `${inFlight} of ${concurrency}`
-  const line = joined(process, machine, release, `since ${time(startedAtMs)}`, load, ...jobIds)
+  const line = joinFields(
+    process,
+    machine,
+    release,
+    `since ${formatTime(startedAtMs)}`,
+    load,
+    ...jobIds,
+  )
   return line.replaceAll('\n', ' ')
 }
 
-const valueText = (value: WorkValue): string =>
+const formatValue = (value: WorkValue): string =>
   'json' in value ? JSON.stringify(value.json) : `(${value.hidden})`
 
-const linkText = (link: WorkRef | undefined): string | undefined =>
+const formatLink = (link: WorkRef | undefined): string | undefined =>
   link?.id && `(${link.kind} ${link.name} ${link.id})`
 
-function factLine({ label, text, atMs, durationMs }: WorkFact): string {
-  return `${label}: ${joined(text, time(atMs), durationMs === undefined ? '' : `${durationMs} ms`)}`
+function formatFact({ label, text, atMs, durationMs }: WorkFact): string {
+  return `${label}: ${joinFields(text, formatTime(atMs), durationMs === undefined ? '' : `${durationMs} ms`)}`
 }
 
-function attemptLines(attempts: readonly WorkAttempt[] = []): string[] {
+function formatAttempts(attempts: readonly WorkAttempt[] = []): string[] {
   return attempts.flatMap(({ attempt, status, startedAtMs, error, stack = error }) => [
-    joined(`attempt ${attempt ?? ''}`.trimEnd(), status, time(startedAtMs)),
-    ...(stack === undefined ? [] : [indented(stack)]),
+    joinFields(`attempt ${attempt ?? ''}`.trimEnd(), status, formatTime(startedAtMs)),
+    ...(stack === undefined ? [] : [indent(stack)]),
   ])
 }
 
-export function detailText(detail: WorkDetail): string {
+export function formatDetail(detail: WorkDetail): string {
   const { notes = [], facts, values, attemptList, timeline = [], logs = [] } = detail
   const lines = [
     ...notes,
-    ...facts.map(factLine),
-    ...values.map(({ label, value }) => `${label}: ${valueText(value)}`),
-    ...attemptLines(attemptList),
+    ...facts.map(formatFact),
+    ...values.map(({ label, value }) => `${label}: ${formatValue(value)}`),
+    ...formatAttempts(attemptList),
     ...timeline.flatMap(({ type, label, status, startedAtMs, value, attemptList, link }) => [
-      joined(type, label, status, time(startedAtMs), linkText(link), value && valueText(value)),
-      ...attemptLines(attemptList).map(indented),
+      joinFields(
+        type,
+        label,
+        status,
+        formatTime(startedAtMs),
+        formatLink(link),
+        value && formatValue(value),
+      ),
+      ...formatAttempts(attemptList).map(indent),
     ]),
-    ...logs.map(({ atMs, text }) => joined('log', time(atMs), text)),
+    ...logs.map(({ atMs, text }) => joinFields('log', formatTime(atMs), text)),
   ]
-  return [entryLine({ ...detail, tags: undefined }), ...lines.map(indented)].join('\n')
+  return [formatEntry({ ...detail, tags: undefined }), ...lines.map(indent)].join('\n')
 }

@@ -10,20 +10,20 @@ export const tags: ValueKind<JobTags> = {
   placeholder: 'NAME=VALUE,…',
   expected: 'NAME=VALUE, or several of different names with commas between them',
   accumulates: true,
-  parse(given) {
+  parse(input) {
     // A comma belongs to the value unless another pair follows it.
-    const pairs = given.split(/,(?=[^,=]+=)/).map((pair) => /^([^=]+)=(.+)$/s.exec(pair)?.slice(1))
-    const found = Object.fromEntries(pairs.filter((pair) => pair !== undefined))
-    return Object.keys(found).length === pairs.length ? found : undefined
+    const pairs = input.split(/,(?=[^,=]+=)/).map((pair) => /^([^=]+)=(.+)$/s.exec(pair)?.slice(1))
+    const byName = Object.fromEntries(pairs.filter((pair) => pair !== undefined))
+    return Object.keys(byName).length === pairs.length ? byName : undefined
   },
 }
 
 export const json: ValueKind<unknown> = {
   placeholder: 'JSON',
   expected: 'JSON, with integers above 2^53 in quotes',
-  parse(given) {
+  parse(input) {
     try {
-      return exactJson(given)
+      return exactJson(input)
     } catch {
       return undefined
     }

@@ -15,7 +15,7 @@ import { parseInstant } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { detailText, entryLine, harmless, workerLine } from './lines.ts'
+import { formatDetail, formatEntry, formatWorker, sanitize } from './lines.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -47,22 +47,22 @@ async function withWork(
 }
 
 function print({ json }: Request, value: object, text: string): void {
-  process.stdout.write(`${json ? JSON.stringify(value) : harmless(text)}\n`)
+  process.stdout.write(`${json ? JSON.stringify(value) : sanitize(text)}\n`)
 }
 
-function remark(text: string, exitCode: number): number {
-  process.stderr.write(`holdfast: ${harmless(text)}\n`)
+function warn(text: string, exitCode: number): number {
+  process.stderr.write(`holdfast: ${sanitize(text)}\n`)
   return exitCode
 }
 
-function remarkUnsearched(count = 0): void {
-  if (count > 0) remark(`inputs that could not be searched, and are left out: ${count}`, 0)
+function warnUnsearched(count = 0): void {
+  if (count > 0) warn(`inputs that could not be searched, and are left out: ${count}`, 0)
 }
 
 const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** @param direction -1 if a duration lies in the past. */
-function timeOf(flag: string, text: string | undefined, direction = -1): number | undefined {
+function parseTime(flag: string, text: string | undefined, direction = -1): number | undefined {
   if (text === undefined) return undefined
   const [, count, unit] = /^(\d{1,4})([smhd])$/.exec(text) ?? []
   const atMs = count
@@ -74,43 +74,43 @@ function timeOf(flag: string, text: string | undefined, direction = -1): number 
   )
 }
 
-function filterOf(request: NameRequest, status: string): WorkFilter {
+function toFilter(request: NameRequest, status: string): WorkFilter {
   const { since, until, text, tags, group, input } = request
-  const times = { fromMs: timeOf('--since', since), toMs: timeOf('--until', until) }
+  const times = { fromMs: parseTime('--since', since), toMs: parseTime('--until', until) }
   // `--text` also finds a part of a number.
   return { status, text: text && `*${text}*`, tags, group, input, ...times }
 }
 
-const elsewhere = 'for work on another engine, add --queues, --jobs or --database'
+const otherEngineHint = 'for work on another engine, add --queues, --jobs or --database'
 
 /** A misspelt name must not look like an empty one. A broker cannot tell, and lists only dead letters. */
-async function known(work: StoredWork, node: HoldfastNode, { kind, name }: NameRequest) {
+async function requireName(work: StoredWork, node: HoldfastNode, { kind, name }: NameRequest) {
   requireOneOf('KIND', kind as WorkKind, work.kinds)
-  const found = await work.names(kind as WorkKind)
-  const all = found.names.map((one) => one.name)
-  if (all.includes(name)) return { ...found, none: 'there is none' }
+  const overview = await work.names(kind as WorkKind)
+  const storedNames = overview.names.map((item) => item.name)
+  if (storedNames.includes(name)) return { ...overview, none: 'there is none' }
   const queues = kind === 'message' ? await storeOf(node, 'queues') : undefined
   if (queues !== undefined && queues.admin === undefined) {
-    const statuses = found.statuses.filter(({ status }) => status === 'dead')
+    const statuses = overview.statuses.filter(({ status }) => status === 'dead')
     const none = `there is no dead letter, or no queue named ${shownValue(name)}; a queue in the option existing needs --engine`
-    return { ...found, statuses, none }
+    return { ...overview, statuses, none }
   }
   const others =
-    all.length === 0
-      ? `it has none; ${elsewhere}`
-      : `expected one of: ${all.slice(0, 50).join(', ')}`
+    storedNames.length === 0
+      ? `it has none; ${otherEngineHint}`
+      : `expected one of: ${storedNames.slice(0, 50).join(', ')}`
   throw new InvalidArgumentError(`the store has no ${kind} named ${shownValue(name)}; ${others}`)
 }
 
 export function names(request: Request): Promise<number> {
   return withWork(request, async (work) => {
     for (const kind of work.kinds) {
-      for (const { health: _, ...one } of (await work.names(kind)).names) {
-        const counts = Object.entries(one.counts).flatMap(([status, count]) =>
-          count > 0 ? `${count}${one.isPartial ? '+' : ''} ${status}` : [],
+      for (const { health: _, ...item } of (await work.names(kind)).names) {
+        const counts = Object.entries(item.counts).flatMap(([status, count]) =>
+          count > 0 ? `${count}${item.isPartial ? '+' : ''} ${status}` : [],
         )
-        const state = [...counts, ...(one.isPaused ? ['paused'] : [])].join(', ')
-        print(request, { kind, ...one }, `${kind}  ${one.name}  ${state}`.trimEnd())
+        const state = [...counts, ...(item.isPaused ? ['paused'] : [])].join(', ')
+        print(request, { kind, ...item }, `${kind}  ${item.name}  ${state}`.trimEnd())
       }
     }
     return 0
@@ -119,23 +119,23 @@ export function names(request: Request): Promise<number> {
 
 export function list(request: NameRequest & { readonly limit: number }): Promise<number> {
   return withWork(request, async (work, node) => {
-    const { kind, statuses, none } = await known(work, node, request)
-    let left = request.limit
-    for (const status of request.status ? [request.status] : statuses.map((one) => one.status)) {
-      const filter = filterOf(request, status)
+    const { kind, statuses, none } = await requireName(work, node, request)
+    let remaining = request.limit
+    for (const status of request.status ? [request.status] : statuses.map((item) => item.status)) {
+      const filter = toFilter(request, status)
       let after: string | undefined
       do {
-        const limit = Math.min(left + 1, 1_000)
+        const limit = Math.min(remaining + 1, 1_000)
         const page = await work.list(kind, request.name, { ...filter, after, limit })
-        remarkUnsearched(page.progress?.unsearched)
+        warnUnsearched(page.progress?.unsearched)
         for (const entry of page.entries) {
-          if (left-- === 0) return remark('there are more; raise --limit, or filter them', 0)
-          print(request, entry, entryLine(entry))
+          if (remaining-- === 0) return warn('there are more; raise --limit, or filter them', 0)
+          print(request, entry, formatEntry(entry))
         }
         after = page.next
       } while (after !== undefined)
     }
-    return left === request.limit ? remark(none, 0) : 0
+    return remaining === request.limit ? warn(none, 0) : 0
   })
 }
 
@@ -144,24 +144,26 @@ export function show(request: Request, id: string): Promise<number> {
     const { entries, failures } = await work.find(id)
     for (const { kind, name } of entries) {
       const detail = await work.show(kind, name, id)
-      if (detail !== undefined) print(request, detail, detailText(detail))
+      if (detail !== undefined) print(request, detail, formatDetail(detail))
     }
-    for (const { kind, message } of failures) remark(`${kind} was not searched: ${message}`, 0)
+    for (const { kind, message } of failures) warn(`${kind} was not searched: ${message}`, 0)
     if (failures.length > 0) return exitCodeOf.unknown
     return entries.length > 0
       ? 0
-      : remark(`there is no work with the id ${shownValue(id)}; ${elsewhere}`, 1)
+      : warn(`there is no work with the id ${shownValue(id)}; ${otherEngineHint}`, 1)
   })
 }
 
 export function workers(request: NameRequest): Promise<number> {
   requireOneOf('KIND', request.kind, ['job', 'workflow'])
   return withWork(request, async (work, node) => {
-    await known(work, node, request)
+    await requireName(work, node, request)
     const admin = requireAdmin(await node.port('jobs'), 'holdfast work workers')
-    const found = await listLiveWorkers(node, admin, request.name)
-    for (const worker of found) print(request, worker, workerLine(worker))
-    return found.length > 0 ? 0 : remark('there is none; workers of release 0.3 are not listed', 0)
+    const liveWorkers = await listLiveWorkers(node, admin, request.name)
+    for (const worker of liveWorkers) print(request, worker, formatWorker(worker))
+    return liveWorkers.length > 0
+      ? 0
+      : warn('there is none; workers of release 0.3 are not listed', 0)
   })
 }
 
@@ -174,32 +176,33 @@ export function act(request: ActRequest): Promise<number> {
   ) {
     throw new InvalidArgumentError(`${action} takes either ids, or --status with other filters`)
   }
-  const target = ids?.length ? { ids } : status ? { filter: filterOf(request, status) } : {}
+  const target = ids?.length ? { ids } : status ? { filter: toFilter(request, status) } : {}
   const signal = request.signal ? { name: request.signal, payload: request.payload } : undefined
-  const details = { reason, signal, priority, dueAtMs: timeOf('--at', request.at, 1) }
+  const details = { reason, signal, priority, dueAtMs: parseTime('--at', request.at, 1) }
   const user = `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`
   return withWork(request, async (work, node) => {
-    const { kind } = await known(work, node, request)
+    const { kind } = await requireName(work, node, request)
     const total = { applied: 0, skipped: 0 }
     for (let after: string | undefined; ; ) {
-      const acted = await work
+      const result = await work
         .act({ kind, name, action, ...target, ...details, after }, user)
         .catch((error) => {
-          if (total.applied > 0)
-            remark(`${action}: ${total.applied} applied before this failure`, 0)
+          if (total.applied > 0) warn(`${action}: ${total.applied} applied before this failure`, 0)
           throw error
         })
-      const { failure, next } = acted
-      remarkUnsearched(acted.unsearched)
-      total.applied += acted.applied
-      total.skipped += acted.skipped
+      const { failure, next } = result
+      warnUnsearched(result.unsearched)
+      total.applied += result.applied
+      total.skipped += result.skipped
       after = next
       if (after !== undefined && failure === undefined) continue
       const counts = `${action}: ${total.applied} applied, ${total.skipped} skipped`
       print(request, { ...total, failure }, counts)
-      if (failure !== undefined) return remark(failure.message, exitCodeOf[failure.outcome])
-      const isShort = 'ids' in target && total.skipped > 0
-      return isShort ? remark(`a skipped id is absent, or its status allows no ${action}`, 1) : 0
+      if (failure !== undefined) return warn(failure.message, exitCodeOf[failure.outcome])
+      const hasSkippedIds = 'ids' in target && total.skipped > 0
+      return hasSkippedIds
+        ? warn(`a skipped id is absent, or its status allows no ${action}`, 1)
+        : 0
     }
   })
 }
