@@ -15,7 +15,7 @@ import { parseInstant } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { formatDetail, formatEntry, formatWorker, sanitize } from './lines.ts'
+import { formatDetail, formatEntry, formatWorker, sanitize } from './format.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { formatDetail } from './lines.ts'
+import { formatDetail } from './format.ts'
 
 it('names the child of a step, so that a command can act on it', () => {
   const link = { kind: 'workflow', name: 'ship', id: 'order/o/shipping@1' }
