@@ -1,6 +1,6 @@
 /**
- * Conformance of a driver: the contract of a port as cases that any test runner can run. Our own drivers pass them;
- * they are for yours, too.
+ * The conformance suite for drivers: the contract of each port, as cases that any test runner can run. The built-in drivers
+ * pass it, and you can run it on your own.
  */
 
 import { silentObserver } from '../observability/index.ts'
@@ -24,25 +24,25 @@ import { searchStoreCases } from './conformance/search/search.conformance.ts'
 import { inVirtualTime, type World } from './world.ts'
 
 export interface ConformanceCase {
-  /** A sentence that is true of a correct driver. The ids before it are lines of `tests/requirements.md`. */
+  /** States what a correct driver does. The ids at its start refer to `tests/requirements.md`. */
   readonly name: string
   /**
-   * Opens the driver under a namespace of its own, and closes it.
-   * @returns in `skipped` why the case does not apply: only an opened driver says what it can promise.
-   * @throws what the driver does wrong.
+   * Opens the driver in a new namespace, runs the case and closes the driver.
+   * @returns `skipped`, with the reason, if the driver's capabilities rule the case out.
+   * @throws an error that describes what the driver did wrong.
    */
   run(): Promise<{ readonly skipped?: string }>
 }
 
-/** A driver of a simulated world. */
+/** A driver whose engine runs in a simulation. */
 export interface SimulatedDriver<Name extends Port> extends Driver<Name> {
-  /** Kills the engine and starts it again with the same data. Absent: cases that need it show nothing. */
+  /** Kills the engine and restarts it with the same data. Without it, restarts are not tested. */
   restart?(): Promise<void>
 }
 
 /**
- * A driver meets its engine in real time. A function makes one for each case in a simulated world, in virtual time:
- * for engines that reach the outside by `Runtime` only. Then the cases also cut its connections and lose its answers.
+ * A driver is tested against its engine in real time. A function creates a driver for each case in a simulation, which suits
+ * engines that do all I/O through `Runtime`. The cases then also cut the driver's connections and drop its responses.
  */
 export type DriverUnderTest<Name extends Port> =
   | Driver<Name>
@@ -81,7 +81,7 @@ export function conformance<Name extends Port>(
   }))
 }
 
-/** Servers of a simulated world need a moment to start. */
+/** How long simulated servers are given to start. */
 const startMs = 2_000
 
 async function opened<Name extends Port, Value>(
@@ -150,7 +150,7 @@ async function runCase<Name extends Port>(
   }
 }
 
-/** With what only some cases need. */
+/** Adds the controls that only some cases need. */
 interface FaultyBench<Store> extends NetworkBench<Store> {
   requests?(): Promise<number>
   restart?(): Promise<void>

@@ -11,13 +11,13 @@ import type { Stage } from './simulator/stage.ts'
 
 interface Handler {
   hasSucceeded: boolean
-  /** What it has failed on while no fault could be the cause. */
+  /** The ids on which the handler failed while no fault could be the cause. */
   readonly failedIds: Set<unknown>
-  /** What it will be called with again. */
+  /** The ids that will be retried. */
   readonly retriedIds: Set<unknown>
-  /** What it will be called with again after a programming error. A later success is not seen. */
+  /** The ids that will be retried after a programming error. A later success is not observed. */
   readonly suspectIds: Set<unknown>
-  /** The programming error with which it has given something up. */
+  /** The programming error that made a message or job fail permanently. */
   fatalError?: string
   /** A job or workflow: its failure is a stored result, so there is no poison message to allow for. */
   isJob?: boolean
@@ -46,7 +46,10 @@ const callbackEvents: Readonly<Record<string, string>> = {
   listenerFailed: 'event',
 }
 
-/** A verdict about a message, such as a timeout, has a code but neither an outcome nor a stack. */
+/**
+ * Whether the handler caused the error. An error that the queue assigns to a message, such as a timeout, has a code but
+ * neither an outcome nor a stack.
+ */
 function isOwnError({ errorOutcome, errorCode, errorStack }: Fields): boolean {
   if (errorOutcome !== undefined) return errorOutcome === 'invalid'
   return errorStack !== undefined || errorCode === undefined || errorCode === 'schema-mismatch'
@@ -86,7 +89,7 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
     return made
   }
 
-  // One poison message can be what the scenario is about.
+  // One failed message is allowed, because the scenario may be testing a poison message.
   const broken = () =>
     [...handlers].filter(
       ([, { hasSucceeded, failedIds, error, isJob }]) =>

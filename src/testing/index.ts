@@ -1,5 +1,5 @@
 /**
- * `holdfast/testing`: put your own service on trial, in virtual time and under faults.
+ * `holdfast/testing`: test your service in virtual time, with injected faults.
  */
 
 export type {

@@ -1,5 +1,5 @@
 /**
- * A test fixture: an observer that keeps the events it hears.
+ * A test fixture: an observer that records events.
  */
 import type { Fields, Observer } from '../observability/index.ts'
 

@@ -15,9 +15,9 @@ type Main = (runtime: Runtime) => Promise<void>
 export interface ProgramGuards {
   observer(mayFail: readonly string[]): Partial<Observer>
   client(main: Main): Main
-  /** A program has returned, and nothing of its node runs by itself. */
+  /** Called when a program has returned and its node has no background work. */
   returned(runtime: Runtime): Promise<void>
-  /** A program has returned, and its node has consumers or services. */
+  /** Called when a program has returned and its node has consumers or services. */
   started(name: string, runtime: Runtime, isStarted: () => boolean): Promise<void>
 }
 
@@ -38,7 +38,7 @@ export function guardsOf(world: World): ProgramGuards {
     if (stage.hasFailed()) return
     await pendingWorkEnded(runtime)
     hasReturned = true
-    // One event is its start, and one the look for pending work.
+    // An idle program schedules two events: its start and the check for pending work.
     hasWorked ||= (stage.core.scheduler.current()?.scheduled ?? 0) > 2
   }
 

@@ -1,9 +1,8 @@
 /**
- * A scenario as a test of your test runner. Green says nothing. Red says which seed, how to run it again,
- * and where its picture is.
+ * Runs a scenario as a test. A failing test reports the seed, how to replay it, and the path of its timeline.
  *
- * Vitest, `node:test` and Bun are started alike, by a name, options with a timeout, and a function; so you
- * hand over `test`, and we depend on none of them.
+ * Vitest, `node:test` and Bun all declare a test with a name, options and a function. The caller passes in `test`, so Holdfast
+ * depends on none of them.
  */
 
 import { mkdir, writeFile } from 'node:fs/promises'
@@ -23,7 +22,7 @@ export type TestFunction = (
 ) => unknown
 
 export interface SimulationTestOptions extends SimulateOptions {
-  /** So many seeds must have done something. Default: half of them. */
+  /** How many seeds must count (see `SimulationReport.seedsThatCount`). Default: half of them. */
   readonly countingMin?: number
   /** How many seeds a checker may leave undecided. Default 0. */
   readonly undecidedMax?: number
@@ -31,7 +30,7 @@ export interface SimulationTestOptions extends SimulateOptions {
   readonly reachedMin?: Readonly<Record<string, number>>
   /** Guards against hanging. Default: two minutes, and three seconds more for each seed. */
   readonly timeoutMs?: number
-  /** Where the picture of a failure is written; made if it is not there. Default `simulation-failures`. */
+  /** The folder for the timeline of a failure, created if needed. Default `simulation-failures`. */
   readonly timelineFolder?: string
 }
 
@@ -42,11 +41,13 @@ export type SimulationTest = (
 ) => void
 
 /**
- * `simulationTest(name, options, scenario)` for the runner whose `test` is given. Seeds: `options.seeds`
- * (default 100), fewer or more with `HOLDFAST_SEEDS=N` in the environment, others with
- * `HOLDFAST_FIRST_SEED=S`, one alone with `HOLDFAST_SEED=S`. A failure is shrunk unless `shrink` is false.
+ * Creates `simulationTest(name, options, scenario)` from a test runner's `test` function.
  *
- * @throws {InvalidArgumentError} a variable of the environment is not a number.
+ * It runs `options.seeds` seeds (default 100). In the environment, `HOLDFAST_SEEDS=N` changes the count,
+ * `HOLDFAST_FIRST_SEED=S` changes the first seed, and `HOLDFAST_SEED=S` runs one seed. A failure is shrunk unless `shrink` is
+ * false.
+ *
+ * @throws {InvalidArgumentError} one of these environment variables is not a number.
  */
 export function simulationTestWith(test: TestFunction): SimulationTest {
   return (name, options, scenario) => {
@@ -66,7 +67,7 @@ export function simulationTestWith(test: TestFunction): SimulationTest {
 
 interface SeedsAsked {
   readonly seeds: number
-  /** One seed is run again: what is asked of many says nothing. */
+  /** One seed is being replayed, so the thresholds for many seeds do not apply. */
   readonly single: boolean
   readonly given: Pick<SimulateOptions, 'seeds' | 'firstSeed'>
 }
@@ -91,7 +92,7 @@ function seedsAsked(
   return { seeds, single: options.plan !== undefined, given: { seeds, firstSeed } }
 }
 
-/** The error a test shows: what failed, how to see it again, and where it is drawn. */
+/** Builds an error that says what failed, how to replay it, and where its timeline is. */
 async function explained(
   failure: SimulationFailure,
   name: string,
@@ -114,7 +115,7 @@ async function drawn(failure: SimulationFailure, name: string, folder: string): 
     await writeFile(file, page)
     return `picture: ${file}`
   } catch (error) {
-    // Nothing about a picture may hide the failure that it shows.
+    // An error in writing the timeline must not hide the test's failure.
     return `no picture: ${errorText(error)}`
   }
 }

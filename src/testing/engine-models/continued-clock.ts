@@ -1,12 +1,12 @@
 /**
- * The clock of a store whose clients live on other machines: monotonic time that goes on over a reboot, from where
- * the file saw it last. So a lease outlives the machine that keeps it, as its holder does. How long the machine was off
- * counts for nothing: what is leased lives longer, never shorter.
+ * A monotonic clock for a store whose clients run on other machines. After a reboot it continues from the last time saved in
+ * the file, so a lease survives the reboot just as its holder does. Downtime is not counted, which can lengthen a lease but
+ * never shorten it.
  */
 import type { Clock } from '../../runtime/clock.ts'
 import type { SqlFile, SqlStatement } from '../../runtime/sql.ts'
 
-/** A migration behind those of the stores. */
+/** A migration that runs after the stores' migrations. */
 export const clockTable: string = `
   CREATE TABLE holdfast_served_clock (
     one INTEGER PRIMARY KEY CHECK (one = 1),
@@ -26,7 +26,7 @@ const REMEMBER = 'UPDATE holdfast_served_clock SET last_ms = ?1'
 
 export interface ContinuedClock {
   readonly clock: Clock
-  /** Remembers the time with everything that is written. */
+  /** A wrapper of the file that saves the current time with every write. */
   readonly file: SqlFile
 }
 

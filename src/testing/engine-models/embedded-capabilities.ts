@@ -1,4 +1,4 @@
-/** What the SQLite stores promise behind a network: known before the first connection, as with any driver. */
+/** The capabilities of the SQLite stores behind a network. As with any driver, they are known before the first connection. */
 import type { LogEngine } from '../../drivers/shared/logs/log-engine.ts'
 import type { LeaseCapabilities } from '../../ports/lease-store.ts'
 import type { QueueCapabilities } from '../../ports/queue-store.ts'

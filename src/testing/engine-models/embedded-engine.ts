@@ -1,10 +1,9 @@
 /**
- * The SQLite stores behind a network: one process on a machine of its own opens the file and serves it to the others.
- * It shows code what changes when the store is no longer next to it: no connection, lost answers, a store that was
- * killed and comes back with what is on its disk.
+ * The SQLite stores behind a network: one process on a separate machine opens the file and serves it. This exposes code to the
+ * failures of a remote store: refused connections, lost responses, and restarts from what is on disk.
  *
- * Models: Holdfast's own stores on the real (in-memory) SQLite, with its durability and crashes. Leaves out:
- * authentication, several servers of one file, limits on connections.
+ * It models Holdfast's stores on a real in-memory SQLite, including durability and crashes. It does not model authentication,
+ * several servers for one file, or connection limits.
  */
 
 import type { WorkStore } from '../../compat/restored/ports/work-store.ts'
@@ -46,7 +45,7 @@ import { remoteQueues } from './remote-queues.ts'
 import { servedLeases } from './served-leases.ts'
 import { queueService } from './served-queues.ts'
 
-/** The ends of sessions are not announced. */
+/** Clients poll, because the server sends no notification when a session ends. */
 const lookEveryMs = 2_000
 const path = '/store.db'
 
@@ -66,18 +65,18 @@ export interface EmbeddedEngineOptions {
   /** Default 4_000. */
   readonly port?: number
   /**
-   * `full`: a power cut of the store's machine loses nothing that was answered. `relaxed`: it can take the last answers
-   * back, as a failover of Redis does. Default `full`.
+   * With `full`, a power cut of the store's machine loses no acknowledged write. With `relaxed`, it can lose the latest ones,
+   * as a Redis failover does. Default `full`.
    */
   readonly durability?: 'full' | 'relaxed'
 }
 
 export interface EngineClientOptions {
-  /** Default `world`. Namespaces never see each other. */
+  /** Namespaces are isolated from each other. Default `world`. */
   readonly namespace?: string
   /** Default 1_000. */
   readonly connectTimeoutMs?: number
-  /** After this long without an answer the outcome is unknown. Default 3_000. */
+  /** After this long without a response, the outcome is unknown. Default 3_000. */
   readonly answerTimeoutMs?: number
 }
 
@@ -89,11 +88,11 @@ export type EmbeddedEngineStores = DriverStores<EmbeddedPort> & {
 export interface EmbeddedEngine extends Driver<EmbeddedPort> {
   /** The store's process, to kill or pause. */
   readonly process: Process
-  /** The machines that it runs on, for faults by hand. */
+  /** The machines that the engine runs on, for injecting faults manually. */
   readonly machines: readonly string[]
-  /** Kills it, and starts it again with what is on its disk. */
+  /** Kills the store's process and restarts it from what is on disk. */
   restart(): Promise<void>
-  /** Clients for a process of another machine, without a node. They connect at the first call, and again when they must. */
+  /** Creates store clients for a process that has no node. They connect on the first call, and reconnect when needed. */
   connect(runtime: Runtime, options?: EngineClientOptions): EmbeddedEngineStores
 }
 
@@ -168,7 +167,8 @@ async function serve(runtime: Runtime, address: string, durability: Durability):
       migrations: [...migrations, clockTable],
     })
     const { file, clock } = await continuedClock(found, runtime.clock)
-    // The stores leave to a power cut what ends with the machine; here holders and consumers are elsewhere.
+    // The stores relax durability for state whose owners would die with the machine. Here the lease holders and consumers run
+    // elsewhere, so that setting is overridden.
     const run: SqlFile['run'] = (batch) => file.run({ ...batch, durability })
     return { file: { ...file, run }, runtime: { ...runtime, clock } }
   }
@@ -176,7 +176,7 @@ async function serve(runtime: Runtime, address: string, durability: Durability):
   async function serviceOf(namespace: string): Promise<LinkService> {
     opening ??= open()
     const opened = await opening.catch((error: unknown) => {
-      opening = undefined // it may open the next time
+      opening = undefined // the next call tries again
       throw error
     })
     return storeService(opened.file, opened.runtime, namespace, durability)

@@ -1,6 +1,6 @@
 /**
- * QueueStore over a connection. Consumers ask and are woken, as those of Redis and Postgres: an answer that was lost
- * may have brought messages, which the next question gives back.
+ * QueueStore over a connection. Consumers poll and are woken by notifications, as on Redis and Postgres. A lost response may
+ * have carried messages, so the next request releases them.
  */
 import { subscribeToWakes } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
@@ -101,7 +101,7 @@ function remoteConsumer(
 ): InflowSource {
   const woken = notifier(timers)
   const held = new Set<number>()
-  // 52 random bits: unique without a question, and exact as a number.
+  // 52 random bits are unique without a round trip, and fit a number exactly.
   const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
   let me = newId()
   let isRegistered = false

@@ -1,5 +1,5 @@
 /**
- * The server's side of leases: a LeaseStore on this machine for clients on others, who are woken over their connections.
+ * The server side of leases. It serves a local LeaseStore to remote clients, and wakes waiters over their connections.
  */
 import type {
   LeaseIdentity,
@@ -23,7 +23,7 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
   const channels = new Map<string, (wake: string) => void>()
   const leaseOf = (named: LeaseIdentity): Lease => ({ ...named, validUntilMs: 0 })
 
-  /** The client takes its margin off again. */
+  /** Adds the drift margin back, because the client subtracts it again. */
   const wholeMs = ({ validUntilMs }: Lease, sentMs: number): number =>
     (validUntilMs - sentMs) / (1 - leaseDriftMargin)
 
@@ -45,7 +45,7 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
         return told(await leases.acquire(requestOf(request)), sentMs)
       } catch (error) {
         if (!(error instanceof LimitExceededError)) throw error
-        return { token: -1n, ms: 0 } // the line is full
+        return { token: -1n, ms: 0 } // the wait queue is full
       }
     },
     async renew(lease, ttlMs) {

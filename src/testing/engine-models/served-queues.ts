@@ -1,6 +1,6 @@
 /**
- * The server's side of queues: consumers are on other machines, so all that the store knows of them is in its file, and
- * each exchange brings what it needs.
+ * The server side of queues. Consumers run on other machines, so the store keeps their state in its file, and each exchange
+ * request is self-contained.
  */
 
 import { toWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
@@ -21,24 +21,24 @@ import type { Published, QueueMessage, QueueStore } from '../../ports/queue-stor
 import type { Clock } from '../../runtime/clock.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
 
-/** What a consumer asks. It is known by its number, and numbers its questions. */
+/** A consumer's request. `consumer` is its id, and `question` is the request's sequence number. */
 export interface SentExchange {
   readonly consumer: number
   readonly question: number
   readonly ttlMs: number
   readonly settlements: readonly SettledDelivery[]
   readonly take: number
-  /** What it has, these settlements excluded. */
+  /** How many messages the consumer holds, excluding these settlements. */
   readonly held: number
   readonly registers: boolean
   readonly sweeps: boolean
-  /** All that it knows that it has, if an answer was lost. */
+  /** The messages that the consumer has received. Sent only after a lost response. */
   readonly known?: readonly number[]
 }
 
 export type ExchangeReply =
   | { readonly isAlive: false }
-  /** `lookInMs` absent: there is nothing to wait for. */
+  /** `lookInMs` is the delay until the next poll. It is absent if nothing will become due. */
   | {
       readonly isAlive: true
       readonly claimed: readonly ClaimedMessage[]
@@ -52,7 +52,7 @@ export interface ServedQueuesOptions {
   readonly queues: QueueStore
 }
 
-/** Consumers whose last question is remembered; the longest silent ones are forgotten first. */
+/** Limits the remembered sequence numbers. The least recently active consumer is evicted first. */
 const consumersMax = 10_000
 
 export const parseReceipt = (receipt: string): number => Number(receipt.split(':')[1])
@@ -77,7 +77,7 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     return id
   }
 
-  /** One that was held up on its way would take messages for a consumer that no longer waits for its answer. */
+  /** A delayed request would claim messages for a consumer that no longer waits for the response. */
   function refuseOld(consumer: number, question: number): void {
     if ((lastQuestions.get(consumer) ?? 0) >= question)
       throw new UnavailableError('a later request replaced this one')
@@ -115,7 +115,7 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     await file.run({ statements: end, hints: [topicFor(queue)] })
   }
 
-  /** Each message stands alone: a neighbour's failure says nothing about it. */
+  /** Each message succeeds or fails independently of the others in its batch. */
   async function publish(
     queue: string,
     messages: readonly QueueMessage[],

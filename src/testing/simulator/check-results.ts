@@ -1,5 +1,5 @@
 /**
- * What the results of invariants and final checks mean. A check passes by returning `true` or nothing.
+ * Interprets the results of invariants and final checks. A check passes by returning `true` or nothing.
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -27,14 +27,14 @@ function invariantFailure(result: unknown): string | undefined {
   return 'the invariant is async; expected one that returns at once. Use afterHealing for a check that waits'
 }
 
-/** The program of a final check. */
+/** Returns the main function of the process that runs a final check. */
 export function finalCheck(
   { fail }: Stage,
   { name, verify }: Verification,
 ): (runtime: Runtime) => Promise<void> {
   return async (runtime) => {
     const result: unknown = await verify(runtime)
-    // A list is what `Promise.all` over several checks gives.
+    // A check may return an array, from `Promise.all` over several checks.
     const results: readonly unknown[] = Array.isArray(result) ? result : [result]
     const awaited = await Promise.all(results)
     const isFailure = (one: unknown) =>

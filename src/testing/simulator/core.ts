@@ -1,6 +1,6 @@
 /**
- * What every part of a world shares: its time, its trace, the weather that faults make, and the few
- * things that only the surrounding platform can give.
+ * The state that all parts of a simulation share: virtual time, the trace, the network and disk conditions, and the host
+ * platform.
  */
 import type { Cryptography, Runtime } from '../../runtime/runtime.ts'
 import type { SyncDatabase } from '../../runtime/sqlite/sqlite.ts'
@@ -12,35 +12,35 @@ import type { Recorder } from './timeline/recorder.ts'
 import type { Trace } from './timeline/trace.ts'
 
 export interface Core {
-  /** Key of all random streams of this world. */
+  /** The key from which all random streams of this run are derived. */
   readonly key: number
   readonly scheduler: Scheduler
-  /** Owner of what belongs to no process: messages on the wire, faults. It never dies or pauses. */
+  /** Owns the events that belong to no process, such as messages in transit and faults. It never dies or pauses. */
   readonly nature: Incarnation
   readonly trace: Trace
   readonly weather: Weather
   readonly progress: Progress
   readonly platform: Platform
-  /** There when somebody wants a picture. */
+  /** Present only if a timeline was requested. */
   readonly recorder: Recorder | undefined
 }
 
-/** What the simulator needs from outside, so that it runs on Node and in a browser alike. */
+/** What the simulator needs from its host, which is Node or a browser. */
 export interface Platform {
   /**
-   * Calls `step` until it answers `false`, and lets all promises of one step settle before the next.
-   * An uncaught error goes to `unhandled` while the step that caused it is current.
+   * Calls `step` until it returns `false`, and drains the microtask queue between steps. An uncaught error is passed to
+   * `unhandled` before the next step starts.
    */
   drive(
     step: () => boolean,
     unhandled: (error: unknown) => void,
-    /** Whose event runs. */
+    /** Returns the runtime of the process whose event is running. */
     current?: () => Runtime | undefined,
   ): Promise<void>
   /** A new, empty SQLite database in memory. */
   openDatabase(): SyncDatabase
-  /** Absent in a browser, whose own is asynchronous. */
+  /** Absent in browsers, where cryptography is asynchronous. */
   readonly cryptography?: Cryptography
-  /** Real milliseconds since some instant, for the limits of shrinking. Absent: only runs are counted. */
+  /** A real monotonic clock, for the time limit of shrinking. Without it, only the number of runs is limited. */
   elapsedMs?(): number
 }

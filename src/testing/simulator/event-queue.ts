@@ -1,6 +1,6 @@
 /**
- * The one queue of everything that will happen: a binary heap by virtual time. Events of the same
- * instant are ordered by a keyed draw, so that each seed tries another order.
+ * The queue of all future events: a binary heap ordered by virtual time. A seeded hash breaks ties, so each seed tries a
+ * different order of simultaneous events.
  */
 import type { Incarnation } from './machines/incarnation.ts'
 
@@ -11,9 +11,9 @@ export interface SimulatedEvent {
   tie: number
   readonly owner: Incarnation
   readonly kind: string
-  /** For the trace hash: what the event carries. */
+  /** A digest of the event's payload, for the trace hash. */
   readonly digest: number
-  /** Put off by a pause of its owner. */
+  /** Whether the event was postponed because its owner was paused. */
   deferred: boolean
   /** `undefined` once cancelled. */
   run: (() => void) | undefined
@@ -23,7 +23,7 @@ export interface EventQueue {
   push(event: SimulatedEvent): void
   /** The earliest event; `undefined` if there is none. */
   pop(): SimulatedEvent | undefined
-  /** Drops all events that `isDead` names. */
+  /** Removes the events for which `isDead` returns true. */
   purge(isDead: (event: SimulatedEvent) => boolean): void
   size(): number
 }

@@ -1,5 +1,5 @@
 /**
- * Turns a report into a test's verdict: silence if all is well, else an error that says how to replay.
+ * Asserts that a simulation passed. The error says how to replay a failure.
  */
 import type { Fault, SimulationFailure, SimulationReport } from './world.ts'
 
@@ -51,7 +51,7 @@ export class SimulationError extends Error {
 
 const linesShown = 60
 
-/** @param replay how to see it again, where the caller knows better. */
+/** @param replay replaces the default instructions for replaying the failure. */
 export function failureText(
   failure: SimulationFailure,
   replay: string = `simulate({ firstSeed: ${failure.seed}, … the same options }, …)`,

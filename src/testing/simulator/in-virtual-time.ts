@@ -1,12 +1,11 @@
 /**
- * The smallest world, for plain unit tests: one machine, one process, no faults, and an hour that
- * passes in a blink.
+ * A minimal simulation for unit tests: one machine, one process, virtual time and no faults.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Scenario } from './simulate.ts'
 import type { SimulateOptions, SimulationReport, World } from './world.ts'
 
-/** Ten years: a test that waits longer than that waits for ever. */
+/** Ten years. A test that waits longer is considered stuck. */
 const durationMs = 10 * 366 * 86_400_000
 const eventsMax = 2_000_000
 

@@ -1,16 +1,15 @@
 /**
- * Did a run do anything worth counting? A thousand green seeds in which nothing was written, or no fault
- * hit anything, prove nothing. So each run keeps book of what was struck and of what was made durable
- * afterwards, and says in words why it does not count.
+ * Decides whether a run counts. A passing seed proves nothing if it wrote nothing or if no fault hit a target. Each run
+ * therefore counts the injected faults and the commits after them, and reports the reason if it does not count.
  */
 import type { FaultKind } from './faults/fault-kind.ts'
 
 export interface Progress {
-  /** Something became durable: an SQL commit, a sync that had something to do, or the scenario says so. */
+  /** Records an SQL commit, a sync that flushed data, or a call of `world.committed()`. */
   committed(): void
-  /** A client or a final check came to its end. */
+  /** Records that a client or a final check has finished. */
   ended(): void
-  /** A fault hit its target; `kind` is absent for a fault by hand. */
+  /** Records that a fault hit its target. `kind` is absent for a manual fault. */
   struck(kind?: FaultKind): void
   hasStruck(): boolean
   readonly strikes: ReadonlyMap<FaultKind, number>
@@ -22,13 +21,13 @@ export interface FinishedRun {
   /** The liveness phase finished: all clients and final checks ended. */
   readonly finished: boolean
   readonly events: number
-  /** Were random faults asked for? If not, a finished workload is enough. */
+  /** Whether the run had a fault plan. If not, a finished workload is enough. */
   readonly faultsWanted: boolean
 }
 
-/** A run without clients and final checks must have had so many events. */
+/** The minimum number of events in a run without clients or final checks. */
 export const eventsMin = 10_000
-/** So many faults must have hit something. */
+/** The minimum number of faults that must hit a target. */
 export const strikesMin = 3
 
 export function progress(): Progress {
@@ -60,7 +59,7 @@ export function progress(): Progress {
       }
       if (!faultsWanted) return undefined
       if (hits < strikesMin) return `fewer than ${strikesMin} faults hit something`
-      // A world that stores nothing shows its progress by clients and checks that end.
+      // If a run stores nothing, finished clients and checks count as progress.
       const went = commits > 0 ? commitsAfterFault : endsAfterFault
       return went > 0 ? undefined : 'nothing was committed after a fault'
     },

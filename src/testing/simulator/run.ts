@@ -36,9 +36,9 @@ export interface RunOptions {
   readonly eventsMax: number
   /** Optional processes and clients that never start. */
   readonly absent?: ReadonlySet<string>
-  /** Keep what a picture needs. */
+  /** Whether to record a timeline. */
   readonly record?: boolean
-  /** Asked now and then; once true the run is given up, and its result says nothing. */
+  /** Polled during the run. Once it returns true, the run is abandoned and its result is invalid. */
   readonly isGivenUp?: () => boolean
 }
 
@@ -52,7 +52,7 @@ export interface RunResult {
   readonly struck: ReadonlyMap<FaultKind, number>
   /** Why the run proves nothing; `undefined` if it counts. */
   readonly notCounted: string | undefined
-  /** Judges that could not decide, with the reason. */
+  /** Checkers that could not decide, with the reason. */
   readonly undecided: readonly string[]
   /** Processes and clients that the scenario could do without. */
   readonly optional: readonly string[]
@@ -62,7 +62,7 @@ export interface RunResult {
 type Phase = 'prepare' | 'faults' | 'healed' | 'over'
 
 const restartAfterMs = 1_000
-/** Between two looks at whether a run is given up: some milliseconds of work. */
+/** The steps between two calls of `isGivenUp`, which take a few milliseconds. */
 const stepsPerLook = 1_024
 
 export async function runOnce(
@@ -78,11 +78,11 @@ export async function runOnce(
   const net = fabric(core, (host) => machines.get(host)?.isUp() === true)
   let failure: SimulationFailure | undefined
   let phase = 'prepare' as Phase
-  /** What must come to its end, and of that what has not yet. */
+  /** The processes that the run waits for, and those of them that have not finished. */
   const awaited = new Set<SimulatedProcess>()
   const open = new Set<SimulatedProcess>()
   const optional: string[] = []
-  /** Node tells of a rejection only after the turn, in which the program may have returned. */
+  /** Node reports a rejection only after the tick, by which time the program may have returned. */
   const exited = new WeakMap<Incarnation, SimulatedProcess>()
 
   const stage: Stage = {
@@ -162,7 +162,7 @@ export async function runOnce(
   function uncaught(owner: Incarnation | undefined, error: unknown): void {
     const process = owner === undefined ? undefined : (owners.get(owner) ?? exited.get(owner))
     if (process === undefined) {
-      // The dead do not speak: what a killed life would have thrown never happened.
+      // Errors from a killed incarnation are ignored, because a real process could not throw them.
       if (owner === undefined || owner === nature) fail('scenario', errorText(error), error)
       return
     }
@@ -202,7 +202,7 @@ export async function runOnce(
     fail('no-progress', `after healing, these did not end ${how}: ${waiting}`)
   }
 
-  /** The next final check, once all clients have ended. */
+  /** Starts the next final check. Called once all clients have ended. */
   function verifyNext(): void {
     const verification = stage.verifications.shift() ?? stage.lastChecks.shift()
     if (verification === undefined) {
@@ -276,7 +276,6 @@ function reasonNotToCount(
   )
 }
 
-/** The parts that all others share. */
 function coreOf(
   platform: Platform,
   { seed, rough, record }: RunOptions,
@@ -302,7 +301,6 @@ function forgiven(mayThrow: boolean | 'misfortune', error: unknown): boolean {
   return isHoldfastError(error) && error.outcome !== 'invalid'
 }
 
-/** Of an error: its code, or its name. */
 function kindOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
   return isHoldfastError(error) ? error.code : error.name

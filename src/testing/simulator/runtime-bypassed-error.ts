@@ -1,4 +1,4 @@
-/** Code in a world reached the real clock, chance or network past its Runtime: a seed cannot replay it. */
+/** Simulated code used the real clock, randomness or network, so its run cannot be replayed. */
 export class RuntimeBypassedError extends Error {
   override readonly name = 'RuntimeBypassedError'
 }

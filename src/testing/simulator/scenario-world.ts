@@ -1,5 +1,5 @@
 /**
- * What a scenario sees of a run: the `World` of world.ts over the moving parts.
+ * Implements the `World` interface that a scenario receives, on top of the state of a run.
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
@@ -12,7 +12,7 @@ const clientRole = { protected: true, mayThrow: false, awaited: true } as const
 
 const stages = new WeakMap<World, Stage>()
 
-/** For what is built on top of a world. */
+/** Gives the test utilities access to the state behind a `World`. */
 export const stageOf = (world: World): Stage => stages.get(world) as Stage
 
 export function worldOf(stage: Stage, faults: FaultControl): World {

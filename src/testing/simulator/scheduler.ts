@@ -1,6 +1,6 @@
 /**
- * One event at a time, then everything that follows from it, then the next: that is the whole
- * concurrency of a world. The scheduler owns virtual time and knows whose event is running.
+ * The scheduler runs one event at a time, which is the only concurrency in a simulation. It owns virtual time and tracks which
+ * process's event is running.
  */
 import { eventQueue, type SimulatedEvent } from './event-queue.ts'
 import type { Death, Incarnation } from './machines/incarnation.ts'
@@ -10,7 +10,7 @@ import type { Trace } from './timeline/trace.ts'
 export interface Scheduler {
   /** Virtual microseconds since the world began. */
   nowUs(): number
-  /** Runs `run` after `delayUs`, if the owner still lives then and when it is not paused. */
+  /** Schedules `run` after `delayUs`. It is dropped if the owner dies, and postponed by a pause. */
   after(
     owner: Incarnation,
     delayUs: number,
@@ -19,11 +19,11 @@ export interface Scheduler {
     digest?: number,
   ): SimulatedEvent
   cancel(event: SimulatedEvent): void
-  /** Ends a pause now: what was put off becomes due. */
+  /** Ends a pause early, which makes the postponed events due. */
   resume(owner: Incarnation): void
-  /** Ends a life: its events never run, and the kernel's endings do. */
+  /** Ends an incarnation: drops its events and runs the kernel's cleanup. */
   end(owner: Incarnation, death: Death): void
-  /** Whose event runs now; between events the last one. */
+  /** The owner of the running event or, between events, of the last one. */
   current(): Incarnation | undefined
   /** Runs the next event. @returns `false` if nothing is left to happen. */
   runNext(): boolean
@@ -42,7 +42,7 @@ export function scheduler(
 
   const isDead = (event: SimulatedEvent): boolean => event.run === undefined || !event.owner.alive
 
-  // Cancelled timeouts and the dead of a thousand crashes must not pile up.
+  // Purges the queue when cancelled events and those of dead processes fill half of it.
   function buried(events: number): void {
     dead += events
     if (dead < 1_024 || dead * 2 < queue.size()) return

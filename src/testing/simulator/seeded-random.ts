@@ -57,7 +57,7 @@ export function drawsOf(key: number): Draws {
   return new KeyedDraws(key)
 }
 
-/** A class, unlike elsewhere: one is made for each message, and two numbers are cheaper than five closures. */
+/** A class, because one is created for each message and two fields are cheaper than five closures. */
 class KeyedDraws implements Draws {
   private readonly key: number
   private count = 0

@@ -1,6 +1,6 @@
 /**
- * Runs a scenario over many seeds and adds up what was seen. Failing seeds, and some passing ones, run
- * twice: a seed whose two traces differ has a leak of nondeterminism, which is a bug of its own kind.
+ * Runs a scenario over many seeds and totals the results. Failing seeds and some passing ones run twice. If the two traces
+ * differ, the seed fails as nondeterministic.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { loadLazyModules } from '../../runtime/lazy-module.ts'
@@ -65,7 +65,7 @@ export async function simulateOn(
 
 type Run = (given: Partial<RunOptions>) => Promise<RunResult>
 
-/** The failure with all that helps to see it again. */
+/** Adds a replay fixture and a timeline to a failure, after shrinking it if requested. */
 async function explained(
   platform: Platform,
   settings: Settings,
@@ -74,7 +74,7 @@ async function explained(
   run: Run,
 ): Promise<SimulationFailure> {
   if (failure === undefined) throw new Error('only a failure can be explained')
-  // With fewer faults a run may do more, but one that does far more is another story, and takes too long.
+  // A run with fewer faults may have more events, but one with far more is too slow to be useful.
   const eventsMax = Math.min(settings.eventsMax, 2 * events + 100_000)
   const within: Run = (given) => run({ eventsMax, ...given })
   const whole: Candidate = { faults: failure.faults, absent: [...settings.absent] }
@@ -107,7 +107,7 @@ async function explained(
   }
 }
 
-/** The least that makes this seed fail under the same name and in the same way. */
+/** Finds the smallest case in which this seed fails with the same name and kind. */
 function shrunk(
   platform: Platform,
   { name, kind, faults }: SimulationFailure,

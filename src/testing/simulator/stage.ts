@@ -10,7 +10,6 @@ import type { Fabric } from './network/network.ts'
 import type { Draws } from './seeded-random.ts'
 import type { Histories } from './timeline/histories.ts'
 
-/** The parts of a running world, for those who build the scenario's view and strike faults. */
 export interface Stage {
   readonly seed: number
   readonly core: Core
@@ -19,11 +18,11 @@ export interface Stage {
   readonly owners: Map<Incarnation, SimulatedProcess>
   readonly invariants: (readonly [name: string, holds: () => unknown])[]
   readonly verifications: Verification[]
-  /** They run after those of the scenario. */
+  /** Built-in final checks, which run after the scenario's. */
   readonly lastChecks: Verification[]
   /** Errors that nodes caught, for the report. */
   readonly errors: Set<string>
-  /** Reasons why the run proves nothing, asked at its end. */
+  /** Called at the end of the run. Each may return a reason why the run does not count. */
   readonly doubts: (() => string | undefined)[]
   readonly histories: Histories
   readonly reached: Set<string>
@@ -37,10 +36,10 @@ export interface Stage {
     role: SimulatedProcess['role'],
     main: (runtime: Runtime) => Promise<void>,
   ): SimulatedProcess
-  /** The run waits for this life of it no longer. */
+  /** Stops the run from waiting for the current incarnation of this process. */
   ready(process: SimulatedProcess): void
   fail(name: string, message: string, error?: unknown, kind?: string): void
-  /** Lets a synced bit flip where a majority can still mend it. @returns where. */
+  /** Flips a synced bit that a majority of replicas can still repair, and returns its location. */
   rot(draws: Draws): string | undefined
 }
 

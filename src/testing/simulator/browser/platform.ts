@@ -1,21 +1,20 @@
 /**
- * The simulator in a page or a worker: the same seeds give the same traces as on Node. Between two events
- * lies a turn of the page's event loop, so it is some ten times slower than on Node, and the page stays
- * alive meanwhile.
+ * Runs the simulator in a page or a worker, with the same traces as on Node. It yields to the event loop between events, which
+ * keeps the page responsive but is about ten times slower.
  *
- * Not promised: tripwires. Code that asks the real clock or chance is not told so; only a second run of the
- * seed shows it. There is no SQLite unless one is given.
+ * There is no nondeterminism guard here: use of the real clock or randomness is detected only by a second run of the seed.
+ * SQLite is available only if the caller provides it.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 import type { Platform } from '../core.ts'
 
 export interface BrowserPlatformOptions {
-  /** A new, empty database in memory, for worlds that use SQL. Default: they fail, and say why. */
+  /** Opens an empty in-memory database. Without it, simulations that use SQL fail with an error. */
   readonly openDatabase?: () => SyncDatabase
 }
 
-/** What a page or worker has and the types of Node do not know. */
+/** The globals of a page or worker that Node's types do not declare. */
 interface Page {
   addEventListener(name: string, listener: (event: Complaint) => void): void
   removeEventListener(name: string, listener: (event: Complaint) => void): void
@@ -47,7 +46,7 @@ export function browserPlatform(options: BrowserPlatformOptions = {}): Platform 
           near.close()
           settle()
         }
-        // Two turns: a rejection that nobody caught is told in a turn after that of its event.
+        // Each step takes two tasks, because the browser reports unhandled rejections in a later task.
         let settled = true
         ;(near as unknown as { onmessage: () => void }).onmessage = () => {
           settled = !settled

@@ -1,6 +1,6 @@
 /**
- * The states an exploration has seen, 16 bytes each whatever their size: two 32-bit hashes of the key,
- * the state it was reached from, and the name of the action. The way back gives the path.
+ * The visited states of an exploration. Each takes 16 bytes: two 32-bit hashes of its key, its parent state, and the action
+ * that led to it. Following the parents gives the path to a state.
  */
 import { mix } from '../seeded-random.ts'
 
@@ -8,7 +8,7 @@ export interface StateSet {
   readonly size: number
   /** @returns `false` if the key was known. The first state has `parent` -1. */
   add(key: string, parent: number, action: number): boolean
-  /** The actions on the way from the first state to the state with this number. */
+  /** Returns the actions that lead from the initial state to the state with this index. */
   path(state: number): readonly number[]
 }
 
@@ -21,11 +21,11 @@ interface Columns {
 
 export function stateSet(): StateSet {
   let columns = columnsOf(1_024)
-  // Open addressing: numbers of states plus one, 0 for an empty place; at most half full.
+  // An open-addressing table, at most half full. A slot holds a state's index plus one, or 0.
   let places = new Uint32Array(4_096)
   let size = 0
 
-  /** The place of this hash, or the empty one where it belongs. */
+  /** Returns the slot that holds this hash, or the empty slot where it belongs. */
   function placeOf(low: number, high: number): number {
     const mask = places.length - 1
     for (let place = low & mask; ; place = (place + 1) & mask) {

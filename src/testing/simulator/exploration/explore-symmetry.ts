@@ -1,13 +1,13 @@
 /**
- * Members that differ only in name make the same story over and over: three acceptors, six times. If an
- * exploration takes the least text over all ways to swap the names as the key, it looks at one of them.
+ * Symmetry reduction. Members that differ only in name produce equivalent states: six of each with three acceptors. If the key
+ * is the smallest rendering over all permutations of the names, an exploration visits only one of them.
  *
- * Sound only where the code on trial treats the names alike. Where it compares them (a tie is broken by the
- * larger name) or the first state favours one, they are not interchangeable: leave them out of `names`.
+ * This is sound only if the code under test treats the names alike. Leave a name out of `names` if the code compares it (to
+ * break a tie, for example) or the initial state favours it.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 
-/** All orders of these, at most 7 (5_040 orders). */
+/** Returns all permutations of at most 7 items (5_040 permutations). */
 export function permutations<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
   if (items.length > 7) {
     throw new InvalidArgumentError(`${items.length} items have too many orders; expected at most 7`)
@@ -19,9 +19,11 @@ export function permutations<Item>(items: readonly Item[]): readonly (readonly I
 }
 
 /**
- * The least of the texts that `render` gives under every way to swap `names`. Made once per exploration:
- * `const key = leastKey(['a', 'b', 'c'], (state, swapped) => …)`; `swapped` gives the name to write for a
- * name (itself, if it is not among `names`). Whatever is listed by name must be sorted after swapping.
+ * Creates a key function for symmetry reduction, which returns the smallest result of `render` over all permutations of
+ * `names`. Create it once per exploration: `const key = leastKey(['a', 'b', 'c'], (state, swapped) => …)`.
+ *
+ * `swapped` maps a name to its replacement, and leaves other strings unchanged. Lists that are ordered by name must be sorted
+ * after swapping.
  */
 export function leastKey<State>(
   names: readonly string[],

@@ -1,15 +1,13 @@
 /**
- * A small model checker for pure code. Where the simulator draws some of the things that can happen, this
- * tries all of them: from a first state it takes every action that is possible, from each state so reached
- * again every action, until nothing new turns up or a bound is met. The world must be small (three members,
- * two ballots, one lost message); in return, what holds holds in every order of events there is.
+ * A small model checker for pure code. The simulator samples executions, whereas this tries every action from every reachable
+ * state, until it finds no new state or reaches a limit. The model must be small (three members, two ballots, one lost
+ * message), but the result holds for every order of events.
  *
- * Breadth first, so the path to a violation is as short as any. A state is known by its key alone: two
- * states with one key are taken for the same, and so are, by accident, two keys with one 64-bit hash. The
- * chance that any state of n was missed that way is below n² / 2^65: 3 in 10^8 for a million states.
+ * The search is breadth first, so the path to a violation is a shortest one. States are identified by a 64-bit hash of their
+ * key. Among n states, the probability of missing one through a collision is below n² / 2^65, or 3 in 10^8 for a million
+ * states.
  *
- * Not checked: that something good happens in the end. `mayEnd` finds states from which nothing happens at
- * all; endless circles go unseen.
+ * Liveness is not checked. `mayEnd` detects deadlocks, but not infinite cycles.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
@@ -17,33 +15,33 @@ import { stateSet } from './explore-set.ts'
 
 export interface Exploration<State> {
   readonly initial: State
-  /** All that can happen next. States are never changed in place: `next` makes a new one. */
+  /** The actions enabled in this state. `next` must return a new state, never mutate this one. */
   actions(state: State): Iterable<Action<State>>
-  /** Must hold in every state; a sentence says what does not. */
+  /** Must return `true` in every state. A string describes a violation. */
   invariant(state: State): true | string
-  /** Must hold of every step, such as that nothing goes back. */
+  /** Must return `true` for every step. Use it to check, for example, that a value never decreases. */
   transition?(before: State, after: State, name: string): true | string
   /**
-   * Same text, same future. Leave out what changes nothing later, and let states that differ only in
-   * names share a key: see `leastKey`.
+   * Identifies a state: states with the same key must behave alike. Omit whatever has no later effect, and use `leastKey` for
+   * states that differ only in names.
    */
   key(state: State): string
-  /** If given, a state without actions is a violation unless this says that it may be the end. */
+  /** If set, a state without actions is a violation unless this returns true. */
   mayEnd?(state: State): boolean
-  /** Stops, not complete, when so many states are known: 1 to 100_000_000. Default 1_000_000. */
+  /** Stops with an incomplete result after this many states: 1 to 100_000_000. Default 1_000_000. */
   readonly statesMax?: number
-  /** Looks no further than so many actions: 0 to 1_000_000. Default 1_000_000. */
+  /** The longest path to explore, in actions: 0 to 1_000_000. Default 1_000_000. */
   readonly depthMax?: number
-  /** Told after every 10_000 states; answer `'stop'` to end it, not complete. */
+  /** Called after every 10_000 states. Return `'stop'` to end with an incomplete result. */
   progress?(far: ExplorationProgress): 'stop' | undefined
 }
 
 export interface Action<State> {
-  /** For the path to a violation: what happened, and to whom. */
+  /** Describes the action in the path to a violation. */
   readonly name: string
   /**
-   * If it throws, that is a violation, too: assertions in the code under test count. The same state again
-   * (the very object) says cheaply that nothing changed.
+   * Returns the next state, or the same object if nothing changed. An exception is a violation, so assertions in the code
+   * under test are checked too.
    */
   next(): State
 }
@@ -53,7 +51,7 @@ export interface ExplorationProgress {
   readonly states: number
   /** Actions tried. */
   readonly transitions: number
-  /** Of the states being looked at now: actions from the first state. */
+  /** The distance of the current states from the initial state, in actions. */
   readonly depth: number
 }
 
@@ -62,14 +60,14 @@ export interface ExplorationReport<State> {
   readonly transitions: number
   /** The longest of the shortest paths to a state. */
   readonly depth: number
-  /** Nothing was left out: no bound was met, and no violation ended it early. */
+  /** Whether all reachable states were visited, without hitting a limit or a violation. */
   readonly complete: boolean
   readonly violation?: Violation<State>
 }
 
 export interface Violation<State> {
   readonly message: string
-  /** The actions that lead there, from the first state. No path is shorter. */
+  /** A shortest sequence of actions from the initial state to the violation. */
   readonly path: readonly string[]
   /** The state that breaks the rule, or in which the action threw. */
   readonly state: State
@@ -78,7 +76,7 @@ export interface Violation<State> {
 const progressEvery = 10_000
 
 /**
- * Tries everything.
+ * Visits every reachable state, breadth first, and reports the first violation.
  * @throws {InvalidArgumentError} a bound is out of range.
  */
 export function explore<State>(exploration: Exploration<State>): ExplorationReport<State> {
@@ -112,7 +110,7 @@ export function explore<State>(exploration: Exploration<State>): ExplorationRepo
   known.add(exploration.key(exploration.initial), -1, 0)
   if (holds !== true) return report(violated(holds, exploration.initial, 0))
 
-  // The states of one depth, and their places in `known`, which are in a row.
+  // The states at the current depth. Their indexes in `visited` are consecutive from `first`.
   let layer: State[] = [exploration.initial]
   let first = 0
   for (; layer.length > 0; depth++) {
@@ -143,7 +141,7 @@ export function explore<State>(exploration: Exploration<State>): ExplorationRepo
       if (ways === 0 && exploration.mayEnd?.(state) === false) {
         return report(violated('nothing more can happen, and this is no end', state, at))
       }
-      // Between states, so that all actions of a state are tried or none.
+      // The limit is checked between states, so that a state is never partly expanded.
       if (known.size >= statesMax) {
         complete = false
         return report()

@@ -1,6 +1,6 @@
 /**
- * The atlas of rot keeps bad luck survivable: of each sector of each file, a minority of the machines
- * that have it may be rotten at once. A file that only one machine has never rots: nobody could mend it.
+ * Injects bit rot that replicas can repair: each sector of a file is corrupted on only a minority of the machines that have
+ * it. A file that exists on one machine is never corrupted.
  */
 
 import type { SimulatedMachine } from '../machines/contract.ts'
@@ -9,12 +9,12 @@ import type { MayRot } from '../storage/disk.ts'
 import { sectorBytes } from '../storage/disk-file.ts'
 
 export interface FaultAtlas {
-  /** Lets one sector rot somewhere. @returns where; `undefined` if none may. */
+  /** Corrupts one sector and returns its location, or `undefined` if it finds no eligible sector. */
   rot(machines: readonly SimulatedMachine[], draws: Draws): string | undefined
 }
 
 export function faultAtlas(): FaultAtlas {
-  // What once rotted counts as rotten for the whole run, mended or not: rather too few than too many.
+  // To be safe, a sector counts as corrupted for the rest of the run, even if it was repaired.
   const rotten = new Map<string, Set<string>>()
   return {
     rot(machines, draws) {

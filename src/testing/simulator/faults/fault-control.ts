@@ -1,7 +1,6 @@
 /**
- * Faults, struck: by hand from a scenario, or from a plan. Whatever a fault does, its own end or the
- * healing undoes; a fault whose target does not exist, or is dead already, does nothing and is not
- * counted.
+ * Injects faults, either manually from a scenario or from a plan. A fault is undone when it ends or when the run heals. A
+ * fault whose target is missing or dead has no effect and is not counted.
  */
 
 import type { Stage } from '../stage.ts'
@@ -11,15 +10,15 @@ import type { FaultKind } from './fault-kind.ts'
 
 export interface Faults {
   readonly byHand: FaultControl
-  /** Strikes the fault when its time has come. */
+  /** Schedules the fault for its `atMs`. */
   plan(fault: Fault): void
-  /** All is well: links whole, clocks right, machines up, processes alive and running. */
+  /** Restores all links and clocks, restarts the machines, and restarts or resumes the processes. */
   healAll(): void
 }
 
 export function faultControl(stage: Stage): Faults {
   const { scheduler, nature, trace, weather, recorder } = stage.core
-  // Faults of one kind may overlap: the strongest counts.
+  // When faults of one kind overlap, the strongest applies.
   const levels = new Map<FaultKind, number[]>()
 
   function strongest(kind: FaultKind): number {

@@ -1,6 +1,5 @@
 /**
- * The fault injectors: what each kind of fault does to its target, and how it is undone. A blow is
- * `undefined` where nothing was there to strike, so that only faults that hit are counted.
+ * The fault injectors: what each kind of fault does to its target, and how it is undone.
  */
 
 import type { SimulatedMachine } from '../machines/contract.ts'
@@ -10,14 +9,14 @@ import type { Fault } from '../world.ts'
 import type { FaultKind } from './fault-kind.ts'
 import { chosenLinks, chosenMachine, chosenProcess, mayCrash } from './fault-targets.ts'
 
-/** Who was struck, and how it ends; `undefined` if nothing was there to strike. */
+/** An injected fault's target and undo function, or `undefined` if the fault found no target. */
 export type Blow = { readonly whom: string; readonly end: () => void } | undefined
 
 type Strike = (stage: Stage, fault: Fault) => Blow
 
 const nothing = (): void => {}
 
-/** Everything but the levels of the weather, which faults of one kind share. */
+/** Omits the kinds that set a shared level of loss or delay. `fault-control.ts` handles those. */
 export const blows: Readonly<Partial<Record<FaultKind, Strike>>> = {
   kill(stage, fault) {
     const process = chosenProcess(stage, fault)
@@ -34,7 +33,7 @@ export const blows: Readonly<Partial<Record<FaultKind, Strike>>> = {
   'machine-crash': powerCut(() => ({})),
   'torn-write': powerCut(() => ({ torn: true })),
   'machine-loss': powerCut((stage) => {
-    // A majority must keep what it knows: nothing survives the loss of all copies.
+    // A majority of machines must keep their disks, or no replicated system could recover.
     const all = [...stage.machines.values()].filter(mayCrash)
     const lost = all.filter((machine) => machine.hasLostDisk()).length
     return lost + 1 <= (all.length - 1) / 2 ? { lost: true } : undefined

@@ -3,8 +3,8 @@
  */
 
 /**
- * The kinds of random fault. A plan draws from these; each seed switches some off entirely. `'all'` is
- * what every correct program survives; the last three must be asked for by name.
+ * The kinds of random fault. Each seed uses a random subset of the enabled kinds. `'all'` enables those that every correct
+ * program survives; the last three must be listed explicitly.
  */
 export type FaultKind =
   | 'kill'
@@ -21,21 +21,21 @@ export type FaultKind =
   | 'wall-clock-drift'
   /** A power cut that also tears unsynced sectors in the middle. */
   | 'torn-write'
-  /** Writes are refused for want of space: nothing happened. */
+  /** Writes fail without effect because the disk is full. */
   | 'disk-full'
   /** A sync or commit fails part way: what it covered may or may not be on disk, now and later. */
   | 'sync-failure'
-  /** A middlebox forgets connections: both sides go on, and hear nothing more from each other. */
+  /** A middlebox drops connections silently: both ends stay open, but receive nothing more. */
   | 'half-open'
-  /** Datagrams come doubled, and late by up to half a second. */
+  /** Datagrams are duplicated, and delayed by up to half a second. */
   | 'datagram-disorder'
   /** A machine's monotonic clock runs fast or slow, by no more than the drift margin of leases allows. */
   | 'monotonic-drift'
-  /** A wall clock stands still. */
+  /** A wall clock stops. */
   | 'wall-clock-freeze'
-  /** By name only: a machine stands still with its monotonic clock, as a suspended virtual machine. */
+  /** Opt-in: a machine and its monotonic clock stop, as in a suspended virtual machine. */
   | 'suspend'
-  /** By name only: a power cut that takes the disk with it; never of more than a minority. */
+  /** Opt-in: a power cut that also destroys the disk, on at most a minority of machines. */
   | 'machine-loss'
-  /** By name only: a synced bit flips; never in more than a minority of the copies of a sector. */
+  /** Opt-in: a bit flips in a synced sector, on at most a minority of its replicas. */
   | 'bit-rot'

@@ -1,13 +1,12 @@
 /**
- * The plan of a seed: which faults strike when, drawn up front as data, so that it can be shrunk, saved
- * and replayed. Each seed leaves some kinds out entirely, has few or many, and bunches them early or
- * spreads them out (swarm testing): a bug that needs ten kills and nothing else gets its chance too.
+ * The fault plan of a seed. It is generated up front as data, so that it can be shrunk, saved and replayed. Seeds vary the
+ * kinds, number and spread of their faults (swarm testing), which also finds a bug that needs ten kills and no other fault.
  */
 import { type Draws, drawsOf, hashText, mix, seedKey } from '../seeded-random.ts'
 import type { Fault } from '../world.ts'
 import type { FaultKind } from './fault-kind.ts'
 
-/** What `'all'` means: the kinds that every correct program survives, in the order of drawing. */
+/** The kinds that `'all'` enables, which every correct program survives. Plans depend on the order. */
 export const faultKinds: readonly FaultKind[] = [
   'kill',
   'machine-crash',
@@ -30,7 +29,7 @@ export const faultKinds: readonly FaultKind[] = [
   'wall-clock-freeze',
 ]
 
-/** Kinds that only programs made for them survive: asked for by name. */
+/** The opt-in kinds, which a program survives only if it was designed for them. */
 export const optionalFaultKinds: readonly FaultKind[] = ['suspend', 'machine-loss', 'bit-rot']
 
 export interface PlanOptions {
@@ -46,7 +45,7 @@ export function planFaults(seed: number, options: PlanOptions): readonly Fault[]
   const draws = drawsOf(key)
   const awake = options.kinds.filter(() => draws.happens(0.6))
   const kinds = awake.length > 0 ? awake : [draws.pick(options.kinds)]
-  // A seed counts only if three faults hit something, and not every one finds its target.
+  // Plans at least four, because a seed counts only if three faults hit, and some find no target.
   const drawn = 1 + draws.below(draws.happens(0.5) ? faultsMax : Math.ceil(faultsMax / 4))
   const count = Math.max(drawn, Math.min(faultsMax, 4))
   const horizonMs = durationMs / draws.pick([1, 1, 4, 16, 64])
@@ -57,7 +56,7 @@ export function planFaults(seed: number, options: PlanOptions): readonly Fault[]
   return faults.sort((left, right) => left.atMs - right.atMs)
 }
 
-// Lasting for a blink, and for longer than any lease, are both worth trying.
+// Fault durations, from very short to longer than a lease.
 const lengthsMs = [5, 20, 100, 300, 1_000, 2_000, 4_000, 8_000, 15_000, 35_000] as const
 
 function drawFault(
@@ -83,7 +82,7 @@ function amountOf(kind: FaultKind, draws: Draws): { readonly amount?: number } {
   switch (kind) {
     case 'partition':
     case 'one-way-partition':
-      // 1: one machine loses all others. 0: two machines lose each other.
+      // 1 isolates a machine from all others. 0 separates two machines.
       return { amount: draws.below(2) }
     case 'stream-break':
       return { amount: draws.pick([0.2, 0.5, 1]) }
@@ -107,7 +106,7 @@ function amountOf(kind: FaultKind, draws: Draws): { readonly amount?: number } {
     case 'datagram-disorder':
       return { amount: draws.pick([0.05, 0.3, 0.8]) }
     case 'monotonic-drift':
-      // Two clocks that part by half a percent each still leave the holder of a lease the first to know.
+      // If two clocks drift by half a percent each, a lease still expires first for its holder.
       return { amount: draws.pick([-5_000, -500, 500, 5_000]) }
     default:
       return {}

@@ -1,6 +1,5 @@
 /**
- * Whom a fault strikes. A random target is a rank, not a name, so that a fault keeps its target when
- * others are taken from the plan.
+ * Chooses the target of a fault.
  */
 import type { SimulatedMachine, SimulatedProcess } from '../machines/contract.ts'
 import { hashText, mix } from '../seeded-random.ts'
@@ -8,8 +7,8 @@ import type { Stage } from '../stage.ts'
 import type { Fault } from '../world.ts'
 
 /**
- * `any:123` names whoever has the least hash under 123, whatever else there is: so a fault keeps its
- * target when others are taken from the plan. Any other target is a name.
+ * The target `any:123` selects the name with the smallest hash under the salt 123, so a fault keeps its target when shrinking
+ * removes other faults. Any other target is a literal name.
  */
 function choose(names: readonly string[], target: string): string | undefined {
   if (!target.startsWith('any:')) return names.includes(target) ? target : undefined
@@ -38,7 +37,7 @@ export function chosenMachine(
   return machines.get(choose(names, fault.target) ?? '')
 }
 
-/** A machine with a client or a protected process on it keeps its power. */
+/** Random faults never crash a machine that runs a client or a protected process. */
 export function mayCrash({ processes }: SimulatedMachine): boolean {
   const all = [...processes.values()]
   return all.length > 0 && all.every((process) => !process.role.protected)

@@ -1,11 +1,10 @@
 /**
- * Makes a failing run small: fewer faults, then shorter faults, then fewer processes where the scenario can do
- * without. Draws are keyed, so leaving a fault out changes little else.
+ * Shrinks a failing run: it removes faults, shortens the rest, and then removes optional processes. Random streams are
+ * independent, so removing a fault changes little else.
  *
- * Most bugs need one fault or two. Delta debugging (Zeller and Hildebrandt 2002, ddmin) cuts the plan down from above,
- * at the price of many runs that fail; it may end with some faults where one other would do, so each alone and all
- * pairs are tried as well. Where a run that fails takes far longer than one that passes, as when it waits in vain for
- * progress, each alone is tried first.
+ * Most bugs need one or two faults. Delta debugging (Zeller and Hildebrandt 2002, ddmin) takes many failing runs and can stop
+ * at a local minimum, so single faults and all pairs are tried too. Single faults are tried first if failing runs are much
+ * slower than passing ones, as they are with liveness failures.
  */
 import type { Fault } from '../world.ts'
 
@@ -17,19 +16,19 @@ export interface Candidate {
 }
 
 export interface ShrinkLimits {
-  /** Runs at most; then the smallest case so far is good enough. Default 2_000. */
+  /** After this many runs, the smallest case so far is returned. Default 2_000. */
   readonly runsMax?: number
-  /** Says that time is up. */
+  /** Returns true once the time limit has passed. */
   readonly isOver?: () => boolean
-  /** Asked after the run without faults: does the whole case take far longer than it? */
+  /** Called after the run without faults. Returns true if the failing run took much longer. */
   readonly isFailingLong?: () => boolean
 }
 
 type Fails = (candidate: Candidate) => Promise<boolean>
 
 /**
- * The smallest case found that still fails. `fails` runs one and says whether it fails in the same way as
- * the whole one.
+ * Returns the smallest failing case found. `fails` runs a candidate and reports whether it fails in the same way as the
+ * original.
  */
 export async function shrinkCase(
   faults: readonly Fault[],
@@ -50,7 +49,7 @@ export async function shrinkCase(
     const without = [...absent, name]
     if (await stillFails({ faults: shorter, absent: without })) absent = without
   }
-  // With fewer processes, some faults have nobody left to matter to.
+  // Removing processes may have made more faults unnecessary.
   const last =
     absent.length === 0
       ? shorter
@@ -126,7 +125,7 @@ async function withoutOnePart(
   return undefined
 }
 
-/** Each fault as short as halving can make it. A fault that fails only when long stays long. */
+/** Halves the duration of each fault for as long as the run still fails. */
 async function shorten(
   plan: readonly Fault[],
   fails: (plan: readonly Fault[]) => Promise<boolean>,

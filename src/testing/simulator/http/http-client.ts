@@ -1,5 +1,5 @@
 /**
- * HTTP requests of a world: receivers that the scenario puts at addresses, outside of all machines. Certificates are
+ * Simulated HTTP requests. They go to receivers that the scenario registers by address, outside any machine. Certificates are
  * not modelled.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
@@ -7,12 +7,12 @@ import type { HttpAnswer, HttpRequest, Network } from '../../../runtime/network.
 import type { Core } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 
-/** `undefined`: it hangs. */
+/** Handles a simulated HTTP request. Return `undefined` to leave it without a response. */
 export type HttpReceiver = (request: HttpRequest) => HttpReply | undefined
 
 export interface HttpReply extends Partial<HttpAnswer> {
   readonly status: number
-  /** How long it takes to answer. Default 1. */
+  /** The delay of the response. Default 1. */
   readonly afterMs?: number
 }
 
@@ -38,7 +38,7 @@ export function httpClient(
       const unanswered = (): void => reject(new OutcomeUnknownError(`no answer from ${target}`))
       const late = after(owner, timeoutMs * 1_000, 'http timeout', unanswered)
       signal?.addEventListener('abort', unanswered, { once: true })
-      // It is on its way: who dies from now on may have been heard.
+      // The receiver sees the request even if the sender dies before the response.
       const reply = receiver(request)
       if (reply === undefined) return
       const { status, headers = {}, body, afterMs = 1 } = reply

@@ -16,10 +16,10 @@ export interface SimulatedProcess {
   readonly machine: SimulatedMachine
   readonly role: ProcessRole
   alive(): boolean
-  /** Did its program return? Then it stays ended. */
+  /** Whether its program has returned. A finished process is never restarted. */
   finished(): boolean
   start(): void
-  /** It never starts: the scenario can do without it. */
+  /** Prevents an optional process from ever starting. */
   leaveOut(): void
   end(death: Death): void
   pause(durationMs: number): void
@@ -27,7 +27,7 @@ export interface SimulatedProcess {
 }
 
 export interface ProcessRole {
-  /** Left alone by random faults. */
+  /** Whether it is exempt from random faults. */
   readonly protected: boolean
   /** As in `ProcessOptions`. */
   readonly mayThrow: boolean | 'misfortune'
@@ -35,7 +35,7 @@ export interface ProcessRole {
   readonly awaited: boolean
   /** The scenario makes sense without it: shrinking may leave it out. */
   readonly optional?: boolean
-  /** What its failure is called. Default: its name. */
+  /** The name under which its failure is reported. Default: the process name. */
   readonly title?: string
 }
 
@@ -43,20 +43,20 @@ export interface SimulatedMachine {
   readonly name: string
   readonly clock: MachineClock
   readonly processes: Map<string, SimulatedProcess>
-  /** Those that start with the machine, once it has power again. */
+  /** The processes to start when the machine restarts. */
   readonly interrupted: Set<SimulatedProcess>
   isUp(): boolean
   network(owner: Incarnation): Network
   disk(owner: Incarnation): Disk
   sql(owner: Incarnation): SqlEngine
-  /** Power cut. `torn`: sectors being written tear in the middle. `lost`: the disk is gone too. */
+  /** Cuts the power. `torn` tears the sectors being written, and `lost` also destroys the disk. */
   crash(options?: { readonly torn?: boolean; readonly lost?: boolean }): void
   hasLostDisk(): boolean
   restart(): void
-  /** Flips a bit of a synced sector, if one may rot. @returns what rotted. */
+  /** Flips a bit in a synced sector that `mayRot` allows, and returns its location. */
   rot(draws: Draws, mayRot: MayRot): string | undefined
-  /** Does a file of this path have so many bytes? */
+  /** Whether the file exists and has at least this size. */
   holds(path: string, sizeBytes: number): boolean
-  /** The world is over. */
+  /** Releases resources at the end of the run. */
   close(): void
 }

@@ -1,18 +1,17 @@
 /**
- * An incarnation is one life of one process, from start to death. Every event belongs to one; when it
- * dies, its events are dropped wherever they are, so its timers, sockets and pending calls freeze for
- * ever, exactly as after SIGKILL: no promise settles, no `finally` runs, no abort signal fires.
+ * An incarnation is one execution of a process, from its start to its exit. Every event belongs to one. When it dies, its
+ * events are dropped, as after SIGKILL: no promise settles, no `finally` block runs, and no abort signal fires.
  */
 
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** How a life ended: `exit` closes sockets in good order, `kill` breaks them, `power-cut` is silent. */
+/** `exit` closes sockets gracefully, `kill` breaks them, and `power-cut` notifies no peer. */
 export type Death = 'exit' | 'kill' | 'power-cut'
 
 export interface Incarnation {
   /** `machine/process` */
   readonly name: string
-  /** Key of this life's random streams. */
+  /** The key of this incarnation's random streams. */
   readonly key: number
   /** How many events it has scheduled: with `key`, it orders events of one instant. */
   scheduled: number
@@ -21,13 +20,13 @@ export interface Incarnation {
   /** How many of those are timers that keep no process alive. */
   idleTimers: number
   alive: boolean
-  /** Nothing of it runs before this virtual time. */
+  /** None of its events runs before this virtual time. */
   pausedUntilUs: number
-  /** How many of its events were put off by the current pause; keeps their order. */
+  /** How many of its events the current pause has postponed. The count preserves their order. */
   deferred: number
-  /** What the kernel does when the process is gone: closes its sockets, frees its locks. */
+  /** The kernel's cleanup when the process ends, such as closing sockets and releasing locks. */
   readonly endings: Set<(death: Death) => void>
-  /** What its program was given, once it runs. */
+  /** Set when its program starts. */
   runtime: Runtime | undefined
 }
 
@@ -46,7 +45,7 @@ export function incarnation(name: string, key: number): Incarnation {
   }
 }
 
-/** A promise that never settles: what a call of a dead process returns. */
+/** Returns a promise that never settles, for calls made by a dead process. */
 export function never<Value>(): Promise<Value> {
   return new Promise(() => {})
 }

@@ -1,6 +1,6 @@
 /**
- * The clocks of one machine. The monotonic clock counts from the boot and stands for nothing else; it may
- * run a little fast or slow. The wall clock starts out right and is then stepped and bent by faults.
+ * The clocks of one machine. The monotonic clock has an arbitrary origin at each boot, and may drift slightly. The wall clock
+ * starts out correct, and faults make it jump or drift.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { Core } from '../core.ts'
@@ -9,7 +9,7 @@ import { drawId } from '../seeded-random.ts'
 
 export interface MachineClock {
   readonly clock: Clock
-  /** A new boot: new id, and the monotonic clock counts from elsewhere. */
+  /** Assigns a new boot id and a new origin for the monotonic clock. */
   boot(): void
   stepWall(byMs: number): void
   /** From now on the wall clock gains (or loses) so many microseconds per second. */
@@ -21,13 +21,13 @@ export interface MachineClock {
   thaw(): void
   /** Time since the boot as this machine counts it, in microseconds. */
   monotonicUs(): number
-  /** How long the monotonic clock takes to count so many microseconds, in true ones. */
+  /** Converts a duration on this machine's monotonic clock to simulation time. */
   trueUs(countedUs: number): number
-  /** All clocks run as they should. */
+  /** Removes all clock faults. */
   correct(): void
 }
 
-/** 2030-01-01 UTC: every world begins on this day, on every machine that runs it. */
+/** 2030-01-01 UTC, the wall time at which every simulation starts. */
 const beginningMs = 1_893_456_000_000
 
 export function machineClock(core: Core, machine: string): MachineClock {
@@ -48,7 +48,7 @@ export function machineClock(core: Core, machine: string): MachineClock {
 
   const monotonicUs = (): number => (frozen ? upUs : (scheduler.nowUs() - bootedUs) * rate + upUs)
 
-  /** What was counted so far stays counted; from now on it goes at another rate. */
+  /** Saves the current reading first, so that the change affects only future time. */
   function turnOver(change: () => void): void {
     upUs = monotonicUs()
     bootedUs = scheduler.nowUs()

@@ -1,6 +1,6 @@
 /**
- * A machine is what its processes share and what outlives them: clocks, disk, SQL files, an address.
- * A power cut ends all of its processes at once and takes what was not synced.
+ * A machine holds the state that its processes share and that outlives them: clocks, disk, SQL files and an address. A power
+ * cut ends all of its processes and can lose unsynced writes.
  */
 
 import type { Core } from '../core.ts'

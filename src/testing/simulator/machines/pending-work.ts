@@ -6,7 +6,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Incarnation } from './incarnation.ts'
 
-/** A timer that is further away counts as no work. */
+/** A timer with a longer delay does not count as pending work. */
 export const lingerMsMax = 30_000
 const lookEveryMs = 100
 
@@ -16,7 +16,7 @@ export function belongsTo(runtime: Runtime, life: Incarnation, isAwaited: boolea
   lives.set(runtime, { life, isAwaited })
 }
 
-/** Does the run wait for the end of this process, as for a client? */
+/** Whether the run waits for this process to end, as it does for a client. */
 export const isAwaited = (runtime: Runtime): boolean => lives.get(runtime)?.isAwaited ?? true
 
 function hasPendingWork(runtime: Runtime): boolean {

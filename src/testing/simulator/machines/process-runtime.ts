@@ -90,7 +90,7 @@ function timersOf(core: Core, clock: MachineClock, owner: Incarnation): Timers {
       }
       const dueUs = clock.monotonicUs() + countedUs
       const { bootId } = clock.clock
-      // The clock may have slowed down or stood still since: then it is not yet time.
+      // If the clock has slowed or stopped in the meantime, the timer is rescheduled.
       const due = (): void => {
         const leftUs = clock.clock.bootId === bootId ? dueUs - clock.monotonicUs() : 0
         if (leftUs < 1) callback()
@@ -135,7 +135,7 @@ function tasksOf(failed: (name: string, error: unknown) => void): Tasks {
   }
 }
 
-/** A note must never be the reason why a run fails. */
+/** Prevents a bigint in a note from failing the run. */
 const plain = (_key: string, value: unknown): unknown =>
   typeof value === 'bigint' ? String(value) : value
 
@@ -153,7 +153,7 @@ function probeOf(core: Core, owner: Incarnation): Probe {
         core.recorder.role(owner.name, term, role)
       }
     },
-    // Each place is awake in a quarter of all worlds, and then acts in a quarter of its passes.
+    // Each label is enabled in a quarter of the runs, and then fires on a quarter of its calls.
     chance(label) {
       if (!core.weather.rough) return false
       if (!sites.has(label)) {

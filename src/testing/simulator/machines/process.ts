@@ -1,6 +1,6 @@
 /**
- * A process is a program and its present life, if it has one. Its end is sudden or in good order; a
- * start is always a new incarnation with nothing but what is on disk.
+ * A process is a program and its current incarnation, if any. Each start creates a new incarnation, which keeps nothing of the
+ * previous one except what is on disk.
  */
 
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -12,7 +12,7 @@ import { belongsTo } from './pending-work.ts'
 import { processRuntime } from './process-runtime.ts'
 
 export interface ProcessEvents {
-  /** A new life begins. */
+  /** A new incarnation has started. */
   started(process: SimulatedProcess): void
   /** Its program returned. */
   ended(process: SimulatedProcess, life: Incarnation): void

@@ -1,7 +1,6 @@
 /**
- * Network conditions, and what else is the state of the world outside any process: which links are
- * cut, how much is lost, what is slow. Faults change it, healing clears it, and network, disk and
- * SQL ask it.
+ * The current network and disk conditions: cut links, loss rates and delays. Faults change them, healing resets them, and the
+ * simulated network, disk and SQL read them.
  */
 import { type Draws, drawsOf, hashText, mix } from '../seeded-random.ts'
 
@@ -10,30 +9,29 @@ export interface Weather {
   cut(source: string, target: string): void
   mend(source: string, target: string): void
   isCut(source: string, target: string): boolean
-  /** Called after links were mended, so that stalled streams go on. */
+  /** Called after links are restored, so that stalled streams resume. */
   readonly onMended: Set<() => void>
   /** Shares from 0 to 1. */
   datagramLoss: number
   datagramCopies: number
-  /** Share of datagrams that are held up, and so overtaken. */
+  /** The share of datagrams that are delayed, and therefore reordered. */
   datagramDisorder: number
   hintLoss: number
   /** Extra delay of each message, in microseconds, at most. */
   networkDelayUs: number
-  /** The troubles of a machine's disk. */
   diskOf(machine: string): DiskTrouble
-  /** Do timers fire a little late, do streams split their bytes? Off in plain tests. */
+  /** Enables minor irregularities, such as timers that fire late. Off in runs without faults. */
   readonly rough: boolean
   /** Time for one message to travel. */
   travelUs(source: string, target: string, draws: Draws): number
   /** Time for one disk operation of about `baseUs`. */
   diskUs(machine: string, baseUs: number, draws: Draws): number
-  /** All is well again. */
+  /** Removes all faults. */
   clear(): void
 }
 
 export interface DiskTrouble {
-  /** So many times slower. */
+  /** The slowdown factor. */
   factor: number
   /** Share of writes that find no space. */
   fullShare: number
@@ -41,7 +39,7 @@ export interface DiskTrouble {
   syncFailureShare: number
 }
 
-// Tables instead of a logarithm: whole microseconds, the same on every engine. One in sixteen is slow.
+// Latencies come from tables because logarithms can differ between JavaScript engines. One sample in sixteen is slow.
 const nearUs = [20, 20, 25, 25, 30, 30, 35, 35, 40, 40, 50, 50, 60, 80, 120, 400] as const
 const farUs = [
   180, 190, 200, 220, 240, 260, 280, 300, 330, 360, 400, 500, 700, 1_000, 2_500, 9_000,
@@ -105,7 +103,6 @@ export function weather(rough: boolean): Weather {
   return state
 }
 
-/** The stream of draws with this label. */
 export function streamOf(key: number, label: string): Draws {
   return drawsOf(mix(key, hashText(label)))
 }

@@ -1,7 +1,7 @@
 /**
- * The network of a world: hosts are machines, `listen` and `bind` claim ports of the own machine,
- * `connect` finds a listener if the link is whole in both directions. `localhost` and `0.0.0.0` mean
- * the own machine; whether a listener is open to others is not modelled.
+ * The simulated network. Host names are machine names. `listen` and `bind` claim local ports, and `connect` reaches a listener
+ * if neither direction of the link is cut. `localhost` and `0.0.0.0` both mean the local machine: loopback-only listeners are
+ * not modelled.
  */
 import {
   CancelledError,
@@ -31,9 +31,9 @@ import { streamEnd } from './stream-end.ts'
 export interface Fabric {
   network(owner: Incarnation, host: string, wallMs: () => number): Network
   readonly streams: Streams
-  /** What name servers say of `<type> <name>`; `undefined`: they cannot say. */
+  /** DNS responses by `<type> <name>`. `undefined` makes the lookup time out. */
   readonly names: Map<string, NameAnswer<unknown> | undefined>
-  /** Who answers requests over HTTP, by `address:port`. */
+  /** HTTP receivers by `address:port`. */
   readonly receivers: Map<string, HttpReceiver>
 }
 
@@ -47,11 +47,11 @@ interface Bound {
   readonly receive: (datagram: Datagram) => void
 }
 
-/** From a socket to an address, as its datagrams go: worked out once, for they are many. */
+/** The route from a socket to an address, cached because datagrams are frequent. */
 interface Way {
   readonly owner: Incarnation
   readonly from: string
-  /** Machines. */
+  /** The source and destination machines. */
   readonly source: string
   readonly host: string
   /** `host:port` */
@@ -62,7 +62,7 @@ interface Way {
 }
 
 const datagramBytesMax = 65_507
-/** So many ways are remembered per socket. */
+/** The limit of cached routes per socket. */
 const waysMax = 10_000
 const ownNames: ReadonlySet<string> = new Set(['', '0.0.0.0', '127.0.0.1', 'localhost', '::1'])
 
@@ -123,7 +123,7 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
           if (record !== undefined) record.dropped = isUp(host) ? 'cut' : 'no listener'
           return
         }
-        if (!owner.alive) return // its kernel refuses the answer, so the server never accepts
+        if (!owner.alive) return // its kernel resets the handshake, so the server never accepts
         const backUs = weather.travelUs(host, source, draws)
         const listening = listeners.get(target)
         if (listening === undefined) {
@@ -313,7 +313,7 @@ async function verdictOf(
   }
 }
 
-/** They answer in a millisecond, and what was never said of a name does not exist. */
+/** A lookup takes one millisecond. An unregistered name has no records. */
 function nameServers(
   scheduler: Core['scheduler'],
   names: Fabric['names'],
@@ -328,7 +328,7 @@ function nameServers(
       const key = `${type} ${name.toLowerCase()}`
       const known = names.has(key) ? names.get(key) : { records: [], ttlMs: 5_000 }
       const said = (): void => {
-        // `World.resolves` sees to it that the records are of the type.
+        // `World.resolves` guarantees that the records have this type.
         if (known !== undefined) answer(known as NameAnswer<RecordsByType[Type]>)
         else reject(new UnavailableError(`no name server could say "${key}"`))
       }

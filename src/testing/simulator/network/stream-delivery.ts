@@ -1,6 +1,6 @@
 /**
- * From the kernel to the process: what arrived is handed over one piece per event, in order, and the
- * end or the failure comes last.
+ * Delivers received segments from the kernel to the process in order, one per event. The end of the stream or its failure
+ * comes last.
  */
 import { streamHighWaterBytes } from '../../../runtime/network.ts'
 import type { Scheduler } from '../scheduler.ts'
@@ -9,13 +9,13 @@ import type { StreamEnd } from './stream-end.ts'
 export interface Delivery {
   /** Ends that are in use. */
   readonly open: Set<StreamEnd>
-  /** Ends that wait for a cut link. */
+  /** Ends that are stalled on a cut link. */
   readonly troubled: Set<StreamEnd>
-  /** Hands over what can be handed over. */
+  /** Delivers the pending segments. */
   flush(end: StreamEnd): void
-  /** Breaks this end: what was not handed over is lost. */
+  /** Fails this end and discards its undelivered segments. */
   fail(end: StreamEnd, failure: Error): void
-  /** This end sends and takes nothing more. */
+  /** Stops this end from sending and receiving. */
   retire(end: StreamEnd): void
 }
 
@@ -45,7 +45,6 @@ export function delivery(scheduler: Scheduler): Delivery {
     flush(end)
   }
 
-  /** Hands what arrived to the process, one piece per event. */
   function flush(end: StreamEnd): void {
     const something = end.failure !== undefined || (end.reading && end.inbox.length > 0)
     if (end.flushing || !something || end.receiver === undefined) return

@@ -1,13 +1,12 @@
 /**
- * One end of a simulated connection: what its process has not taken yet, what its peer has not taken
- * yet, and in which of its states it is.
+ * The state and buffers of one end of a simulated connection.
  */
 import type { StreamReceiver } from '../../../runtime/network.ts'
 import type { Death, Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { Message } from '../timeline/recorder.ts'
 
-/** Bytes, or the word that no more will come. */
+/** Bytes, or the end-of-stream marker. */
 export type Segment = Uint8Array | 'end'
 
 export interface StreamEnd {
@@ -24,21 +23,21 @@ export interface StreamEnd {
   failure: Error | undefined
   flushing: boolean
   reading: boolean
-  /** Nothing more is sent or taken by this side. */
+  /** Whether this end has stopped sending and receiving. */
   over: boolean
-  /** A middlebox forgot this connection: nothing arrives, for ever. */
+  /** Whether the connection is half-open: a middlebox drops all of its segments. */
   silenced: boolean
   sentEnd: boolean
   gotEnd: boolean
-  /** Bytes written that the peer has not taken. */
+  /** Bytes written that the peer has not read. */
   bufferedBytes: number
   readonly waiters: (() => void)[]
   lastArrivalUs: number
-  /** On the wire, the oldest first. Each arrival takes the first, so that nothing overtakes. */
+  /** Segments in transit, oldest first. Each arrival takes the first, which preserves the order. */
   travelling: { readonly segment: Segment; readonly record: Message | undefined }[]
-  /** Sent into a cut link; sent again when it is whole. */
+  /** Segments sent over a cut link. They are retransmitted when the link is restored. */
   stalled: Segment[]
-  /** Which stall this is, so that an old give-up timer does not end a new one; 0 when there is none. */
+  /** The id of the current stall, or 0. It keeps an old timeout from failing a newer stall. */
   stall: number
   stalls: number
   ending: (death: Death) => void

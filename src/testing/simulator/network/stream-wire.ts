@@ -1,6 +1,6 @@
 /**
- * Between two kernels: segments travel in order, stall where the link is cut, and are sent again once
- * it is whole. Whoever hears nothing for too long gives up; whoever sends to the dead is told.
+ * Carries segments between two kernels in order. Segments stall on a cut link and are retransmitted when it is restored. A
+ * sender times out if it stalls for too long, and receives a reset if its peer is dead.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Core } from '../core.ts'
@@ -10,11 +10,11 @@ import type { Segment, StreamEnd } from './stream-end.ts'
 
 export interface Wire {
   send(from: StreamEnd, to: StreamEnd, segment: Segment): void
-  /** Tells `target` that its connection is gone, if the message gets through. */
+  /** Sends a reset to `target`. It is lost if the link is cut. */
   reset(source: StreamEnd, target: StreamEnd): void
 }
 
-/** How long a sender hears nothing before it gives up: a draw between these, in microseconds. */
+/** The range of the random timeout after which a stalled sender fails. */
 const giveUpUs = { min: 15_000_000, max: 45_000_000 } as const
 const retransmitUs = 1_000_000
 
@@ -73,7 +73,7 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     recorder?.arrived(record, to.owner.name)
     to.inbox.push(segment)
     flush(to)
-    // The data came, but its acknowledgement cannot: the sender will give up all the same.
+    // The data arrived but cannot be acknowledged, so the sender still times out.
     if (!reachable(to, from)) stallNow(from)
   }
 
@@ -91,7 +91,7 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     })
   }
 
-  /** Links were mended: what stalled is sent again. */
+  /** Retransmits the stalled segments of restored links. */
   function goOn(): void {
     for (const end of [...troubled]) {
       const { peer } = end

@@ -1,8 +1,7 @@
 /**
- * A simulated connection: two ends, and between them a wire that keeps the order but not the
- * boundaries of what was written. Bytes are copied when sent. A cut link stalls the stream; if it
- * stays cut, the sender gives up after a while and the other side learns nothing (half-open), until it
- * sends something itself and is told by a reset.
+ * A simulated TCP connection. It preserves the order of bytes but not the boundaries of writes, and copies bytes when they are
+ * sent. A cut link stalls the stream until the sender times out. The other end then stays half-open until it sends something
+ * and receives a reset.
  */
 import { UnavailableError } from '../../../errors.ts'
 import { type ByteStream, streamHighWaterBytes } from '../../../runtime/network.ts'
@@ -17,7 +16,10 @@ export interface Streams {
   stream(end: StreamEnd): ByteStream
   /** Breaks connections, as a middlebox that forgot them would. @returns how many. */
   breakSome(happens: () => boolean): number
-  /** Leaves connections half-open: nobody is told, and nothing arrives any more. @returns how many. */
+  /**
+   * Makes connections half-open: they drop all data without an error.
+   * @returns how many.
+   */
   silenceSome(happens: () => boolean): number
 }
 
@@ -50,7 +52,7 @@ export function streams(core: Core, isUp: (host: string) => boolean): Streams {
 
   function drop(end: StreamEnd): void {
     if (end.over || end.peer === undefined) return
-    // The kernel says goodbye either politely or not: a good end may cut a message in half.
+    // The kernel sends either FIN or RST, so even a clean end can cut a message in half.
     const polite = weather.rough && !end.sentEnd && end.draws.happens(0.5)
     if (polite) send(end, end.peer, 'end')
     else reset(end, end.peer)

@@ -1,5 +1,5 @@
 /**
- * The simulator on Node: real SQLite in memory, and a drain of promises between two events.
+ * The simulator on Node, with a real in-memory SQLite. Microtasks are drained between events.
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,9 +12,9 @@ import { nodePlatform } from './platform.ts'
 export { patched } from './patched.ts'
 
 /**
- * Runs the scenario in a fresh world per seed. It returns a report whatever happens in the worlds.
+ * Runs the scenario once per seed, each time in a new simulation. Failures are returned in the report, not thrown.
  * @throws {InvalidArgumentError} an option is out of range.
- * @throws {ConfigurationError} the scenario opens SQL, and there is no SQLite to be had.
+ * @throws {ConfigurationError} the scenario uses SQL, and no SQLite library is available.
  */
 export async function simulate(
   options: SimulateOptions,

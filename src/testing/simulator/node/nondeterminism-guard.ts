@@ -1,7 +1,6 @@
 /**
- * While events of a world run, the real clock, chance and timers must not be reached by any other way
- * than Runtime: whoever tries is told so at once, with a stack that names him. Errors that nobody
- * caught go to the world instead of ending the process.
+ * During a simulation, code must get time, randomness and timers from Runtime. A call to the real ones throws at once, with
+ * the caller's stack. Uncaught errors are passed to the simulation instead of ending the real process.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
@@ -9,7 +8,7 @@ import { goInside, isPatched, ownGlobal } from './patched.ts'
 
 type Callable = (...parameters: unknown[]) => unknown
 
-/** What is watched, and what to use instead. */
+/** Each entry has the owner, the property, a label, and what to use instead. */
 const watched: readonly (readonly [object, string, string, string])[] = [
   [Date, 'now', 'Date.now()', 'runtime.clock.wallMs()'],
   [Math, 'random', 'Math.random()', 'runtime.random'],
@@ -23,13 +22,13 @@ const watched: readonly (readonly [object, string, string, string])[] = [
   [globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues()', 'runtime.random.bytes()'],
 ]
 
-/** Node itself, the test runner and the SQLite library may: they do not decide what a world does. */
+/** Node, the test runner and the SQLite library are exempt, because they do not affect a run. */
 const allowedCallers =
   /node:internal|node_modules\/(?:@?vitest|chai|@photostructure|node-gyp-build)\//
 
 /**
- * Enters the world. Programs that asked for it (`patched`) get the world's own clock and chance from the
- * globals; all others trip. @returns leaves it again, with everything as it was.
+ * Installs the guards, and returns a function that removes them. The guarded globals return simulated values to `patched`
+ * programs, and throw in all others.
  */
 export function enterWorld(
   unhandled: (error: unknown) => void,
@@ -75,7 +74,7 @@ function setWires(
     Error.captureStackTrace(error, called)
     const caller = /^\s+at .*/m.exec(error.stack ?? '')?.[0] ?? ''
     if (allowedCallers.test(caller)) return
-    unhandled(error) // somebody may catch what is thrown, and a swallowed leak is still a leak
+    unhandled(error) // the program may catch the error, but the run must still fail
     throw error
   }
   const restore = watched.map(([owner, name, label, instead]) =>
@@ -94,7 +93,7 @@ function setWires(
   }
 }
 
-/** What the own world answers, or `undefined` where the real one may. */
+/** Returns the simulated result, or `undefined` to call the real function. */
 type Guard = (
   parameters: readonly unknown[],
   wire: Callable,
@@ -114,7 +113,7 @@ function replace(owner: object, name: string, guard: Guard): () => void {
   }
 }
 
-/** Dates made from a number or text are fine; the present is not. */
+/** Allows dates that are built from arguments, and guards reads of the current time. */
 function watchedDate(
   real: DateConstructor,
   trip: Trip,

@@ -1,15 +1,13 @@
 /**
- * For programs that were not written for a `Runtime`: while their events run, the globals of time and
- * chance answer from the simulated machine they run on. Two processes of one world see two clocks, though
- * both say `Date.now()`.
+ * Runs programs that were not written for a `Runtime`. While their events run, the globals for time and randomness use their
+ * simulated machine, so `Date.now()` can differ between processes.
  *
- * Covered: `Date`, timers (global, `node:timers`, `node:timers/promises`), `performance.now`,
- * `process.hrtime`, `Math.random`, random bytes and ids of `crypto` and `node:crypto`, `AbortSignal.timeout`.
- * `node:net`, `node:http` (`simulated-network.ts`), `node:dgram` (`simulated-datagrams.ts`) and `fetch` (`simulated-fetch.ts`) go
- * over the simulated network, `node:fs` (`simulated-fs-routes.ts`) to the simulated disk, and `require` loads
- * modules anew for each life (`simulated-modules.ts`). Not covered: TLS, `node:dns`, threads and child processes.
+ * This covers `Date`, timers (global, `node:timers`, `node:timers/promises`), `performance.now`, `process.hrtime`,
+ * `Math.random`, random bytes and ids of `crypto` and `node:crypto`, and `AbortSignal.timeout`. `node:net`, `node:http`,
+ * `node:dgram` and `fetch` use the simulated network, `node:fs` uses the simulated disk, and each incarnation has its own
+ * `require` cache (see the `simulated-*.ts` files). TLS, `node:dns`, threads and child processes are not covered.
  *
- * What a library takes from modules and globals when it is loaded, it keeps: call `patched` before that.
+ * A library keeps the references that it captures on load, so call `patched` before loading it.
  */
 
 import crypto from 'node:crypto'
@@ -50,7 +48,7 @@ export function isPatched(runtime: Runtime): boolean {
   return patchedRuntimes.has(runtime)
 }
 
-/** From now on `current` says whose event runs. @returns ends that. */
+/** Sets the getter for the running process's runtime. Returns a function that restores the old one. */
 export function goInside(current: () => Runtime | undefined): () => void {
   const before = inside
   inside = current
@@ -59,7 +57,7 @@ export function goInside(current: () => Runtime | undefined): () => void {
   }
 }
 
-/** What `label` means to the program whose event runs; `undefined` if it did not ask for that. */
+/** Returns the simulated global for `label`, or `undefined` if the running program is not patched. */
 export function ownGlobal(label: string): Callable | undefined {
   const runtime = inside?.()
   if (runtime === undefined || !patchedRuntimes.has(runtime)) return undefined
@@ -68,7 +66,7 @@ export function ownGlobal(label: string): Callable | undefined {
 
 let modulesPatched = false
 
-/** Outside a world, and for programs that did not ask, the modules are as they were. */
+/** The patches call the real functions outside a simulation and in unpatched programs. */
 function patchModules(): void {
   if (modulesPatched) return
   modulesPatched = true
@@ -86,7 +84,7 @@ function patchModules(): void {
     [timers, 'clearTimeout', 'clearTimeout()'],
     [timers, 'clearInterval', 'clearTimeout()'],
     [timers, 'clearImmediate', 'clearTimeout()'],
-    // Also those that tripwires watch in a world: libraries that are loaded now keep what they find.
+    // The guarded globals are patched here too, because libraries capture them on load.
     [globalThis, 'setTimeout', 'setTimeout()'],
     [globalThis, 'setInterval', 'setInterval()'],
     [globalThis, 'setImmediate', 'setImmediate()'],
@@ -107,7 +105,7 @@ function patchModules(): void {
       const own = ownGlobal(label)
       return own === undefined ? Reflect.apply(real, this, parameters) : own(...parameters)
     }
-    // Keeps what hangs on the function, such as the symbol by which it is made a promise.
+    // Preserves the function's properties, such as `util.promisify.custom`.
     Object.defineProperties(routed, Object.getOwnPropertyDescriptors(real))
     Reflect.set(owner, name, routed)
   }

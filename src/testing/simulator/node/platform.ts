@@ -1,28 +1,31 @@
 /**
- * What the simulator needs of Node: a SQLite in memory, and the certainty that after one event every
- * promise that can settle has settled before the next event begins.
+ * The simulator's platform on Node. It provides an in-memory SQLite, and drains all microtasks of one event before the next
+ * event starts.
  */
 import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Platform } from '../core.ts'
 import { enterWorld } from './nondeterminism-guard.ts'
 
-/** A slice of events between two turns of the real event loop, in real milliseconds. */
+/** How long events run, in real time, before the simulator yields to the event loop. */
 const sliceMs = 25
 const sliceEvents = 64
 
-// Taken before any tripwire is set.
+// Captured before the nondeterminism guard replaces them.
 const { setImmediate: realImmediate } = globalThis
 const realNow: () => number = performance.now.bind(performance)
 
 export interface NodePlatformOptions {
-  /** Uses documented means only, at a fraction of the speed. Default: only where nothing else works. */
+  /**
+   * Runs one event per turn of the event loop, which uses only documented APIs but is slower. By default, this is only the
+   * fallback.
+   */
   readonly byTurns?: boolean
 }
 
 export function nodePlatform(options: NodePlatformOptions = {}): Platform {
   const byTurns = options.byTurns ?? false
-  // A machine without SQLite is not a misfortune of the world, but a run that cannot be.
+  // A missing SQLite library is not a simulated fault, so it rejects the whole run.
   let missing: unknown
   return {
     elapsedMs: realNow,
@@ -71,7 +74,7 @@ function library(): ReturnType<typeof loadSqlite> {
   return loaded
 }
 
-/** Many events per turn. Must be called from a macrotask: inside a microtask nothing would drain. */
+/** Runs many events in one turn. Call it from a macrotask, because a microtask cannot drain others. */
 function sliceInPlace(step: () => boolean, unhandled: (error: unknown) => void): boolean {
   const untilMs = realNow() + sliceMs
   for (let events = 0; ; events++) {
@@ -92,8 +95,8 @@ const tickCallback: (() => void) | undefined = (
 let inPlace: boolean | undefined
 
 /**
- * Does the undocumented `process._tickCallback` still drain ticks and promises at once? Asked in a
- * macrotask, once. If not, worlds run by turns: the same seeds, the same results, half the speed.
+ * Checks once, from a macrotask, whether the undocumented `process._tickCallback` drains ticks and microtasks synchronously.
+ * If not, each event takes a turn of the event loop, with the same results at half the speed.
  */
 function drainsInPlace(): boolean {
   if (inPlace !== undefined) return inPlace

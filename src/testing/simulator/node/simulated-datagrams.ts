@@ -1,6 +1,5 @@
 /**
- * The part of a `dgram.Socket` that programs use, over datagrams of the simulated network. Broadcast and
- * multicast are refused by name.
+ * The commonly used part of `dgram.Socket`, on the simulated network. Broadcast and multicast methods throw.
  */
 import { EventEmitter } from 'node:events'
 import type { DatagramSocket } from '../../../runtime/network.ts'
@@ -32,7 +31,7 @@ export class OwnDatagramSocket extends EventEmitter {
     return this
   }
 
-  /** The peer of all that is sent without an address. */
+  /** Sets the default destination of `send`. */
   connect(port: number, ...rest: readonly unknown[]): void {
     const [host] = rest
     this.#remote = `${typeof host === 'string' ? host : 'localhost'}:${port}`

@@ -1,11 +1,10 @@
 /**
- * `fetch` for programs that know no `Runtime`. Node's own goes past `node:http`, where nobody can redirect
- * it; this one is a small client over `node:http`, which in a world goes over the simulated network. Its
- * requests, answers and headers are the real classes.
+ * `fetch` for patched programs. Node's implementation bypasses `node:http` and cannot be intercepted, so this is a small
+ * client on top of `node:http`. It uses the real `Request`, `Response` and `Headers` classes.
  *
- * Covered: methods, headers, bodies (a stream is read to its end before it is sent), answers as streams,
- * abort, redirects. Refused by name: `https:` and other schemes, compressed answers. Cookies, caches and
- * credentials do not exist, and `keepalive`, `integrity`, `mode` and their like are ignored.
+ * It supports methods, headers, request bodies (a stream is buffered first), streamed responses, abort and redirects. It
+ * rejects schemes other than `http:`, and compressed responses. There are no cookies, caches or credentials, and options such
+ * as `keepalive`, `integrity` and `mode` are ignored.
  */
 import http from 'node:http'
 
@@ -16,7 +15,7 @@ interface Stop {
   readonly signal: AbortSignal
 }
 
-/** What is asked next: redirects change all of it. */
+/** The parts of a request that a redirect can change. */
 interface Ask {
   readonly url: URL
   readonly method: string
@@ -24,13 +23,14 @@ interface Ask {
   readonly body: Uint8Array | undefined
 }
 
-/** @throws {TypeError} as the real one: `fetch failed`, with what happened as its cause. */
+/** @throws {TypeError} `fetch failed`, with the underlying error as its cause, as in Node. */
 export async function ownFetch(
   input: string | URL | Request,
   init?: RequestInit,
 ): Promise<Response> {
   const request = new Request(input, init)
-  // A `Request` hears of its caller's abort only while it is not collected: so his own signal, or all of it.
+  // A `Request` forwards its caller's abort only until it is garbage collected. Therefore this holds either the caller's
+  // signal or the whole request.
   const stop: Stop = init?.signal ? { signal: init.signal } : request
   stop.signal.throwIfAborted()
   const sent = request.body === null ? undefined : new Uint8Array(await request.arrayBuffer())

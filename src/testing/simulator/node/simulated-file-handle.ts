@@ -1,6 +1,5 @@
 /**
- * An open file of a patched process: what Node calls a `FileHandle`, over a file of the simulated disk, with
- * the errors that Node gives for what a disk refuses.
+ * Node's `FileHandle` for patched programs, on the simulated disk and with Node's error codes.
  */
 import type { DiskFile } from '../../../runtime/disk.ts'
 
@@ -11,7 +10,7 @@ export type Encoding =
   | undefined
 export type Data = string | Uint8Array
 
-/** As much of a `FileHandle` as programs use. */
+/** Implements only the commonly used methods. */
 export class OwnFile {
   readonly #file: DiskFile
   readonly #path: string
@@ -113,7 +112,7 @@ export function encoded(bytes: Uint8Array, encoding: Encoding): string | Buffer 
   return name === undefined || name === null ? buffer : buffer.toString(name)
 }
 
-/** As Node names what went wrong. */
+/** Returns a rejection handler that converts a disk error to Node's equivalent. */
 export function translated(path: string): (cause: unknown) => never {
   return (cause) => {
     const { message } = cause as Error

@@ -1,6 +1,6 @@
 /**
- * Which file functions lead where, while a patched process runs: promises and callbacks to the simulated
- * disk, synchronous reads to the real files of the program, everything else to a refusal by name.
+ * Routes `node:fs` calls of patched programs. Promise and callback functions use the simulated disk, synchronous reads use the
+ * program's real files, and all other functions throw.
  */
 import fs from 'node:fs'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -20,7 +20,7 @@ const syncReads: ReadonlySet<string> = new Set([
   'realpathSync',
   'statSync',
 ])
-/** They are asked about nothing, or about standard output. */
+/** These touch no file, or only descriptors that are already open, such as standard output. */
 const harmless: ReadonlySet<string> = new Set(['_toUnixTimestamp', 'closeSync', 'fstatSync'])
 
 const files = new WeakMap<Runtime, Readonly<Record<string, unknown>>>()
@@ -59,13 +59,13 @@ export function patchFiles(current: () => Runtime | undefined): void {
 }
 
 function mayPass(name: string, [first]: readonly unknown[]): boolean {
-  if (first === 1 || first === 2) return true // what the program prints
+  if (first === 1 || first === 2) return true // stdout and stderr
   return syncReads.has(name) && ((typeof first !== 'number' && isOfProgram(first)) || isNode())
 }
 
-/** Node itself loads modules from wherever they are. */
+/** Node's module loader may read from any path. */
 function isNode(): boolean {
-  // Below the message: this function, `mayPass`, the routed one, and whoever called that.
+  // Skips the message and the frames of this function, `usesRealFs` and `routed`.
   const caller = (new Error('who asks?').stack ?? '').split('\n')[4] ?? ''
   return /[\s(]node:/.test(caller)
 }

@@ -1,8 +1,7 @@
 /**
- * The part of `node:fs/promises` that programs use most, over the disk of the simulated machine: torn
- * writes, full disks and failing syncs included. What is not on that disk is looked for among the real
- * files of the program (below its working directory, and in any `node_modules`), which can be read only,
- * as in a container's image.
+ * The commonly used part of `node:fs/promises`, on the simulated disk with all of its faults. A file that is not on that disk
+ * is looked up among the program's real files (under its working directory or any `node_modules`), which are read-only, as in
+ * a container image.
  */
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -24,13 +23,12 @@ const realReadFile: typeof fs.readFileSync = fs.readFileSync
 const realStat: typeof fs.statSync = fs.statSync
 const realList: typeof fs.readdirSync = fs.readdirSync
 
-/** Is it a real file that belongs to the program? */
 export function isOfProgram(path: unknown): boolean {
   const text = resolve(textOf(path as Path))
   return text.includes('/node_modules/') || text.startsWith(join(process.cwd(), '/'))
 }
 
-/** By the names of `node:fs/promises`. */
+/** Returns functions named as in `node:fs/promises`. */
 export function ownFiles({ disk }: Runtime): Readonly<Record<string, unknown>> {
   async function open(given: Path, flags: string | number = 'r'): Promise<OwnFile> {
     const path = textOf(given)
@@ -130,7 +128,7 @@ interface Mode {
   readonly isNew: boolean
 }
 
-/** The simulated disk has no such file: then perhaps the program came with one. */
+/** Reads one of the program's real files if the simulated disk has no file at that path. */
 function fromProgram<Value>(path: Path, error: unknown, real: () => Value): Value {
   if ((error as { readonly code?: unknown }).code !== 'ENOENT' || !isOfProgram(path)) throw error
   return real()

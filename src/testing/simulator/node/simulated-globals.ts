@@ -1,5 +1,5 @@
 /**
- * The globals of time and chance, answered from one simulated process.
+ * The globals for time and randomness, implemented on the runtime of one simulated process.
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -9,7 +9,7 @@ export type Callable = (...parameters: unknown[]) => unknown
 
 const answers = new WeakMap<Runtime, Readonly<Record<string, Callable>>>()
 
-/** By label, as the tripwires name them. */
+/** The keys are the labels that the nondeterminism guard uses. */
 export function ownAnswers(runtime: Runtime): Readonly<Record<string, Callable>> {
   let own = answers.get(runtime)
   if (own === undefined) {
@@ -19,7 +19,7 @@ export function ownAnswers(runtime: Runtime): Readonly<Record<string, Callable>>
   return own
 }
 
-/** What Node calls a `Timeout`: as much of it as programs use. */
+/** The commonly used part of Node's `Timeout`. */
 interface OwnTimeout {
   ref(): OwnTimeout
   unref(): OwnTimeout

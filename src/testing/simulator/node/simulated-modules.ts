@@ -1,9 +1,8 @@
 /**
- * A process starts with no modules loaded. So in a world each life of a patched process has a `require`
- * cache of its own: what it requires while it runs is new, and dies with it, as module-level state should.
+ * Gives each incarnation of a patched process its own `require` cache, so that module-level state is lost on a restart, as in
+ * a real process.
  *
- * That is so for CommonJS. What was imported before the world began, and every ES module, is loaded once
- * per real process and shared by all lives.
+ * This applies to CommonJS only. ES modules, and modules loaded before the simulation started, are shared by all incarnations.
  */
 import module from 'node:module'
 import type { Runtime } from '../../../runtime/runtime.ts'

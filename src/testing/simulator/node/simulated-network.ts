@@ -1,6 +1,6 @@
 /**
- * `node:net`, `node:http` and `node:dgram` over the simulated network, for programs that know no `Runtime`: a
- * machine's name is its host name, and a socket is a stream of the world. TLS and pipes are not covered.
+ * `node:net`, `node:http` and `node:dgram` on the simulated network, for patched programs. A machine's name is its host name.
+ * TLS and pipes are not supported.
  */
 import dgram from 'node:dgram'
 import type { EventEmitter } from 'node:events'
@@ -39,7 +39,7 @@ function listen(runtime: Runtime, server: net.Server, parameters: readonly unkno
   const listening = parameters.find((parameter) => typeof parameter === 'function')
   if (listening !== undefined) server.once('listening', listening as () => void)
   if (server instanceof http.Server) {
-    // Node would write the real time into each answer.
+    // Node would write the real time into each response.
     server.prependListener('request', (_request, response: http.ServerResponse) => {
       response.sendDate = false
       response.setHeader('Date', new Date(runtime.clock.wallMs()).toUTCString())
@@ -70,7 +70,7 @@ function listen(runtime: Runtime, server: net.Server, parameters: readonly unkno
 
 const agents = new WeakMap<Runtime, http.Agent>()
 
-/** Connections that are kept belong to one process, and die with it. */
+/** Each process has its own agent, so that its keep-alive connections die with it. */
 function agentOf(runtime: Runtime): http.Agent {
   let agent = agents.get(runtime)
   if (agent === undefined) {
@@ -80,7 +80,7 @@ function agentOf(runtime: Runtime): http.Agent {
   return agent
 }
 
-/** Routes `node:net` and `node:http`; `current` is the process that asked for it, if any runs now. */
+/** Patches the network modules. `current` returns the runtime of the running process if it is patched. */
 export function patchNetwork(current: () => Runtime | undefined): void {
   function route(
     owner: object,
@@ -122,7 +122,7 @@ export function patchNetwork(current: () => Runtime | undefined): void {
     },
   })
   Object.assign(net, { Socket, Stream: Socket })
-  // Somebody took the class before it was patched, or made one of his own of it.
+  // Catches code that captured a socket class before it was patched, or that extends one.
   for (const owner of [net.Socket.prototype, dgram.Socket.prototype]) {
     for (const name of ['connect', 'bind', 'send']) {
       if (name in owner) route(owner, name, () => refuse(name))

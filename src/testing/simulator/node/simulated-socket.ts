@@ -13,7 +13,6 @@ interface ConnectTo {
   readonly host?: unknown
 }
 
-/** The part of a `net.Socket` that servers, clients and `node:http` use. */
 export class OwnSocket extends Duplex {
   connecting = true
   timeout = 0
@@ -43,7 +42,7 @@ export class OwnSocket extends Duplex {
     const [first, second] = parameters
     const isOptions = typeof first === 'object' && first !== null
     const options = (isOptions ? first : { port: first, host: second }) as ConnectTo
-    // `node:http` leaves the path of the request in there, beside the port.
+    // Tests the port, not `path`, because `node:http` passes the request path in these options.
     if (Number.isNaN(Number(options.port ?? Number.NaN))) {
       throw new Error('a simulated world has no pipes: connect to a host and a port')
     }
@@ -58,7 +57,7 @@ export class OwnSocket extends Duplex {
     return this
   }
 
-  /** From now on it is connected. */
+  /** Connects this socket to an established stream. */
   attach(stream: ByteStream): void {
     if (this.destroyed) {
       stream.destroy()
@@ -119,7 +118,6 @@ export class OwnSocket extends Duplex {
     return this
   }
 
-  /** Node sends a reset; here too, as far as the wire is modelled. */
   resetAndDestroy(): this {
     return this.destroy()
   }

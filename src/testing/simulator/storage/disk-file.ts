@@ -1,6 +1,5 @@
 /**
- * One file as the page cache sees it and as the platter does: the content that everybody reads, the
- * content that is safe, and the writes between the two.
+ * One simulated file: its content in the page cache, its durable content, and the unsynced writes that separate the two.
  */
 import type { Draws } from '../seeded-random.ts'
 
@@ -11,16 +10,19 @@ export interface FileNode {
   sizeBytes(): number
   /** How often it was written or truncated. */
   changes(): number
-  /** @returns whether there was anything to make safe. */
+  /** @returns whether there were unsynced writes. */
   sync(): boolean
   /**
-   * The sync failed, and the kernel has given up: a drawn part of what it covered is safe, the rest never
-   * will be, though everybody still reads it.
+   * Models a failed fsync. A random part of the unsynced writes becomes durable. The rest never will, although reads still
+   * return it.
    */
   failSync(draws: Draws): void
-  /** Keeps what is safe and a drawn part of the rest; with `torn`, sectors tear in the middle. */
+  /** Keeps the durable content and a random part of the rest. `torn` allows partial sectors. */
   crash(draws: Draws, torn: boolean): void
-  /** Flips one bit of a sector, as safe and as seen. @returns `false` if it is not wholly synced. */
+  /**
+   * Flips one bit of a sector, on disk and in the cache.
+   * @returns `false` if it is not fully synced.
+   */
   flip(sector: number, draws: Draws): boolean
 }
 
@@ -84,7 +86,7 @@ export function fileNode(): FileNode {
   }
 }
 
-/** What of the unsynced writes reached the platter: a prefix, or any whole sectors of them. */
+/** Chooses the unsynced writes that reached the disk: a prefix, or a random set of sectors. */
 function survivors(unsynced: readonly Change[], draws: Draws, torn: boolean): readonly Change[] {
   if (unsynced.length === 0) return []
   if (!torn && draws.happens(0.5)) return unsynced.slice(0, draws.below(unsynced.length + 1))
@@ -97,7 +99,7 @@ function survivors(unsynced: readonly Change[], draws: Draws, torn: boolean): re
 
 type Write = { readonly position: number; readonly bytes: Uint8Array }
 
-/** The power went while this sector was written: its first bytes are new, the others old. */
+/** Models a power cut during a sector write, which stores only the first bytes. */
 function tear({ position, bytes }: Write, draws: Draws): Write {
   return { position, bytes: bytes.subarray(0, draws.below(bytes.length + 1)) }
 }

@@ -1,7 +1,7 @@
 /**
- * The disk of a simulated machine tells the truth about durability: a write is in the page cache until
- * `sync`, a name until `syncDirectory`. A killed process loses nothing; a power cut keeps what was
- * synced and a drawn part of the rest: all, nothing, a prefix of the writes, or single sectors.
+ * The disk of a simulated machine. A write is not durable until `sync`, nor a directory entry until `syncDirectory`. Killing a
+ * process loses nothing. A power cut keeps what was synced and a random part of the rest: all, nothing, a prefix of the
+ * writes, or single sectors.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Disk, DiskFile, FileStatus, OpenMode } from '../../../runtime/disk.ts'
@@ -15,17 +15,17 @@ export interface MachineDisk {
   disk(owner: Incarnation): Disk
   /** Power cut; with `torn` the sectors being written tear in the middle. */
   crash(torn: boolean): void
-  /** The disk is gone, and an empty one is in its place. */
+  /** Replaces the disk with an empty one. */
   lose(): void
-  /** Flips a bit of a safe sector that may rot. @returns which; `undefined` if there is none. */
+  /** Flips a bit in a durable sector that `mayRot` allows, and returns its location, if any. */
   rot(draws: Draws, mayRot: MayRot): string | undefined
   holds(path: string, sizeBytes: number): boolean
 }
 
-/** Would this sector of this file still be whole on a majority of those who have it? */
+/** Whether a majority of replicas would still have this sector intact. */
 export type MayRot = (path: string, sector: number) => boolean
 
-/** A change of names that is not durable yet, and the folders whose sync makes it so. */
+/** A directory change that is not durable yet, and the folders whose sync makes it durable. */
 interface NameChange {
   readonly folders: readonly string[]
   apply(names: Map<string, FileNode>): void
@@ -93,7 +93,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
   function disk(owner: Incarnation): Disk {
     const draws = streamOf(owner.key, 'disk')
 
-    /** Does `work` once the disk has taken its time; a dead process gets no answer. */
+    /** Runs `work` after the disk's latency. For a dead process, the promise never settles. */
     function operation<Value>(baseUs: number, kind: string, work: () => Value): Promise<Value> {
       if (!owner.alive) return never()
       return new Promise((resolve, reject) => {
@@ -111,7 +111,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
     function file(node: FileNode, path: string): DiskFile {
       let open = true
       const write = (position: number, bytes: Uint8Array): void => {
-        // Space that a file has already is there, also on a full disk.
+        // Overwriting existing bytes succeeds even on a full disk.
         if (position + bytes.length > use().sizeBytes()) requireSpace(draws, path)
         use().write(position, bytes)
       }
@@ -206,7 +206,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
       for (const root of roots) folders.add(root)
     },
     crash(torn) {
-      // A journal keeps the order of name changes: what survives is a prefix of them.
+      // The journal orders directory changes, so a prefix of them survives.
       const kept = keptCount(changes.length, crashDraws)
       for (const entry of changes.slice(0, kept)) entry.apply(durableNames)
       changes = []

@@ -17,23 +17,23 @@ export interface DatabaseFile {
   /** Runs the batches and commits them together. */
   write(batches: readonly SqlBatch[], full: boolean): readonly BatchResult[]
   /**
-   * The sync of a commit failed. As in SQLite's WAL mode nobody sees the transaction then; but its frames
-   * are in the log, so that a power cut may bring it back, unless something was committed since.
+   * Models a commit whose sync failed. As in SQLite's WAL mode, the transaction is invisible, but its frames are in the log.
+   * Recovery after a power cut may apply it, unless another commit has followed.
    */
   writeInDoubt(batches: readonly SqlBatch[]): readonly BatchResult[]
-  /** Power cut: drops a drawn suffix of the relaxed commits, and may bring back what was in doubt. */
+  /** Models a power cut: drops a random suffix of the relaxed commits, and may apply an in-doubt one. */
   crash(draws: Draws): void
   close(): void
 }
 
-/** So many relaxed commits can be lost at most; then the oldest are on disk. */
+/** The maximum number of relaxed commits that a power cut can lose. */
 const relaxedMax = 64
 
 export function databaseFile(database: SyncDatabase, path: string): DatabaseFile {
   const runner = batchRunner(database)
   let relaxed = 0
   let version = 0
-  /** What a power cut may bring back. */
+  /** The batches of a failed commit that recovery may still apply. */
   let inDoubt: readonly SqlBatch[] = []
 
   function harden(): void {
@@ -62,7 +62,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
     return runAll(batches)
   }
 
-  /** A batch that ends the transaction around it is left out, and its neighbours run again. */
+  /** If a batch aborts the enclosing transaction, the other batches run again without it. */
   function runAll(
     batches: readonly SqlBatch[],
     broken: ReadonlyMap<SqlBatch, BatchResult> = new Map(),
@@ -117,7 +117,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
     },
     crash(draws) {
       const kept = draws.below(relaxed + 1)
-      // Frames in the log count only behind all those before them.
+      // Log frames are valid only if all earlier frames survived.
       const back = kept === relaxed && inDoubt.length > 0 && draws.happens(0.5)
       if (kept < relaxed) database.exec(`ROLLBACK TO relaxed_${kept}`)
       harden()

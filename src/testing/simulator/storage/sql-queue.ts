@@ -1,7 +1,7 @@
 /**
- * The way of a batch: it waits behind those sent before it, then for the file's write lock, then runs in
- * one event at the end of its commit window, and its answer takes a while. Several writes share a commit;
- * reads wait for nobody's lock.
+ * Schedules SQL batches. A batch waits for earlier batches of its connection, and then for the file's write lock. It runs in
+ * one event at the end of its commit window, and its result arrives after a delay. Several writes share a commit, and reads
+ * never wait for the lock.
  */
 import {
   type HoldfastError,
@@ -16,7 +16,7 @@ import type { Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { DatabaseFile } from './sql-file.ts'
 
-/** One process's hold on one file. */
+/** One process's connection to one file. */
 export interface Connection {
   readonly owner: Incarnation
   readonly draws: Draws
@@ -27,7 +27,7 @@ export interface Connection {
   closed: boolean
   readonly closing: (() => void)[]
   readonly topics: Map<string, Set<() => void>>
-  /** Gives up the file, and the lock with it: closed, or the process died. */
+  /** Releases the file and its lock, on close or when the process dies. */
   readonly leave: () => void
 }
 
@@ -44,12 +44,12 @@ export interface Shared {
   readonly file: DatabaseFile
   readonly path: string
   readonly connections: Set<Connection>
-  /** Who is in its commit window. */
+  /** The connection that holds the write lock. */
   writer: Connection | undefined
 }
 
 export interface SqlQueue {
-  /** Goes on with what waits, unless it is under way already. */
+  /** Starts the next queued batch, unless the connection is busy. */
   pump(shared: Shared, connection: Connection): void
 }
 
@@ -62,7 +62,7 @@ export const sqlTimes = {
   answer: 20,
   hint: 150,
 } as const
-/** Whoever waits for the lock asks again after at most so long. */
+/** The longest interval between two attempts to take the lock. */
 export const lockPollUs: number = 5_000
 
 export function sqlQueue(core: Core, machine: string): SqlQueue {
@@ -199,7 +199,7 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
   return { pump }
 }
 
-/** The sync of the commit failed: it is gone, but a power cut may bring it back. */
+/** Models a commit whose sync failed. See `DatabaseFile.writeInDoubt`. */
 function commitInDoubt(
   { file, path }: Shared,
   batches: readonly SqlBatch[],

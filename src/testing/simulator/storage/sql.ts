@@ -1,8 +1,7 @@
 /**
- * SQLite of a simulated machine: one database in memory per path, shared by its processes, executed by
- * the same code as in production. A batch runs whole, in one event; before it lies the commit window
- * (the write lock is held, nothing has happened), after it the way of the answer. A kill in the window
- * leaves nothing; a kill behind it leaves a commit that nobody was told of.
+ * SQLite on a simulated machine: one in-memory database per path, shared by the machine's processes and driven by the
+ * production code. A batch runs atomically in one event, between the commit window (when the write lock is held) and the
+ * delivery of its result. A kill during the window writes nothing. A kill after it leaves an unacknowledged commit.
  */
 import { ClosedError, LimitExceededError } from '../../../errors.ts'
 import type {
@@ -29,9 +28,9 @@ import {
 
 export interface SqlDisk {
   engine(owner: Incarnation): SqlEngine
-  /** Power cut: takes a suffix of relaxed commits from each file. */
+  /** Models a power cut, which loses a suffix of each file's relaxed commits. */
   crash(): void
-  /** The world is over. */
+  /** Closes the databases at the end of the run. */
   close(): void
 }
 
@@ -167,7 +166,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
   }
 }
 
-/** The batch as sent: what the sender does to its bytes afterwards is its own affair. */
+/** Copies byte parameters, because the caller may modify them after sending the batch. */
 function copied(batch: SqlBatch): SqlBatch {
   return {
     ...batch,

@@ -1,6 +1,6 @@
 /**
- * All notebooks of a world and the judges that will read them, once the workload, the healing and the
- * final checks are over. A judge that cannot decide is written down by name: it is no pass.
+ * The histories of a run and their checkers, which run after the workload, healing and the final checks. A checker that cannot
+ * decide is reported by name and does not count as a pass.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
@@ -10,29 +10,29 @@ import { shortText } from './history-text.ts'
 
 /** A checker of `holdfast/verification`, or your own. */
 export interface HistoryJudge<Input = unknown, Output = unknown> {
-  /** The verdict class under which a run fails: `linearizable(register)`. */
+  /** The name under which a violation is reported, such as `linearizable(register)`. */
   readonly name: string
-  /** Pure: the same history gives the same answer, on every machine. */
+  /** Checks a history. It must be pure, and give the same result on every machine. */
   judge(history: readonly HistoryOperation<Input, Output>[]): Judgement
 }
 
 export interface Judgement {
   /** `unknown`: the checker ran out of steps, or the history does not say enough. The seed does not count. */
   readonly verdict: 'ok' | 'violation' | 'unknown'
-  /** What sort of violation: shrinking keeps to it. */
+  /** The kind of violation, which shrinking preserves. */
   readonly kind?: string
-  /** Why, for people. */
+  /** A human-readable explanation. */
   readonly words?: string
-  /** Operations that cannot be right together: places in the history. */
+  /** The indexes of the conflicting operations in the history. */
   readonly places?: readonly number[]
 }
 
 export interface Histories {
   history(name: string): KeptHistory
   check(judge: HistoryJudge, historyName: string): void
-  /** Lets all judges read. `fail` is told the first violation. */
+  /** Runs the checkers, and calls `fail` with the first violation. */
   judge(fail: (name: string, message: string, kind: string | undefined) => void): void
-  /** Judges that could not decide, with the reason. */
+  /** Checkers that could not decide, with the reason. */
   undecided(): readonly string[]
   /** Has anything been recorded? */
   isUsed(): boolean

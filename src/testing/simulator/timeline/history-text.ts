@@ -1,6 +1,5 @@
 /**
- * A value in a few words, for traces and pictures. It must never be the reason why a run fails, and it
- * must be the same on every machine.
+ * Formats a value briefly for traces and timelines. This must never fail a run, and must give the same text on every machine.
  */
 
 const lengthMax = 160

@@ -1,9 +1,8 @@
 /**
- * A notebook that no crash can take: who asked for what, when, and what came back, in virtual time. A
- * process that is killed never writes that its call ended, so the call stays open, as it must: nobody
- * knows whether it took effect. Judges read the notebook when all is over.
+ * A history records calls and their results in virtual time, and survives crashes. The pending calls of a killed process stay
+ * open, because their outcome is unknown. Checkers read the history at the end of the run.
  *
- * Nothing has to be passed around: whoever runs is known, so each entry names its process by itself.
+ * Each entry takes its process name from the scheduler, so callers need not pass it.
  */
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import type { Core } from '../core.ts'
@@ -14,45 +13,45 @@ import type { DrawnOperation } from './recorder.ts'
 /** The fields that checkers of `holdfast/verification` read, and what became of the call. */
 export interface HistoryOperation<Input = unknown, Output = unknown> {
   /**
-   * `machine/process`, with `#2`, `#3` … for its next incarnation, and for calls that it makes while an earlier
-   * one is open: under one name one call is made at a time.
+   * `machine/process`. Later incarnations and concurrent calls get the suffix `#2`, `#3` and so on, so that each name has at
+   * most one open call.
    */
   readonly process: number | string
   readonly input: Input
-  /** Absent while open, and of a call that failed. */
+  /** Absent if the call is open or has failed. */
   readonly output?: Output
   /** Virtual milliseconds. */
   readonly calledAt: number
-  /** Infinity: open. It may take effect at any time after its call, or never. */
+  /** Infinity if the call is open, in which case it may take effect at any later time, or never. */
   readonly returnedAt: number
-  /** It is known that it did not happen, and never will. */
+  /** Whether the call definitely had no effect. */
   readonly failed?: boolean
 }
 
-/** What came of a call. Of these the first one said counts; a call of which none is said stays open. */
+/** Records the outcome of a call. Only the first outcome counts. Without one, the call stays open. */
 export interface OpenCall<Output> {
   returned(output: Output): void
-  /** It did not happen and never will. */
+  /** Records that the call had no effect and never will. */
   failed(): void
 }
 
 export interface History<Input = unknown, Output = unknown> {
-  /** Writes down that the process that runs now calls. */
+  /** Records the start of a call by the running process. */
   call(input: Input): OpenCall<Output>
   /**
-   * Writes down a call, runs it and writes down its end. An error whose outcome is `unknown` leaves it
-   * open; `not-applied` and `invalid` say that it did not happen. The error goes on to the caller.
+   * Runs a call and records its start and outcome. An error whose outcome is `unknown` leaves the call open, while
+   * `not-applied` and `invalid` mark it as failed. The error is rethrown.
    */
   record<Result extends Output>(input: Input, run: () => Promise<Result>): Promise<Result>
   /** In the order of the calls. */
   operations(): readonly HistoryOperation<Input, Output>[]
 }
 
-/** A recording process may not fill the memory. */
+/** Bounds the memory that a history uses. */
 export const operationsMax = 1_000_000
 
 export interface KeptHistory extends History {
-  /** Shows in the picture that these cannot be right together. Places in `operations()`. */
+  /** Highlights conflicting operations in the timeline, by their indexes in `operations()`. */
   blame(places: readonly number[]): void
 }
 
@@ -87,7 +86,7 @@ export function keptHistory(core: Core): KeptHistory {
     let open = true
 
     function end(how: 'returned' | 'failed', text: string): boolean {
-      // The dead write nothing more.
+      // A dead process cannot complete its calls.
       if (!open || !owner.alive) return false
       open = false
       names.giveBack(owner, name)
@@ -131,7 +130,7 @@ interface ProcessNames {
   giveBack(owner: Incarnation, name: string): void
 }
 
-/** A name whose call never ended is never used again: who uses it could be doing two things at once. */
+/** The name of an open call is never reused, because that call may still take effect. */
 function processNames(): ProcessNames {
   const free = new Map<Incarnation, string[]>()
   const given = new Map<string, number>()

@@ -1,21 +1,20 @@
 /**
- * The recorder keeps what a picture of a run needs: who said what to whom and whether it arrived, who was
- * born, died or stood still, and which faults lay over it. It is there only when somebody wants to look;
- * a recorded run has the very same trace as one that is not.
+ * Records the data for a timeline: messages, process starts, exits and pauses, and faults. It runs only when a timeline is
+ * requested, and does not affect the trace.
  */
 
-/** Both ends of an arrow. Times are virtual microseconds. */
+/** A message between two processes. Times are virtual microseconds. */
 export interface Message {
   readonly kind: 'datagram' | 'stream' | 'connect' | 'reset'
   /** `machine/process` */
   readonly source: string
-  /** `machine/process`, or the machine alone if nobody took it. */
+  /** `machine/process`, or only the machine if no process received the message. */
   target: string
   readonly sentUs: number
-  /** `undefined`: still on its way when the run ended, or never came. */
+  /** `undefined` if the message was dropped, or still in transit when the run ended. */
   arrivedUs: number | undefined
   readonly sizeBytes: number
-  /** Why it never came: `lost`, `cut`, `stalled`, `no listener`. */
+  /** Why it was dropped: `lost`, `cut`, `stalled` or `no listener`. */
   dropped: string | undefined
 }
 
@@ -53,17 +52,17 @@ export interface Band {
 export interface DrawnOperation {
   /** `machine/process` */
   readonly lane: string
-  /** What was asked. */
+  /** The call's input. */
   readonly text: string
   readonly fromUs: number
-  /** `undefined`: nobody saw its end. */
+  /** `undefined` if the call stayed open. */
   untilUs: number | undefined
   answer: string | undefined
-  /** A judge says that it cannot be right. */
+  /** Whether a checker reported it as part of a violation. */
   blamed: boolean
 }
 
-/** What a process took itself for in a term, as it noted (`Probe.note`): `leader`, `follower`, … */
+/** The role that a process reported for a term through `Probe.note`, such as `leader`. */
 export interface RoleSpan {
   /** `machine/process` */
   readonly lane: string
@@ -83,7 +82,7 @@ export interface Recording {
   /** `machine/process`, sorted. */
   readonly lanes: readonly string[]
   readonly endUs: number
-  /** How many of the oldest messages and marks were let go. */
+  /** How many of the oldest entries were discarded. */
   readonly forgotten: number
 }
 
@@ -102,7 +101,7 @@ export interface Recorder {
 
 const deaths: ReadonlySet<MarkKind> = new Set(['exit', 'kill', 'power-cut'])
 
-/** So many of each are kept, the newest: the end of a run tells most. */
+/** How many of the newest entries of each kind survive trimming. The end of a run matters most. */
 const keptMax = 5_000
 
 export function recorder(nowUs: () => number): Recorder {
@@ -111,7 +110,7 @@ export function recorder(nowUs: () => number): Recorder {
   let operations: DrawnOperation[] = []
   const bands: Band[] = []
   let roles: RoleSpan[] = []
-  /** What each process takes itself for now. */
+  /** The current role of each process. */
   const current = new Map<string, RoleSpan>()
   const lanes = new Set<string>()
   let forgotten = 0
@@ -142,7 +141,6 @@ export function recorder(nowUs: () => number): Recorder {
     },
     mark(kind, lane, text, untilUs) {
       if (lane !== undefined) lanes.add(lane)
-      // A dead process takes itself for nothing.
       if (lane !== undefined && deaths.has(kind)) endRole(lane)
       marks.push({ kind, lane, atUs: nowUs(), text, ...(untilUs === undefined ? {} : { untilUs }) })
       marks = bounded(marks)
@@ -186,7 +184,7 @@ export function recorder(nowUs: () => number): Recorder {
     blame(operation) {
       if (operation === undefined) return
       operation.blamed = true
-      // However long ago: a picture without it would show nothing.
+      // Restores the operation if it was trimmed, because the timeline must show the violation.
       if (!operations.includes(operation)) operations.unshift(operation)
     },
     recording: () => ({

@@ -1,7 +1,6 @@
 /**
- * The picture of a run as one page that needs no server and no other file: time runs down, each process
- * has a lane, messages are arrows, faults are bands behind them. It opens on the end of the run, where
- * the violation is; a window of time can be moved and zoomed.
+ * Renders a timeline as a self-contained HTML page. Time runs downwards, each process has a lane, messages are arrows, and
+ * faults are bands. The page opens at the end of the run, where the violation is, and can be panned and zoomed.
  */
 import type { Recording } from './recorder.ts'
 import { timelineScript } from './timeline-script.ts'
