@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { sqlite } from '../drivers/sqlite/index.ts'
-import { listening } from '../testing/listening.ts'
+import { eventRecorder } from '../testing/listening.ts'
 import { withNode } from '../testing/with-node.ts'
 
 describe('an unknown option', () => {
@@ -11,7 +11,7 @@ describe('an unknown option', () => {
     ['frobnicate', 'its options are namespace, '],
   ])('%s is a warning with advice, and an error on a strict node', (option, advice) =>
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       await another({ [option]: 1, observe: [observer] }).stop()
       expect(events).toMatchObject([
         { name: 'optionUnknown', option, message: expect.stringContaining(advice) },
@@ -23,7 +23,7 @@ describe('an unknown option', () => {
   it(
     'is reported once, and not while it is undefined',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ observe: [observer], lease: undefined })
       await node.stop({ drain_ms: 1 })
       await node.stop({ drain_ms: 1 })
@@ -38,7 +38,7 @@ describe('a port without an engine', () => {
   it(
     'counts as shared only in the same file as the registry, and asking reports nothing about it',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const options = { otherwise: undefined, observe: [observer] }
       const apart = another({ ...options, registry: shared() })
       const together = another({ ...options, queues: shared() })
@@ -52,7 +52,7 @@ describe('a port without an engine', () => {
   it(
     'warns once beside a shared engine, and is refused on a strict node',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ otherwise: undefined, queues: shared(), observe: [observer] })
       for (const port of ['queues', 'leases', 'leases']) await node.port(port)
       expect(events).toMatchObject([{ name: 'portFellBack', port: 'leases', engine: 'redis' }])

@@ -12,7 +12,7 @@ import {
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { inVirtualTime } from '../testing/simulator/node/index.ts'
-import { drawsOf, seedKey } from '../testing/simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../testing/simulator/seeded-random.ts'
 import { nextPauseMs } from './backoff.ts'
 import { type Attempt, compose } from './executor.ts'
 import { type RetryExecutorOptions, retryExecutor } from './retry.ts'
@@ -218,7 +218,7 @@ describe('backoff', () => {
         fc.integer({ min: 1, max: 50 }),
         fc.constantFrom<'full' | 'decorrelated'>('full', 'decorrelated'),
         (seed, baseMs, times, jitter) => {
-          const draws = drawsOf(seedKey(seed))
+          const draws = createDraws(seedKey(seed))
           const random = {
             fraction: () => draws.fraction(),
             bytes: () => new Uint8Array(),

@@ -77,22 +77,22 @@ export function conformance<Name extends Port>(
 ): readonly ConformanceCase[] {
   return contracts[port].map((contract) => ({
     name: titleOf(contract),
-    run: () => opened(driver, (...made) => runCase(contract, port, ...made)),
+    run: () => withDriver(driver, (...args) => runCase(contract, port, ...args)),
   }))
 }
 
 /** How long simulated servers are given to start. */
 const startMs = 2_000
 
-async function opened<Name extends Port, Value>(
+async function withDriver<Name extends Port, Value>(
   driver: DriverUnderTest<Name>,
   work: (driver: SimulatedDriver<Name>, runtime: Runtime, isSimulated: boolean) => Promise<Value>,
 ): Promise<Value> {
   if (typeof driver === 'function') {
     return inVirtualTime(async (world, runtime) => {
-      const made = driver(world)
+      const simulated = driver(world)
       await sleep(runtime.timers, startMs)
-      return work(made, runtime, true)
+      return work(simulated, runtime, true)
     })
   }
   const runtime = nodeRuntime()
@@ -107,37 +107,37 @@ async function runCase<Name extends Port>(
   contract: ContractCase<Stores[Name]>,
   port: Name,
   driver: SimulatedDriver<Name>,
-  sound: Runtime,
+  runtime: Runtime,
   isSimulated: boolean,
 ): Promise<{ readonly skipped?: string }> {
-  const namespace = sound.random.id('conformance').slice(0, 12)
+  const namespace = runtime.random.id('conformance').slice(0, 12)
   const clients: { readonly faulty: FaultyRuntime; close(): Promise<void> }[] = []
   async function open(): Promise<{ store: Stores[Name]; faulty: FaultyRuntime }> {
-    const faulty = faultyRuntime(sound)
+    const faulty = faultyRuntime(runtime)
     const context = { runtime: faulty.runtime, namespace, observer: silentObserver }
     const stores = await driver.open(context)
     clients.push({ faulty, close: () => stores.close() })
     return { store: stores[port] as Stores[Name], faulty }
   }
   const { store, faulty } = await open()
-  const batches = (): number =>
+  const countBatches = (): number =>
     clients.reduce((sum, client) => sum + (client.faulty.batches() ?? 0), 0)
-  let names = 0
+  let nameCount = 0
   const bench: FaultyBench<Stores[Name]> = {
-    ...{ store, runtime: sound },
+    ...{ store, runtime },
     another: async () => (await open()).store,
     async mortal() {
       const mortal = await open()
       return { store: mortal.store, die: mortal.faulty.network.cut }
     },
-    passMs: (durationMs) => sleep(sound.timers, durationMs),
+    passMs: (durationMs) => sleep(runtime.timers, durationMs),
     unique(label) {
-      names += 1
-      return `${label}-${names}`
+      nameCount += 1
+      return `${label}-${nameCount}`
     },
     ...(driver.restart ? { restart: driver.restart } : {}),
     ...(isSimulated || faulty.isUsed() ? { network: faulty.network } : {}),
-    ...(faulty.batches() === undefined ? {} : { requests: async () => batches() }),
+    ...(faulty.batches() === undefined ? {} : { requests: async () => countBatches() }),
   }
   try {
     const skipped = contract.skip?.(store)

@@ -7,9 +7,9 @@ import { levelOf } from '../observability/event-catalogue.ts'
 import type { Fields, Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
-import type { Stage } from './simulator/stage.ts'
+import type { RunState } from './simulator/stage.ts'
 
-interface Handler {
+interface HandlerState {
   hasSucceeded: boolean
   /** The ids on which the handler failed while no fault could be the cause. */
   readonly failedIds: Set<unknown>
@@ -26,11 +26,11 @@ interface Handler {
 
 /** After the final checks, the retries of a handler that has not yet succeeded get this long. */
 const retriesMs = 300_000
-const lookEveryMs = 1_000
+const pollMs = 1_000
 const errorsMax = 10
 
-const assertion = /^(AssertionError|JestAssertionError)\b/
-const bug = /^(TypeError(?!: fetch failed)|ReferenceError|RangeError)\b/
+const assertionPattern = /^(AssertionError|JestAssertionError)\b/
+const bugPattern = /^(TypeError(?!: fetch failed)|ReferenceError|RangeError)\b/
 
 /** Events of callbacks that have thrown, and the field with the callback's name. */
 const callbackEvents: Readonly<Record<string, string>> = {
@@ -62,47 +62,47 @@ function isResult(event: string, { error, errorCode, ending }: Fields): boolean 
   return errorCode === 'refused' || errorCode === 'saga-refused'
 }
 
-function forget({ failedIds, retriedIds }: Handler, ids: readonly unknown[]): void {
-  for (const id of ids) for (const all of [failedIds, retriedIds]) all.delete(id)
+function forget({ failedIds, retriedIds }: HandlerState, ids: readonly unknown[]): void {
+  for (const id of ids) for (const set of [failedIds, retriedIds]) set.delete(id)
 }
 
 const isSerious = (event: string, fields: Fields): boolean => levelOf(event, fields) === 'error'
 
 /** @returns the observer for a node whose handlers with these names are meant to fail. */
-export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => Partial<Observer> {
-  const handlers = new Map<string, Handler>()
+export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => Partial<Observer> {
+  const handlers = new Map<string, HandlerState>()
   /** A schedule reports the end of a run also after its failure. */
   const failedRuns = new Set<string>()
   let hasCheck = false
 
-  function handlerOf(name: string): Handler {
-    const known = handlers.get(name)
-    if (known !== undefined) return known
-    const made = {
+  function getHandler(name: string): HandlerState {
+    const existing = handlers.get(name)
+    if (existing !== undefined) return existing
+    const handler = {
       hasSucceeded: false,
       failedIds: new Set(),
       retriedIds: new Set(),
       suspectIds: new Set(),
       error: '',
     }
-    handlers.set(name, made)
-    return made
+    handlers.set(name, handler)
+    return handler
   }
 
   // One failed message is allowed, because the scenario may be testing a poison message.
-  const broken = () =>
+  const findBroken = () =>
     [...handlers].filter(
       ([, { hasSucceeded, failedIds, error, isJob }]) =>
-        !hasSucceeded && failedIds.size > (isJob || bug.test(error) ? 0 : 1),
+        !hasSucceeded && failedIds.size > (isJob || bugPattern.test(error) ? 0 : 1),
     )
 
   async function verify({ timers }: Runtime): Promise<void> {
     const isRetrying = () =>
-      broken().some(([, { retriedIds }]) => retriedIds.size > 0) ||
+      findBroken().some(([, { retriedIds }]) => retriedIds.size > 0) ||
       [...handlers.values()].some(({ suspectIds }) => suspectIds.size > 0)
-    for (let waitedMs = 0; waitedMs < retriesMs && isRetrying(); waitedMs += lookEveryMs)
-      await sleep(timers, lookEveryMs)
-    const neverSucceeded = new Map(broken())
+    for (let waitedMs = 0; waitedMs < retriesMs && isRetrying(); waitedMs += pollMs)
+      await sleep(timers, pollMs)
+    const neverSucceeded = new Map(findBroken())
     for (const [name, { error, fatalError }] of handlers) {
       const advice = `if that is intended, pass { mayFail: ['${name}'] } for its node`
       if (neverSucceeded.has(name))
@@ -115,14 +115,14 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
     }
   }
 
-  function failed(name: string, error: string, { id, next }: Fields): void {
-    const handler = handlerOf(name)
+  function onFailure(name: string, error: string, { id, next }: Fields): void {
+    const handler = getHandler(name)
     if (next === 'retry') handler.retriedIds.add(id)
     else handler.retriedIds.delete(id)
-    if (!stage.healed && stage.core.progress.hasStruck()) return
+    if (!stage.healed && stage.core.progress.hasFaulted()) return
     handler.failedIds.add(id)
     handler.error = error
-    const isBug = bug.test(error)
+    const isBug = bugPattern.test(error)
     if (isBug && next === 'retry') handler.suspectIds.add(id)
     else handler.suspectIds.delete(id)
     if (isBug && next !== 'retry') handler.fatalError = error
@@ -132,53 +132,54 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
   }
 
   /** A workflow may catch the error of a step, so a step counts only while it is retried. */
-  function jobFailed(event: string, name: string, error: string, fields: Fields): void {
-    const handler = handlerOf(name)
+  function onJobFailure(event: string, name: string, error: string, fields: Fields): void {
+    const handler = getHandler(name)
     const isRetried = fields.retryMs !== undefined
     handler.isJob = true
     if (event === 'workflowStepFailed' && !isRetried) forget(handler, [fields.id])
-    else failed(name, error, { id: fields.id, next: isRetried ? 'retry' : 'end' })
+    else onFailure(name, error, { id: fields.id, next: isRetried ? 'retry' : 'end' })
   }
 
-  function heard(event: string, fields: Fields, mayFail: readonly string[]): void {
+  function onEvent(event: string, fields: Fields, mayFail: readonly string[]): void {
     if (event === 'scheduledRunEnded' && !failedRuns.delete(String(fields.name)))
-      handlerOf(String(fields.name)).hasSucceeded = true
+      getHandler(String(fields.name)).hasSucceeded = true
     const { error } = fields
     if (typeof error !== 'string') return
     const field = callbackEvents[event]
     const name = String(fields[field ?? 'name'] ?? event)
     if (event === 'scheduledRunFailed') failedRuns.add(name)
     if (mayFail.includes(name)) return
-    if (assertion.test(error)) stage.fail(`handler of ${name}`, error)
-    const isOfJob = field !== undefined && /^(job|workflow)/.test(event)
+    if (assertionPattern.test(error)) stage.fail(`handler of ${name}`, error)
+    const isJobEvent = field !== undefined && /^(job|workflow)/.test(event)
     if (isResult(event, fields)) {
-      if (isOfJob) forget(handlerOf(name), [fields.id])
+      if (isJobEvent) forget(getHandler(name), [fields.id])
       return
     }
     // After a fault, any retryable error of Holdfast may be its consequence.
-    const isExcused = stage.core.progress.hasStruck() && !isOwnError(fields)
-    if (isExcused || (field === undefined && !bug.test(error) && !isSerious(event, fields))) return
+    const isExcused = stage.core.progress.hasFaulted() && !isOwnError(fields)
+    if (isExcused || (field === undefined && !bugPattern.test(error) && !isSerious(event, fields)))
+      return
     if (stage.errors.size < errorsMax)
       stage.errors.add(`${event} ${name}: ${error.split('\n', 1)[0]}`)
-    if (isOfJob) jobFailed(event, name, error, fields)
+    if (isJobEvent) onJobFailure(event, name, error, fields)
     else if (event === 'messageFailed' || event === 'scheduledRunFailed')
-      failed(name, error, fields)
-    else if (field !== undefined && bug.test(error)) stage.fail(`handler of ${name}`, error)
+      onFailure(name, error, fields)
+    else if (field !== undefined && bugPattern.test(error)) stage.fail(`handler of ${name}`, error)
   }
 
   return (mayFail) => ({
-    event: (event, fields = {}) => heard(event, fields, mayFail),
+    event: (event, fields = {}) => onEvent(event, fields, mayFail),
     count(counter, labels) {
       if (counter === 'queueHandled' || counter === 'topicHandled')
-        handlerOf(String(labels?.queue ?? labels?.group)).hasSucceeded = true
+        getHandler(String(labels?.queue ?? labels?.group)).hasSucceeded = true
       else if (counter === 'jobsEnded' || counter === 'workflowsEnded') {
-        if (labels?.status === 'completed') handlerOf(String(labels.name)).hasSucceeded = true
+        if (labels?.status === 'completed') getHandler(String(labels.name)).hasSucceeded = true
       } else if (
         /^workflow(Steps|Compensations)Run$/.test(counter) &&
         labels?.ending === 'completed'
       ) {
         // The counter has no id, so any of the retried steps may be the one that has succeeded.
-        const handler = handlerOf(String(labels.name))
+        const handler = getHandler(String(labels.name))
         forget(handler, [...handler.retriedIds])
       }
     },

@@ -3,15 +3,15 @@
  */
 import type { Fields, Observer } from '../observability/index.ts'
 
-export interface HeardEvent extends Fields {
+export interface RecordedEvent extends Fields {
   readonly name: string
 }
 
 /** For `another({ observe: [observer] })`. */
-export function listening(): {
-  readonly events: HeardEvent[]
+export function eventRecorder(): {
+  readonly events: RecordedEvent[]
   readonly observer: Partial<Observer>
 } {
-  const events: HeardEvent[] = []
+  const events: RecordedEvent[] = []
   return { events, observer: { event: (name, fields) => void events.push({ ...fields, name }) } }
 }

@@ -5,9 +5,9 @@
 import type { Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
-import { handlerFailures } from './handler-failures.ts'
-import { pendingWorkEnded } from './simulator/machines/pending-work.ts'
-import { stageOf } from './simulator/scenario-world.ts'
+import { watchHandlers } from './handler-failures.ts'
+import { waitForPendingWork } from './simulator/machines/pending-work.ts'
+import { getRunState } from './simulator/scenario-world.ts'
 import type { World } from './simulator/world.ts'
 
 type Main = (runtime: Runtime) => Promise<void>
@@ -23,8 +23,8 @@ export interface ProgramGuards {
 
 const startWithinMs = 10_000
 
-export function guardsOf(world: World): ProgramGuards {
-  const stage = stageOf(world)
+export function createGuards(world: World): ProgramGuards {
+  const stage = getRunState(world)
   let hasReturned = false
   let hasWorked = false
   stage.doubts.push(() =>
@@ -36,14 +36,14 @@ export function guardsOf(world: World): ProgramGuards {
   async function returned(runtime: Runtime): Promise<void> {
     // A failure ends the run with this event, and the timeline should show the program's end.
     if (stage.hasFailed()) return
-    await pendingWorkEnded(runtime)
+    await waitForPendingWork(runtime)
     hasReturned = true
     // An idle program schedules two events: its start and the check for pending work.
     hasWorked ||= (stage.core.scheduler.current()?.scheduled ?? 0) > 2
   }
 
   return {
-    observer: handlerFailures(stage),
+    observer: watchHandlers(stage),
     returned,
     client: (main) => async (runtime) => {
       await main(runtime)

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { errorText } from '../errors/describe-error.ts'
 import { InvalidArgumentError } from '../errors.ts'
-import { expectClean, failureText, SimulationError } from './simulator/expect-clean.ts'
+import { expectClean, formatFailure, SimulationError } from './simulator/expect-clean.ts'
 import type { SimulateOptions, SimulationFailure, SimulationReport } from './simulator/world.ts'
 import { type Scenario, simulate } from './world.ts'
 
@@ -51,49 +51,51 @@ export type SimulationTest = (
  */
 export function simulationTestWith(test: TestFunction): SimulationTest {
   return (name, options, scenario) => {
-    const asked = seedsAsked(process.env, options)
-    const { timeoutMs = 120_000 + asked.seeds * 3_000 } = options
+    const selection = selectSeeds(process.env, options)
+    const { timeoutMs = 120_000 + selection.seeds * 3_000 } = options
     test(name, { timeout: timeoutMs }, async () => {
       const { timelineFolder = 'simulation-failures', ...settings } = options
-      const report = await simulate({ shrink: true, ...settings, ...asked.given }, scenario)
+      const report = await simulate({ shrink: true, ...settings, ...selection.given }, scenario)
       const [failure] = report.failures
-      if (failure !== undefined) throw await explained(failure, name, timelineFolder)
-      const least = asked.single ? 0 : (options.countingMin ?? Math.ceil(asked.seeds / 2))
-      expectClean(report, least, { undecidedMax: options.undecidedMax ?? 0 })
-      if (!asked.single) expectReached(report, options.reachedMin ?? {})
+      if (failure !== undefined) throw await toTestError(failure, name, timelineFolder)
+      const required = selection.single
+        ? 0
+        : (options.countingMin ?? Math.ceil(selection.seeds / 2))
+      expectClean(report, required, { undecidedMax: options.undecidedMax ?? 0 })
+      if (!selection.single) expectReached(report, options.reachedMin ?? {})
     })
   }
 }
 
-interface SeedsAsked {
+interface SeedSelection {
   readonly seeds: number
   /** One seed is being replayed, so the thresholds for many seeds do not apply. */
   readonly single: boolean
   readonly given: Pick<SimulateOptions, 'seeds' | 'firstSeed'>
 }
 
-function seedsAsked(
+function selectSeeds(
   environment: Readonly<Record<string, string | undefined>>,
   options: SimulateOptions,
-): SeedsAsked {
-  const number = (name: string, min: number): number | undefined => {
+): SeedSelection {
+  const readInteger = (name: string, min: number): number | undefined => {
     const text = environment[name]
     if (text === undefined || text === '') return undefined
     const value = Number(text)
     if (Number.isSafeInteger(value) && value >= min) return value
     throw new InvalidArgumentError(`${name} is "${text}"; expected a whole number from ${min}`)
   }
-  const seed = number('HOLDFAST_SEED', 0)
+  const seed = readInteger('HOLDFAST_SEED', 0)
   if (seed !== undefined) {
     return { seeds: 1, single: true, given: { seeds: 1, firstSeed: seed } }
   }
-  const seeds = number('HOLDFAST_SEEDS', 1) ?? options.seeds ?? 100
-  const firstSeed = number('HOLDFAST_FIRST_SEED', 0) ?? options.firstSeed ?? 1
+  const seeds = readInteger('HOLDFAST_SEEDS', 1) ?? options.seeds ?? 100
+  const firstSeed = readInteger('HOLDFAST_FIRST_SEED', 0) ?? options.firstSeed ?? 1
   return { seeds, single: options.plan !== undefined, given: { seeds, firstSeed } }
 }
 
 /** Builds an error that says what failed, how to replay it, and where its timeline is. */
-async function explained(
+async function toTestError(
   failure: SimulationFailure,
   name: string,
   folder: string,
@@ -101,14 +103,18 @@ async function explained(
   const replay =
     `HOLDFAST_SEED=${failure.seed} and the same command\n` +
     `  (this test alone: vitest run -t '${name}', or node --test --test-name-pattern '${name}')`
-  const picture = await drawn(failure, name, folder)
-  return new SimulationError(`${failureText(failure, replay)}\n${picture}`, failure)
+  const timelineNote = await writeTimeline(failure, name, folder)
+  return new SimulationError(`${formatFailure(failure, replay)}\n${timelineNote}`, failure)
 }
 
-async function drawn(failure: SimulationFailure, name: string, folder: string): Promise<string> {
+async function writeTimeline(
+  failure: SimulationFailure,
+  name: string,
+  folder: string,
+): Promise<string> {
   if (failure.timeline === undefined) return 'no picture'
-  const words = name.replace(/[^\p{L}\p{N}]+/gu, '-').slice(0, 80)
-  const file = join(folder, `${words}-${failure.seed}.html`)
+  const slug = name.replace(/[^\p{L}\p{N}]+/gu, '-').slice(0, 80)
+  const file = join(folder, `${slug}-${failure.seed}.html`)
   try {
     const page = (await failure.timeline()).html()
     await mkdir(folder, { recursive: true })
@@ -126,11 +132,11 @@ function expectReached(
   shares: Readonly<Record<string, number>>,
 ): void {
   for (const [label, share] of Object.entries(shares)) {
-    const times = reached[label] ?? 0
-    const least = Math.max(1, Math.ceil(share * seeds))
-    if (times >= least) continue
+    const count = reached[label] ?? 0
+    const required = Math.max(1, Math.ceil(share * seeds))
+    if (count >= required) continue
     throw new SimulationError(
-      `only ${times} of ${seeds} seeds reached "${label}"; expected ${least}`,
+      `only ${count} of ${seeds} seeds reached "${label}"; expected ${required}`,
       undefined,
     )
   }

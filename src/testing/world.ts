@@ -14,7 +14,7 @@ import {
   type EmbeddedEngineOptions,
   embeddedEngine,
 } from './engine-models/embedded-engine.ts'
-import { guardsOf, type ProgramGuards } from './program-guards.ts'
+import { createGuards, type ProgramGuards } from './program-guards.ts'
 import { inVirtualTimeOn } from './simulator/in-virtual-time.ts'
 import { simulate as simulateWorld } from './simulator/node/index.ts'
 import type {
@@ -69,7 +69,7 @@ export type Scenario = (world: World) => void | Promise<void>
  * @throws {ConfigurationError} the scenario opens SQL, and there is no SQLite to be had.
  */
 export function simulate(options: SimulateOptions, scenario: Scenario): Promise<SimulationReport> {
-  return simulateWorld(options, (world) => scenario(furnished(world, guardsOf(world))))
+  return simulateWorld(options, (world) => scenario(furnished(world, createGuards(world))))
 }
 
 /**

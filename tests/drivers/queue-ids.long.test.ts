@@ -7,7 +7,7 @@ import { postgres } from '../../src/drivers/postgres/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import { engineSuiteWith, mariadbServer, postgresServer } from '../../src/testing/engines/index.ts'
-import { listening } from '../../src/testing/listening.ts'
+import { eventRecorder } from '../../src/testing/listening.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const counting = 'select count(*) as ids from holdfast_queue_seen'
@@ -61,7 +61,7 @@ for (const { engine, start, driver, count } of engines) {
 engineSuite('postgres', 'a deletion of ids that fails', () => {
   it('is reported, and the messages are stored', async () => {
     await using server = await postgresServer()
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const otherwise = postgres(server.url)
     const node = holdfast({ namespace: 'test', otherwise, observe: [observer] })
     const client = new Client(server.url)

@@ -25,7 +25,7 @@ import {
 import { topic } from '../../src/messaging/index.ts'
 import { alert } from '../../src/observability/index.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
-import { listening } from '../../src/testing/listening.ts'
+import { eventRecorder } from '../../src/testing/listening.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const nothing = () => {}
@@ -100,7 +100,7 @@ describe.each(Object.entries(stores))('%s', (_, roundTrip) => {
 it(
   'distinct() warns of what JSON empties',
   withNode(async ({ another }) => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     await using node = another({ observe: [observer] })
     aggregation(node, 'w', windows(node, { value: (n) => new Set([n]), summary: distinct() }))
     await topic(node, 't').send(1)

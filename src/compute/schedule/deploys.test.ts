@@ -2,14 +2,14 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { schedule } from './schedule.ts'
 
 function test(name, body) {
   const deploys = async ({ node, another, world }) => {
     const { clock, timers } = node.runtime
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const runs = []
     const zeroMs = Math.ceil(clock.wallMs() / 3_600_000) * 3_600_000
     const until = (minute) => sleep(timers, zeroMs + minute * 60_000 - clock.wallMs())

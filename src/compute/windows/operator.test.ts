@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { batchAnswer } from '../../testing/scenarios/windows/batch-answer.sim.ts'
-import { drawsOf } from '../../testing/simulator/seeded-random.ts'
+import { createDraws } from '../../testing/simulator/seeded-random.ts'
 import {
   average,
   count,
@@ -26,7 +26,7 @@ it.each([
   'SW-2, SW-3, SW-4: $window gives the batch answer in any order within the lateness, also when restored',
   (window) => {
     for (const seed of range(100)) {
-      const draws = drawsOf(seed)
+      const draws = createDraws(seed)
       const lateMaxMs = draws.below(30)
       const sales = range(40).map((index) => {
         const at = draws.below(100) - 50
@@ -73,7 +73,7 @@ it('SW-1, SW-6: an event that is late for one window, or has no room in one, cou
 it('SW-3: a sum is the exact sum, rounded once', () => {
   expect(sum().summary(Array(10).fill(0.1))).toBe(1)
   expect(sum().summary([2 ** 53, 1, 2 ** -60])).toBe(2 ** 53 + 2)
-  const draws = drawsOf(1)
+  const draws = createDraws(1)
   for (const _ of range(500)) {
     const values = range(8).map(() => (draws.below(7) - 3) * 2 ** draws.below(120))
     expect(sum().summary(values)).toBe(

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { lossless } from '../../codecs/index.ts'
 import { UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { cache } from './cache.ts'
 import { lru } from './eviction.ts'
@@ -14,7 +14,7 @@ const rules = () => ({ banned: new Set(['mallory']), since: new Date(0), cents: 
 it(
   'a Set is a warning, and an error on a strict node',
   withNode(async ({ another }) => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     await using loose = another({ observe: [observer] })
     await using strict = another({ strict: true })
     const options = { freshMs, load: async () => ({ banned: new Set(['mallory']) }) }
@@ -104,7 +104,7 @@ it(
   'a write-behind that kills its process is parked alone, and saved when it is set again',
   withNode(async ({ another, world }) => {
     await using node = another({ otherwise: world.embedded() })
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const saved = []
     let deaths = 0
     const options = { freshMs, saveEveryMs: 1_000, timeoutMs: 1_000, load: async () => 'source' }

@@ -5,7 +5,7 @@ import { sqlite } from '../../drivers/sqlite/index.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import { topic } from '../../messaging/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { userDatabase } from '../../testing/scenarios/user-database.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { aggregate } from './aggregate.ts'
@@ -14,7 +14,7 @@ import { projection } from './projection.ts'
 const counter = { initial: 0, apply: (sum, event) => sum + event }
 
 function projecting(name, body) {
-  const { events, observer } = listening()
+  const { events, observer } = eventRecorder()
   const test = async ({ node }) => {
     const from = aggregate(node, 'counter', counter)
     for (const n of [1, 2, 3]) await from.run('ann', () => [n], { id: `n${n}` })
@@ -82,7 +82,7 @@ projecting(
 it(
   'an aggregation that kills its process pauses after five deaths',
   withNode(async ({ node, world }) => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const { timers } = node.runtime
     let deaths = 0
     const service = world.process(

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { job } from './job.ts'
 
@@ -20,7 +20,7 @@ for (const [kind, value] of Object.entries(unstorable)) {
   it(
     `drops progress that cannot be stored with one warning for each attempt, and logs such a value: ${kind}`,
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       await using node = another({ observe: [observer] })
       const upload = job(node, 'upload')
       upload.consume(async (_, { attempt, progress, log }) => {

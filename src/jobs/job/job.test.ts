@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { refuse } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { job } from './job.ts'
 
@@ -260,7 +260,7 @@ describe('attempts', () => {
     node,
     another,
   }) => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     await using old = another({ observe: [observer] })
     job(old, 'export').consume(() => 'old', { attemptsMax: 1 })
     await old.start()

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { schedule } from '../../compute/schedule/schedule.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { getTarget } from '../core/targets.ts'
 import { job } from '../job/job.ts'
@@ -12,7 +12,7 @@ const timing = { cron: '*/2 * * * * *', timeZone: 'UTC' }
 
 function test(name, body) {
   it(name, () => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const run = ({ node, another }) => {
       const { runtime } = node
       const pass = (ms) => sleep(runtime.timers, ms)

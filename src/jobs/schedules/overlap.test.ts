@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { job } from '../job/job.ts'
 import { workflow } from '../workflow/workflow.ts'
@@ -8,7 +8,7 @@ import { schedules } from './schedules.ts'
 
 function test(name, body) {
   it(name, () => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const run = ({ node, ...more }) => {
       const pass = (ms, signal) => sleep(node.runtime.timers, ms, { signal })
       const count = (event) => events.filter((one) => one.name === event).length

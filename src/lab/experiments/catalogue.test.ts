@@ -1,6 +1,6 @@
 /** Every experiment without a browser: its tour, its counterexample, and random actions. */
 import { describe, expect, it } from 'vitest'
-import { drawsOf } from '../../testing/simulator/seeded-random.ts'
+import { createDraws } from '../../testing/simulator/seeded-random.ts'
 import type { Experiment } from '../world/experiment.ts'
 import { linksOf } from '../world/experiment.ts'
 import { isBroken, lastNote } from '../world/goals.ts'
@@ -26,7 +26,7 @@ const linkTo = ({ experiment, seed, actions, nowMs }: World): string =>
 
 async function actAtRandom(experiment: Experiment, seed: number): Promise<World> {
   const world = await newWorld(experiment, seed)
-  const draws = drawsOf(seed)
+  const draws = createDraws(seed)
   const requests = experiment.requests.flatMap(({ verb }) => [verb, verb, verb])
   const verbs = [
     ...requests,

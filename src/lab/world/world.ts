@@ -2,7 +2,7 @@
  * A deterministic simulation of one experiment, in whole virtual milliseconds. The seed and the actions decide
  * everything, and every scene is recorded. Calls that return a promise must not overlap.
  */
-import { drawsOf, hashText } from '../../testing/simulator/seeded-random.ts'
+import { createDraws, hashText } from '../../testing/simulator/seeded-random.ts'
 import { isPossible, noteOf, valueAt } from './actions.ts'
 import type { Note } from './appearance.ts'
 import type { Experiment, Member } from './experiment.ts'
@@ -61,7 +61,7 @@ export class World {
   private constructor(experiment: Experiment, seed: number) {
     this.experiment = experiment
     this.seed = seed
-    this.network = new Network(drawsOf(seed))
+    this.network = new Network(createDraws(seed))
     this.#memories = experiment.invariants.map(() => new Map())
     this.#hosts = Object.keys(experiment.places).map((id) => {
       const machine = { id, disk: {}, incarnation: 1, clockMs: 0 }
@@ -146,7 +146,7 @@ export class World {
     incarnation,
     clockMs,
   }: Pick<Host, 'id' | 'disk' | 'incarnation' | 'clockMs'>): Host['member'] {
-    const draws = drawsOf(hashText(`${this.seed} ${id} ${incarnation}`))
+    const draws = createDraws(hashText(`${this.seed} ${id} ${incarnation}`))
     return this.experiment.start({ id, disk, incarnation, draws, nowMs: Math.floor(clockMs) })
   }
 

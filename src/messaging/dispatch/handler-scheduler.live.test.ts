@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { type HoldfastNode, holdfast } from '../../index.ts'
-import { type HeardEvent, listening } from '../../testing/listening.ts'
+import { eventRecorder, type RecordedEvent } from '../../testing/listening.ts'
 import { queue } from '../queue/queue.ts'
 import { topic } from '../topic/topic.ts'
 
@@ -35,10 +35,10 @@ const kinds = {
 
 let folder: string
 let node: HoldfastNode
-let events: HeardEvent[]
+let events: RecordedEvent[]
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-turns-'))
-  const heard = listening()
+  const heard = eventRecorder()
   events = heard.events
   node = holdfast({
     namespace: 'test',

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { lossless } from '../../codecs/lossless.ts'
 import { refuse, SchemaMismatchError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { queue } from '../queue/queue.ts'
 import { topic } from '../topic/topic.ts'
@@ -68,7 +68,7 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
   it(
     'leaves a message that needs a codec to a process that has it, and warns',
     withNode(async ({ node, another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const without = another({ observe: [observer] })
       const got = []
       make(without).reader.consume((payload) => void got.push(['without', payload]), {

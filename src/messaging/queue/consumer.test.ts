@@ -7,7 +7,7 @@ import { LimitExceededError, StoreBusyError } from '../../errors.ts'
 import type { Delivery as Delivered, QueueStore, Receiver } from '../../ports/queue-store.ts'
 import { sleep, type Timers } from '../../runtime/index.ts'
 import { changedQueues } from '../../testing/changed-queues.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import type { DeadLetter } from './dead-letters.ts'
 import type { Delivery } from './handler.ts'
@@ -46,7 +46,7 @@ describe('a message in hand', () => {
   it(
     'QU-2: a slow handler keeps its message far beyond ttlMs, and nobody else gets it',
     withNode(async ({ node, another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const nodes = [another({ observe: [observer] }), another({ observe: [observer] })]
       const runs: number[] = []
       for (const one of nodes) {
@@ -69,7 +69,7 @@ describe('a message in hand', () => {
     'QU-2: a handler whose message is lost is told; it %s, and the message comes again',
     async (end) => {
       await withNode(async ({ node: { runtime }, another }) => {
-        const { events, observer } = listening()
+        const { events, observer } = eventRecorder()
         const queues = changedQueues('/test.db', (store) => losing(runtime, store))
         const node = another({ queues, observe: [observer] })
         const aborted: boolean[] = []
@@ -98,7 +98,7 @@ describe('a message in hand', () => {
   it(
     'QU-4: 3,000 in hand at once stay ours',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ observe: [observer] })
       const orders = queue<number>(node, 'orders')
       const seen: number[] = []
@@ -184,7 +184,7 @@ describe('attemptsMax holds, whatever ends the attempts', () => {
   it(
     'a handler that never returns fails after holdMaxMs, and its place is free for others',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ observe: [observer] })
       const orders = queue<string>(node, 'orders')
       const seen: string[] = []
@@ -276,7 +276,7 @@ describe('start', () => {
           return store.declare(...declared)
         },
       }))
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ queues, observe: [observer] })
       const orders = queue<number>(node, 'orders')
       const seen: number[] = []

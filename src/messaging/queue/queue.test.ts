@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/index.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { queue } from './queue.ts'
 
@@ -16,7 +16,7 @@ describe('consuming', () => {
   it(
     'returning acknowledges, throwing tries again, the attempt is counted and told',
     withNode(async ({ another }) => {
-      const { events, observer } = listening()
+      const { events, observer } = eventRecorder()
       const node = another({ observe: [observer] })
       const orders = queue<Numbered>(node, 'orders')
       const attempts: number[] = []

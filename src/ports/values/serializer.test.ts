@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { lossless } from '../../codecs/index.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { createSerializer } from './serializer.ts'
 
-const strict = { ...listening(), strict: true }
+const strict = { ...eventRecorder(), strict: true }
 
 describe('JSON', () => {
   it.each([
@@ -15,7 +15,7 @@ describe('JSON', () => {
     [{ failure: new Error('no') }, 'has an Error at failure'],
     [{ user: Promise.resolve() }, 'has a Promise at user'],
   ])('warns once of %o, and a strict node refuses it', (value, words) => {
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const values = createSerializer({ observer }, 'the payload')
     expect([values.stringify(value), values.stringify(value)]).toEqual(
       Array(2).fill(JSON.stringify(value)),

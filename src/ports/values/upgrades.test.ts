@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { requireVersioned, versionedValues } from '../versioned.ts'
 
 const toTwo = ({ euros }) => ({ amount: euros })
@@ -13,7 +13,7 @@ it.each([
   ['a list is a chain', [toTwo, toThree], []],
   ['an object is direct', { 1: (old) => toThree(toTwo(old)), 2: toThree }, ['upgradeUnchecked']],
 ])('%s', async (_, upgrade, warnings) => {
-  const { events, observer } = listening()
+  const { events, observer } = eventRecorder()
   const values = versionedValues({ observer }, 'x', { version: 3, upgrade })
   expect(await Promise.all([...stored, ...stored].map(values.read))).toEqual(
     Array(6).fill({ cents: 200 }),

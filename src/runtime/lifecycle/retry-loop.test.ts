@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
 import { inVirtualTime } from '../../testing/index.ts'
-import { listening } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/listening.ts'
 import { notifier } from '../notifier.ts'
 import { sleep } from '../sleep.ts'
 import { trackOutage } from './outage.ts'
 import { repeatUntilStopped, retryUntilDone } from './retry-loop.ts'
 
 function fixture(runtime) {
-  const { events, observer } = listening()
+  const { events, observer } = eventRecorder()
   const stop = new AbortController()
   const options = {
     outage: trackOutage({ runtime, observer }, { task: 'the relay', signal: stop.signal }),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { RandomSource } from '../../runtime/random.ts'
-import { drawsOf, seedKey } from '../../testing/simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../testing/simulator/seeded-random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { networkOf } from '../http/client-address.ts'
 import {
@@ -37,7 +37,7 @@ interface Made {
 
 /** @param fraction replaces chance. */
 function made(balancer: Balancer, weights: readonly number[], fraction?: number): Made {
-  const draws = drawsOf(seedKey(7))
+  const draws = createDraws(seedKey(7))
   let nowMs = 1_000
   const random: RandomSource = {
     fraction: () => fraction ?? draws.fraction(),

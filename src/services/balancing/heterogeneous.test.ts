@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { RandomSource } from '../../runtime/random.ts'
-import { drawsOf, seedKey } from '../../testing/simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../testing/simulator/seeded-random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import type { Choice, Picker } from './picker.ts'
 import { callsInFlight, powerOfTwoPicker } from './power-of-two.ts'
@@ -16,7 +16,7 @@ const capacityPerMs = 4 / 20 + 16 / 10
 const meanGapMs = 1 / (0.75 * capacityPerMs)
 
 function seeded(seed: number): RandomSource {
-  const draws = drawsOf(seedKey(seed))
+  const draws = createDraws(seedKey(seed))
   return { fraction: () => draws.fraction(), bytes: () => new Uint8Array(), id: () => 'id' }
 }
 

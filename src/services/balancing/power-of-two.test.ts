@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { RandomSource } from '../../runtime/random.ts'
-import { drawsOf, seedKey } from '../../testing/simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../testing/simulator/seeded-random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import type { Choice } from './picker.ts'
 import { callsInFlight, powerOfTwoPicker, type TwoChoicesPicker } from './power-of-two.ts'
 
 function seeded(seed: number): RandomSource {
-  const draws = drawsOf(seedKey(seed))
+  const draws = createDraws(seedKey(seed))
   return { fraction: () => draws.fraction(), bytes: () => new Uint8Array(), id: () => 'id' }
 }
 

@@ -22,7 +22,7 @@ const RESUME = `
     offset_ms = CASE WHEN boot = ?1 THEN offset_ms ELSE last_ms - ?2 END, boot = ?1
   RETURNING offset_ms`
 
-const REMEMBER = 'UPDATE holdfast_served_clock SET last_ms = ?1'
+const SAVE_TIME = 'UPDATE holdfast_served_clock SET last_ms = ?1'
 
 export interface ContinuedClock {
   readonly clock: Clock
@@ -30,7 +30,7 @@ export interface ContinuedClock {
   readonly file: SqlFile
 }
 
-export async function continuedClock(file: SqlFile, machine: Clock): Promise<ContinuedClock> {
+export async function openContinuedClock(file: SqlFile, machine: Clock): Promise<ContinuedClock> {
   const parameters = [machine.bootId, machine.monotonicMs()]
   const { results } = await file.run({ statements: [{ sql: RESUME, parameters }] })
   const offsetMs = Number(results[0]?.rows[0]?.offset_ms)
@@ -45,10 +45,10 @@ export async function continuedClock(file: SqlFile, machine: Clock): Promise<Con
       ...file,
       async run(batch) {
         if (batch.mode === 'read') return file.run(batch)
-        const remember: SqlStatement = { sql: REMEMBER, parameters: [clock.monotonicMs()] }
-        const outcome = await file.run({ ...batch, statements: [...batch.statements, remember] })
-        const isWhole = outcome.refusedAt === undefined
-        return isWhole ? { ...outcome, results: outcome.results.slice(0, -1) } : outcome
+        const saveTime: SqlStatement = { sql: SAVE_TIME, parameters: [clock.monotonicMs()] }
+        const outcome = await file.run({ ...batch, statements: [...batch.statements, saveTime] })
+        const isApplied = outcome.refusedAt === undefined
+        return isApplied ? { ...outcome, results: outcome.results.slice(0, -1) } : outcome
       },
     },
   }

@@ -36,7 +36,7 @@ import type { RateAnswer } from '../../ports/rate-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
 import type { Process, World } from '../simulator/world.ts'
-import { clockTable, continuedClock } from './continued-clock.ts'
+import { clockTable, openContinuedClock } from './continued-clock.ts'
 import { embeddedCapabilities } from './embedded-capabilities.ts'
 import { cacheService, remoteCache } from './remote-cache.ts'
 import { jobService, remoteJobs } from './remote-jobs.ts'
@@ -46,7 +46,7 @@ import { servedLeases } from './served-leases.ts'
 import { queueService } from './served-queues.ts'
 
 /** Clients poll, because the server sends no notification when a session ends. */
-const lookEveryMs = 2_000
+const registryPollMs = 2_000
 const path = '/store.db'
 
 type EmbeddedPort =
@@ -102,15 +102,15 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
   const address = `${machine}:${port}`
   const capabilities = embeddedCapabilities(durability)
 
-  function connect(runtime: Runtime, asked: EngineClientOptions = {}): EmbeddedEngineStores {
-    const { namespace = 'world', ...times } = asked
-    const linked: LinkOptions = { ...times, namespace, address: () => address }
-    const connection: Link = createLink(runtime, linked)
+  function connect(runtime: Runtime, settings: EngineClientOptions = {}): EmbeddedEngineStores {
+    const { namespace = 'world', ...timeouts } = settings
+    const linkOptions: LinkOptions = { ...timeouts, namespace, address: () => address }
+    const connection: Link = createLink(runtime, linkOptions)
     const queues = remoteQueues(runtime, connection, capabilities.queues)
     const logs = remoteLogs(runtime, connection, capabilities.logs)
     return withWork(runtime, {
       leases: remoteLeases(runtime, connection, capabilities.leases),
-      registry: remoteRegistry(runtime, connection, capabilities.registry, lookEveryMs),
+      registry: remoteRegistry(runtime, connection, capabilities.registry, registryPollMs),
       records: remoteRecords(runtime, connection, capabilities.records),
       ...{ queues, logs },
       cache: remoteCache(runtime, connection, sqliteCacheCapabilities(durability)),
@@ -147,8 +147,8 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       process.kill()
       process.restart()
     },
-    connect(runtime, asked) {
-      const stores = connect(runtime, asked)
+    connect(runtime, settings) {
+      const stores = connect(runtime, settings)
       return Object.assign(stores, { leases: answeringBoth(stores.leases) })
     },
     open: async ({ runtime, namespace }) => connect(runtime, { namespace }),
@@ -162,18 +162,18 @@ async function serve(runtime: Runtime, address: string, durability: Durability):
   const services = new Map<string, Promise<LinkService>>()
 
   async function open(): Promise<{ file: SqlFile; runtime: Runtime }> {
-    const found = await runtime.sql.open({
+    const rawFile = await runtime.sql.open({
       path,
       migrations: [...migrations, clockTable],
     })
-    const { file, clock } = await continuedClock(found, runtime.clock)
+    const { file, clock } = await openContinuedClock(rawFile, runtime.clock)
     // The stores relax durability for state whose owners would die with the machine. Here the lease holders and consumers run
     // elsewhere, so that setting is overridden.
     const run: SqlFile['run'] = (batch) => file.run({ ...batch, durability })
     return { file: { ...file, run }, runtime: { ...runtime, clock } }
   }
 
-  async function serviceOf(namespace: string): Promise<LinkService> {
+  async function openService(namespace: string): Promise<LinkService> {
     opening ??= open()
     const opened = await opening.catch((error: unknown) => {
       opening = undefined // the next call tries again
@@ -185,12 +185,12 @@ async function serve(runtime: Runtime, address: string, durability: Durability):
   await linkServer(runtime, {
     address,
     service(namespace) {
-      const known = services.get(namespace)
-      if (known !== undefined) return known
-      const made = serviceOf(namespace)
-      services.set(namespace, made)
-      made.catch(() => services.delete(namespace))
-      return made
+      const cached = services.get(namespace)
+      if (cached !== undefined) return cached
+      const created = openService(namespace)
+      services.set(namespace, created)
+      created.catch(() => services.delete(namespace))
+      return created
     },
   })
   return new Promise<never>(() => {})

@@ -31,26 +31,26 @@ export function logService(engine: LogEngine): LinkService {
 export function remoteLogs(
   runtime: Runtime,
   link: Link,
-  facts: Pick<LogEngine, 'capabilities' | 'positionPattern'>,
+  traits: Pick<LogEngine, 'capabilities' | 'positionPattern'>,
 ): ClosableLogStore {
-  const ask =
-    <Answer>(method: string) =>
-    (...values: readonly unknown[]): Promise<Answer> =>
-      link.call<Answer>(method, ...values)
+  const remoteCall =
+    <Result>(method: string) =>
+    (...values: readonly unknown[]): Promise<Result> =>
+      link.call<Result>(method, ...values)
   const engine: LogEngine = {
-    ...facts,
+    ...traits,
     appendsInFlight: 1, // a new connection could overtake the one before
-    declare: ask('logs.declare'),
-    append: ask('logs.append'),
-    read: ask('logs.read'),
-    newest: ask('logs.newest'),
-    at: ask('logs.at'),
-    heartbeat: ask('logs.attend'),
-    commit: ask('logs.commit'),
-    release: ask('logs.release'),
-    leave: ask('logs.leave'),
-    stats: ask('logs.stats'),
-    sweep: ask('logs.sweep'),
+    declare: remoteCall('logs.declare'),
+    append: remoteCall('logs.append'),
+    read: remoteCall('logs.read'),
+    newest: remoteCall('logs.newest'),
+    at: remoteCall('logs.at'),
+    heartbeat: remoteCall('logs.attend'),
+    commit: remoteCall('logs.commit'),
+    release: remoteCall('logs.release'),
+    leave: remoteCall('logs.leave'),
+    stats: remoteCall('logs.stats'),
+    sweep: remoteCall('logs.sweep'),
     listen: (log, listener) =>
       subscribeToChanges(runtime, link, 'logs.listen', [log], {
         message: (changed) => (changed === 'entries' ? listener.entries() : listener.members()),

@@ -38,9 +38,9 @@ export function remoteQueues(
   const inflows = openInflows({ runtime, capabilities })
   const senders = new Map<string, (message: QueueMessage) => Promise<Published | WireError>>()
 
-  function senderOf(queue: string): (message: QueueMessage) => Promise<Published | WireError> {
-    const known = senders.get(queue)
-    if (known !== undefined) return known
+  function getSender(queue: string): (message: QueueMessage) => Promise<Published | WireError> {
+    const cached = senders.get(queue)
+    if (cached !== undefined) return cached
     const sender = createBatcher<QueueMessage, Published | WireError>({
       defer: runtime.timers.defer,
       sizeMax: batchMax,
@@ -53,22 +53,22 @@ export function remoteQueues(
 
   return {
     capabilities,
-    async declare(queue, wanted) {
+    async declare(queue, options) {
       requireQueue(queue)
-      requireSettings(wanted)
-      return link.call<QueueSettings>('queues.declare', queue, wanted)
+      requireSettings(options)
+      return link.call<QueueSettings>('queues.declare', queue, options)
     },
     async publish(queue, message) {
       requireQueue(queue)
       requireMessage(message, capabilities)
-      const answer = await senderOf(queue)(message)
-      if (typeof answer === 'object') throw fromWireError(answer)
-      return answer
+      const result = await getSender(queue)(message)
+      if (typeof result === 'object') throw fromWireError(result)
+      return result
     },
-    receive(queue, wanted, receiver) {
+    receive(queue, options, receiver) {
       requireQueue(queue)
-      const consumer = remoteConsumer(runtime, link, queue, wanted.ttlMs)
-      return inflows.open(consumer, wanted, receiver)
+      const consumer = remoteConsumer(runtime, link, queue, options.ttlMs)
+      return inflows.open(consumer, options, receiver)
     },
     async stats(queue) {
       requireQueue(queue)
@@ -99,30 +99,30 @@ function remoteConsumer(
   queue: string,
   ttlMs: number,
 ): InflowSource {
-  const woken = notifier(timers)
+  const wakes = notifier(timers)
   const held = new Set<number>()
   // 52 random bits are unique without a round trip, and fit a number exactly.
   const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
-  let me = newId()
+  let consumerId = newId()
   let isRegistered = false
-  let compares = false
-  let questions = 0
+  let needsReconcile = false
+  let sequence = 0
   let deliveries = 0
   let sweepAtMs = 0
   let stopListening: (() => void) | undefined
 
   function abandon(): void {
-    me = newId()
+    consumerId = newId()
     isRegistered = false
-    compares = false
+    needsReconcile = false
     held.clear()
   }
 
-  async function ask(asked: SentExchange): Promise<ExchangeReply> {
+  async function send(request: SentExchange): Promise<ExchangeReply> {
     try {
-      return await link.call<ExchangeReply>('queues.exchange', queue, asked)
+      return await link.call<ExchangeReply>('queues.exchange', queue, request)
     } catch (error) {
-      compares = true
+      needsReconcile = true
       throw error
     }
   }
@@ -130,41 +130,41 @@ function remoteConsumer(
   return {
     abandon,
     async exchange({ settlements, take }): Promise<ExchangeResponse> {
-      stopListening ??= subscribeToWakes({ timers }, link, 'queues.wakes', [queue], woken.notify)
-      woken.clear()
-      const askedMs = clock.monotonicMs()
-      questions += 1
-      const reply = await ask({
-        ...{ consumer: me, question: questions, ttlMs, settlements, take },
+      stopListening ??= subscribeToWakes({ timers }, link, 'queues.wakes', [queue], wakes.notify)
+      wakes.clear()
+      const sentMs = clock.monotonicMs()
+      sequence += 1
+      const reply = await send({
+        ...{ consumer: consumerId, question: sequence, ttlMs, settlements, take },
         held: held.size - settlements.length,
         registers: !isRegistered,
-        sweeps: askedMs >= sweepAtMs,
-        ...(compares ? { known: [...held] } : {}),
+        sweeps: sentMs >= sweepAtMs,
+        ...(needsReconcile ? { known: [...held] } : {}),
       })
       if (!reply.isAlive) {
         abandon()
         return { isAlive: false, deliveries: [] }
       }
       isRegistered = true
-      compares = false
+      needsReconcile = false
       for (const { delivery } of settlements) held.delete(parseReceipt(delivery.receipt))
-      sweepAtMs = askedMs + (reply.lookInMs ?? Number.POSITIVE_INFINITY)
+      sweepAtMs = sentMs + (reply.lookInMs ?? Number.POSITIVE_INFINITY)
       return {
         isAlive: true,
         pollInMs: reply.lookInMs,
         deliveries: reply.claimed.map(({ number, delivery }) => {
           held.add(number)
           deliveries += 1
-          return { ...delivery, receipt: `${me}:${number}:${deliveries}` }
+          return { ...delivery, receipt: `${consumerId}:${number}:${deliveries}` }
         }),
       }
     },
-    waitForWork: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
+    waitForWork: (timeoutMs, signal) => wakes.wait({ timeoutMs, signal, background: true }),
     async leave() {
       stopListening?.()
-      if (!isRegistered && !compares) return
-      questions += 1
-      await link.call('queues.leave', queue, me, questions)
+      if (!isRegistered && !needsReconcile) return
+      sequence += 1
+      await link.call('queues.leave', queue, consumerId, sequence)
     },
   }
 }

@@ -21,28 +21,28 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
   const { inspection } = leases
   if (inspection === undefined) throw new TypeError('the store has no inspection')
   const channels = new Map<string, (wake: string) => void>()
-  const leaseOf = (named: LeaseIdentity): Lease => ({ ...named, validUntilMs: 0 })
+  const toLease = (identity: LeaseIdentity): Lease => ({ ...identity, validUntilMs: 0 })
 
   /** Adds the drift margin back, because the client subtracts it again. */
-  const wholeMs = ({ validUntilMs }: Lease, sentMs: number): number =>
+  const fullTtlMs = ({ validUntilMs }: Lease, sentMs: number): number =>
     (validUntilMs - sentMs) / (1 - leaseDriftMargin)
 
-  function requestOf({ place, channel, ...request }: WireLeaseRequest): LeaseRequest {
+  function toRequest({ place, channel, ...request }: WireLeaseRequest): LeaseRequest {
     if (place === 'none') return request
     const wake = (): void => channels.get(channel)?.(`${request.attemptId} 0`)
     return { ...request, line: { fair: place === 'fair', wake } }
   }
 
-  function told(answer: LeaseAnswer, sentMs: number): LeaseReply {
-    if (!answer.lease) return { token: 0n, ms: answer.askAgainInMs }
-    return { token: answer.lease.token ?? 0n, ms: wholeMs(answer.lease, sentMs) }
+  function toReply(result: LeaseAnswer, sentMs: number): LeaseReply {
+    if (!result.lease) return { token: 0n, ms: result.askAgainInMs }
+    return { token: result.lease.token ?? 0n, ms: fullTtlMs(result.lease, sentMs) }
   }
 
   return {
     async acquire(request) {
       const sentMs = clock.monotonicMs()
       try {
-        return told(await leases.acquire(requestOf(request)), sentMs)
+        return toReply(await leases.acquire(toRequest(request)), sentMs)
       } catch (error) {
         if (!(error instanceof LimitExceededError)) throw error
         return { token: -1n, ms: 0 } // the wait queue is full
@@ -50,22 +50,22 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
     },
     async renew(lease, ttlMs) {
       const sentMs = clock.monotonicMs()
-      return wholeMs(await leases.renew(leaseOf(lease), ttlMs), sentMs)
+      return fullTtlMs(await leases.renew(toLease(lease), ttlMs), sentMs)
     },
     async release(lease, next) {
       const sentMs = clock.monotonicMs()
-      if (next === null) return leases.release(leaseOf(lease)) as Promise<{ held: boolean }>
-      const { held, next: answer } = await leases.release(leaseOf(lease), requestOf(next))
-      return answer ? { held, next: told(answer, sentMs) } : { held }
+      if (next === null) return leases.release(toLease(lease)) as Promise<{ held: boolean }>
+      const { held, next: result } = await leases.release(toLease(lease), toRequest(next))
+      return result ? { held, next: toReply(result, sentMs) } : { held }
     },
     withdraw: leases.withdraw,
     read: leases.read,
     list: inspection.list,
     evict: inspection.evict,
-    wakes(channel, tell) {
-      channels.set(channel, tell)
+    wakes(channel, notify) {
+      channels.set(channel, notify)
       return () => {
-        if (channels.get(channel) === tell) channels.delete(channel)
+        if (channels.get(channel) === notify) channels.delete(channel)
       }
     },
   }

@@ -60,14 +60,14 @@ export const parseReceipt = (receipt: string): number => Number(receipt.split(':
 export function queueService({ file, clock, namespace, queues }: ServedQueuesOptions): LinkService {
   const { inspection } = queues
   if (inspection === undefined) throw new TypeError('the store has no inspection')
-  const reading = createDueClock(clock)
+  const readClock = createDueClock(clock)
   const topicFor = (queue: string): string => hashTopic('queue', namespace, queue)
   const ids = new Map<string, number>()
-  const lastQuestions = new Map<number, number>()
+  const lastSequences = new Map<number, number>()
 
-  async function idOf(queue: string): Promise<number> {
-    const known = ids.get(queue)
-    if (known !== undefined) return known
+  async function getQueueId(queue: string): Promise<number> {
+    const cached = ids.get(queue)
+    if (cached !== undefined) return cached
     await queues.declare(queue, {})
     const sql = 'SELECT id FROM holdfast_queue WHERE namespace = ?1 AND name = ?2'
     const statements = [{ sql, parameters: [namespace, queue] }]
@@ -78,41 +78,41 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
   }
 
   /** A delayed request would claim messages for a consumer that no longer waits for the response. */
-  function refuseOld(consumer: number, question: number): void {
-    if ((lastQuestions.get(consumer) ?? 0) >= question)
+  function rejectStale(consumer: number, sequence: number): void {
+    if ((lastSequences.get(consumer) ?? 0) >= sequence)
       throw new UnavailableError('a later request replaced this one')
-    lastQuestions.delete(consumer)
-    lastQuestions.set(consumer, question)
-    const [oldest] = lastQuestions.keys()
-    if (lastQuestions.size > consumersMax && oldest !== undefined) lastQuestions.delete(oldest)
+    lastSequences.delete(consumer)
+    lastSequences.set(consumer, sequence)
+    const [oldest] = lastSequences.keys()
+    if (lastSequences.size > consumersMax && oldest !== undefined) lastSequences.delete(oldest)
   }
 
-  async function exchange(queue: string, asked: SentExchange): Promise<ExchangeReply> {
-    const id = await idOf(queue)
-    refuseOld(asked.consumer, asked.question)
-    const now = reading()
+  async function exchange(queue: string, request: SentExchange): Promise<ExchangeReply> {
+    const id = await getQueueId(queue)
+    rejectStale(request.consumer, request.question)
+    const now = readClock()
     const { wakes, resultIndex, ...batch } = buildExchangeBatch({
-      ...{ ...asked, queue: id, now, parseReceipt },
-      received: asked.known,
+      ...{ ...request, queue: id, now, parseReceipt },
+      received: request.known,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topicFor(queue)] : [] })
     if (results[resultIndex.heartbeat]?.changes !== 1) return { isAlive: false }
     const lookInMs = parseNextSweepMs(results.at(-1))
     return {
       isAlive: true,
-      claimed: asked.take > 0 ? parseClaimed(results[resultIndex.claim]) : [],
+      claimed: request.take > 0 ? parseClaimed(results[resultIndex.claim]) : [],
       ...(lookInMs < Number.POSITIVE_INFINITY ? { lookInMs } : {}),
     }
   }
 
-  async function leave(queue: string, consumer: number, question: number): Promise<void> {
-    refuseOld(consumer, question)
-    const end = [
-      advanceCounter(reading()),
+  async function leave(queue: string, consumer: number, sequence: number): Promise<void> {
+    rejectStale(consumer, sequence)
+    const statements = [
+      advanceCounter(readClock()),
       ...requeueStatements(consumer, []),
       unregisterStatement(consumer),
     ]
-    await file.run({ statements: end, hints: [topicFor(queue)] })
+    await file.run({ statements, hints: [topicFor(queue)] })
   }
 
   /** Each message succeeds or fails independently of the others in its batch. */
@@ -123,9 +123,9 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     return Promise.all(
       messages.map((message) =>
         queues.publish(queue, message).catch((error: unknown) => {
-          const told = toWireError(error)
-          if (told === undefined) throw error
-          return told
+          const wireError = toWireError(error)
+          if (wireError === undefined) throw error
+          return wireError
         }),
       ),
     )

@@ -4,11 +4,11 @@
 
 import { errorText } from '../../errors/describe-error.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { pendingWorkEnded } from './machines/pending-work.ts'
-import type { Stage, Verification } from './stage.ts'
+import { waitForPendingWork } from './machines/pending-work.ts'
+import type { FinalCheck, RunState } from './stage.ts'
 import { shortText } from './timeline/history-text.ts'
 
-export function checkInvariants({ invariants, fail }: Stage): void {
+export function checkInvariants({ invariants, fail }: RunState): void {
   for (const [name, holds] of invariants) {
     try {
       const reason = invariantFailure(holds())
@@ -22,30 +22,31 @@ export function checkInvariants({ invariants, fail }: Stage): void {
 /** @returns why the invariant does not hold, if it does not. */
 function invariantFailure(result: unknown): string | undefined {
   if (result === true || result === undefined) return undefined
-  if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function') return reasonOf(result)
+  if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function')
+    return describeFailure(result)
   Promise.resolve(result).catch(() => {})
   return 'the invariant is async; expected one that returns at once. Use afterHealing for a check that waits'
 }
 
 /** Returns the main function of the process that runs a final check. */
 export function finalCheck(
-  { fail }: Stage,
-  { name, verify }: Verification,
+  { fail }: RunState,
+  { name, verify }: FinalCheck,
 ): (runtime: Runtime) => Promise<void> {
   return async (runtime) => {
     const result: unknown = await verify(runtime)
     // A check may return an array, from `Promise.all` over several checks.
     const results: readonly unknown[] = Array.isArray(result) ? result : [result]
     const awaited = await Promise.all(results)
-    const isFailure = (one: unknown) =>
-      one === false || one instanceof Error || (typeof one === 'string' && one === result)
+    const isFailure = (value: unknown) =>
+      value === false || value instanceof Error || (typeof value === 'string' && value === result)
     const failure = awaited.find(isFailure)
-    if (failure !== undefined) return fail(name, reasonOf(failure))
-    await pendingWorkEnded(runtime)
+    if (failure !== undefined) return fail(name, describeFailure(failure))
+    await waitForPendingWork(runtime)
   }
 }
 
-function reasonOf(result: unknown): string {
+function describeFailure(result: unknown): string {
   if (result instanceof Error) return errorText(result)
   if (typeof result === 'string' && result !== '') return result
   return `the check returned ${shortText(result)}`

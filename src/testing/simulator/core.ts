@@ -5,20 +5,20 @@
 import type { Cryptography, Runtime } from '../../runtime/runtime.ts'
 import type { SyncDatabase } from '../../runtime/sqlite/sqlite.ts'
 import type { Incarnation } from './machines/incarnation.ts'
-import type { Weather } from './network/network-conditions.ts'
+import type { Conditions } from './network/network-conditions.ts'
 import type { Progress } from './progress.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Recorder } from './timeline/recorder.ts'
 import type { Trace } from './timeline/trace.ts'
 
-export interface Core {
+export interface SimulationContext {
   /** The key from which all random streams of this run are derived. */
   readonly key: number
   readonly scheduler: Scheduler
   /** Owns the events that belong to no process, such as messages in transit and faults. It never dies or pauses. */
   readonly nature: Incarnation
   readonly trace: Trace
-  readonly weather: Weather
+  readonly weather: Conditions
   readonly progress: Progress
   readonly platform: Platform
   /** Present only if a timeline was requested. */

@@ -28,7 +28,7 @@ export interface EventQueue {
   size(): number
 }
 
-function before(left: SimulatedEvent, right: SimulatedEvent): boolean {
+function isBefore(left: SimulatedEvent, right: SimulatedEvent): boolean {
   return left.atUs < right.atUs || (left.atUs === right.atUs && left.tie < right.tie)
 }
 
@@ -41,18 +41,18 @@ function siftDown(heap: SimulatedEvent[], start: number): void {
     let least = heap[child]
     if (least === undefined) break
     const right = heap[child + 1]
-    if (right !== undefined && before(right, least)) {
+    if (right !== undefined && isBefore(right, least)) {
       least = right
       child++
     }
-    if (!before(least, moving)) break
+    if (!isBefore(least, moving)) break
     heap[hole] = least
     hole = child
   }
   heap[hole] = moving
 }
 
-export function eventQueue(): EventQueue {
+export function createEventQueue(): EventQueue {
   let heap: SimulatedEvent[] = []
   return {
     push(event) {
@@ -60,7 +60,7 @@ export function eventQueue(): EventQueue {
       while (hole > 0) {
         const parentIndex = (hole - 1) >> 1
         const parent = heap[parentIndex]
-        if (parent === undefined || !before(event, parent)) break
+        if (parent === undefined || !isBefore(event, parent)) break
         heap[hole] = parent
         hole = parentIndex
       }

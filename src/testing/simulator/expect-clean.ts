@@ -20,14 +20,14 @@ export function expectClean(
   { undecidedMax = 0 }: CleanOptions = {},
 ): SimulationReport {
   const [failure] = report.failures
-  if (failure !== undefined) throw new SimulationError(failureText(failure), failure)
-  const undecided = Object.entries(report.undecided).sort(([, one], [, other]) => other - one)
-  const unsure = undecided.reduce((sum, [, seeds]) => sum + seeds, 0)
-  if (unsure > undecidedMax) {
-    const judges = undecided.map(
-      ([judge, seeds]) => `\n  ${seeds} ${seeds === 1 ? 'seed' : 'seeds'}: ${judge}`,
+  if (failure !== undefined) throw new SimulationError(formatFailure(failure), failure)
+  const undecided = Object.entries(report.undecided).sort(([, left], [, right]) => right - left)
+  const undecidedCount = undecided.reduce((sum, [, seeds]) => sum + seeds, 0)
+  if (undecidedCount > undecidedMax) {
+    const lines = undecided.map(
+      ([checker, seeds]) => `\n  ${seeds} ${seeds === 1 ? 'seed' : 'seeds'}: ${checker}`,
     )
-    throw new SimulationError(`a checker could not decide:${judges.join('')}`, undefined)
+    throw new SimulationError(`a checker could not decide:${lines.join('')}`, undefined)
   }
   if (report.seedsThatCount >= countingMin) return report
   const reasons = Object.entries(report.notCounted).map(([why, seeds]) => `\n  ${seeds}: ${why}`)
@@ -52,7 +52,7 @@ export class SimulationError extends Error {
 const linesShown = 60
 
 /** @param replay replaces the default instructions for replaying the failure. */
-export function failureText(
+export function formatFailure(
   failure: SimulationFailure,
   replay: string = `simulate({ firstSeed: ${failure.seed}, … the same options }, …)`,
 ): string {
@@ -61,7 +61,7 @@ export function failureText(
   return [
     `seed ${seed} failed at ${atMs} ms: ${name}: ${message}`,
     `replay: ${replay}`,
-    faults.length === 0 ? 'no faults' : `faults:\n${faults.map(line).join('\n')}`,
+    faults.length === 0 ? 'no faults' : `faults:\n${faults.map(formatFault).join('\n')}`,
     ...(fixture === undefined
       ? []
       : [`to keep it, replay this as \`plan\`: ${JSON.stringify(fixture)}`]),
@@ -69,6 +69,6 @@ export function failureText(
   ].join('\n')
 }
 
-function line(fault: Fault): string {
+function formatFault(fault: Fault): string {
   return `  ${JSON.stringify(fault)}`
 }

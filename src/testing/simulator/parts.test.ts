@@ -1,11 +1,11 @@
 /** The small parts that everything rests on: draws, the queue, a file's page cache, shrinking. */
 import { describe, expect, it } from 'vitest'
-import { eventQueue, type SimulatedEvent } from './event-queue.ts'
+import { createEventQueue, type SimulatedEvent } from './event-queue.ts'
 import { faultKinds, planFaults } from './faults/fault-plan.ts'
 import { shrinkPlan } from './faults/shrink.ts'
-import { incarnation } from './machines/incarnation.ts'
-import { drawsOf, hashText, mix } from './seeded-random.ts'
-import { fileNode } from './storage/disk-file.ts'
+import { createIncarnation } from './machines/incarnation.ts'
+import { createDraws, hashText, mix } from './seeded-random.ts'
+import { createFileNode } from './storage/disk-file.ts'
 import type { Fault } from './world.ts'
 
 describe('draws', () => {
@@ -22,7 +22,7 @@ describe('draws', () => {
 
   it('are uniform enough: 16 buckets of 160,000 draws, chi-square below 44 (p = 0.0001)', () => {
     for (const key of [0, 1, 0xffffffff, hashText('x')]) {
-      const draws = drawsOf(key)
+      const draws = createDraws(key)
       const buckets = new Array<number>(16).fill(0)
       for (let n = 0; n < 160_000; n++) {
         const bucket = Math.floor(draws.fraction() * 16)
@@ -35,7 +35,7 @@ describe('draws', () => {
 })
 
 describe('the queue', () => {
-  const owner = incarnation('p', 1)
+  const owner = createIncarnation('p', 1)
   const event = (atUs: number, tie: number): SimulatedEvent => ({
     atUs,
     tie,
@@ -47,8 +47,8 @@ describe('the queue', () => {
   })
 
   it('gives events in order of time and tie, also after a purge', () => {
-    const draws = drawsOf(7)
-    const queue = eventQueue()
+    const draws = createDraws(7)
+    const queue = createEventQueue()
     for (let n = 0; n < 2_000; n++) queue.push(event(draws.below(100), draws.word()))
     queue.purge(({ atUs }) => atUs % 3 === 0)
     const out: SimulatedEvent[] = []
@@ -63,11 +63,11 @@ describe('the queue', () => {
 describe('a file', () => {
   it('after a crash holds whole sectors, old or new, and nothing else', () => {
     for (let seed = 0; seed < 200; seed++) {
-      const file = fileNode()
+      const file = createFileNode()
       file.write(0, new Uint8Array(2_048).fill(1))
       file.sync()
       file.write(100, new Uint8Array(1_500).fill(2))
-      file.crash(drawsOf(seed), false)
+      file.crash(createDraws(seed), false)
       const bytes = file.read(0, 4_096)
       expect(bytes.length).toBe(2_048)
       for (const [start, end] of [
@@ -83,7 +83,7 @@ describe('a file', () => {
   })
 
   it('reads zeros in a gap, and nothing behind its end', () => {
-    const file = fileNode()
+    const file = createFileNode()
     file.write(3, Uint8Array.of(7))
     expect([...file.read(0, 10)]).toEqual([0, 0, 0, 7])
     file.truncate(2)

@@ -6,12 +6,12 @@ import type { FaultKind } from './faults/fault-kind.ts'
 
 export interface Progress {
   /** Records an SQL commit, a sync that flushed data, or a call of `world.committed()`. */
-  committed(): void
+  recordCommit(): void
   /** Records that a client or a final check has finished. */
-  ended(): void
+  recordEnd(): void
   /** Records that a fault hit its target. `kind` is absent for a manual fault. */
-  struck(kind?: FaultKind): void
-  hasStruck(): boolean
+  recordFault(kind?: FaultKind): void
+  hasFaulted(): boolean
   readonly strikes: ReadonlyMap<FaultKind, number>
   /** Why the run does not count; `undefined` if it does. */
   reasonNotToCount(run: FinishedRun): string | undefined
@@ -30,7 +30,7 @@ export const eventsMin = 10_000
 /** The minimum number of faults that must hit a target. */
 export const strikesMin = 3
 
-export function progress(): Progress {
+export function createProgress(): Progress {
   const strikes = new Map<FaultKind, number>()
   let hits = 0
   let commits = 0
@@ -38,19 +38,19 @@ export function progress(): Progress {
   let ends = 0
   let endsAfterFault = 0
   return {
-    committed() {
+    recordCommit() {
       commits++
       if (hits > 0) commitsAfterFault++
     },
-    ended() {
+    recordEnd() {
       ends++
       if (hits > 0) endsAfterFault++
     },
-    struck(kind) {
+    recordFault(kind) {
       hits++
       if (kind !== undefined) strikes.set(kind, (strikes.get(kind) ?? 0) + 1)
     },
-    hasStruck: () => hits > 0,
+    hasFaulted: () => hits > 0,
     strikes,
     reasonNotToCount({ finished, events, faultsWanted }) {
       if (!finished) return 'the liveness phase did not finish'
@@ -60,8 +60,8 @@ export function progress(): Progress {
       if (!faultsWanted) return undefined
       if (hits < strikesMin) return `fewer than ${strikesMin} faults hit something`
       // If a run stores nothing, finished clients and checks count as progress.
-      const went = commits > 0 ? commitsAfterFault : endsAfterFault
-      return went > 0 ? undefined : 'nothing was committed after a fault'
+      const progressCount = commits > 0 ? commitsAfterFault : endsAfterFault
+      return progressCount > 0 ? undefined : 'nothing was committed after a fault'
     },
   }
 }

@@ -6,24 +6,24 @@
 import { errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError } from '../../errors.ts'
 import { checkInvariants, finalCheck } from './check-results.ts'
-import type { Core, Platform } from './core.ts'
-import { faultAtlas } from './faults/fault-atlas.ts'
-import { faultControl } from './faults/fault-control.ts'
+import type { Platform, SimulationContext } from './core.ts'
+import { createBitRotInjector } from './faults/fault-atlas.ts'
+import { createFaultController } from './faults/fault-control.ts'
 import type { FaultKind } from './faults/fault-kind.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
-import { type Incarnation, incarnation } from './machines/incarnation.ts'
-import { simulatedMachine } from './machines/machine.ts'
-import { type ProcessEvents, simulatedProcess } from './machines/process.ts'
-import { fabric } from './network/network.ts'
-import { weather } from './network/network-conditions.ts'
-import { type FinishedRun, progress } from './progress.ts'
+import { createIncarnation, type Incarnation } from './machines/incarnation.ts'
+import { createMachine } from './machines/machine.ts'
+import { createProcess, type ProcessEvents } from './machines/process.ts'
+import { createNetwork } from './network/network.ts'
+import { createConditions } from './network/network-conditions.ts'
+import { createProgress, type FinishedRun } from './progress.ts'
 import { RuntimeBypassedError } from './runtime-bypassed-error.ts'
-import { worldOf } from './scenario-world.ts'
-import { scheduler } from './scheduler.ts'
+import { createWorld } from './scenario-world.ts'
+import { createScheduler } from './scheduler.ts'
 import { hashText, mix, seedKey } from './seeded-random.ts'
-import type { Stage } from './stage.ts'
-import { histories } from './timeline/histories.ts'
-import { type Recording, recorder } from './timeline/recorder.ts'
+import type { RunState } from './stage.ts'
+import { createHistories } from './timeline/histories.ts'
+import { createRecorder, type Recording } from './timeline/recorder.ts'
 import { trace } from './timeline/trace.ts'
 import type { Fault, SimulationFailure, World } from './world.ts'
 
@@ -63,49 +63,49 @@ type Phase = 'prepare' | 'faults' | 'healed' | 'over'
 
 const restartAfterMs = 1_000
 /** The steps between two calls of `isGivenUp`, which take a few milliseconds. */
-const stepsPerLook = 1_024
+const stepsPerPoll = 1_024
 
 export async function runOnce(
   platform: Platform,
   options: RunOptions,
   scenario: (world: World) => void | Promise<void>,
 ): Promise<RunResult> {
-  const core = coreOf(platform, options, (owner, error) => uncaught(owner, error))
-  const { scheduler: events, nature, trace: log, progress: book, recorder: film } = core
-  const atlas = faultAtlas()
+  const core = createContext(platform, options, (owner, error) => onUncaught(owner, error))
+  const { scheduler: events, nature, trace: log, progress: tracker, recorder: timeline } = core
+  const bitRot = createBitRotInjector()
   const machines = new Map<string, SimulatedMachine>()
   const owners = new Map<Incarnation, SimulatedProcess>()
-  const net = fabric(core, (host) => machines.get(host)?.isUp() === true)
+  const net = createNetwork(core, (host) => machines.get(host)?.isUp() === true)
   let failure: SimulationFailure | undefined
   let phase = 'prepare' as Phase
   /** The processes that the run waits for, and those of them that have not finished. */
   const awaited = new Set<SimulatedProcess>()
-  const open = new Set<SimulatedProcess>()
+  const pending = new Set<SimulatedProcess>()
   const optional: string[] = []
   /** Node reports a rejection only after the tick, by which time the program may have returned. */
   const exited = new WeakMap<Incarnation, SimulatedProcess>()
 
-  const stage: Stage = {
+  const stage: RunState = {
     seed: options.seed,
     core,
     fabric: net,
     machines,
     owners,
     ...emptyFindings(() => failure !== undefined),
-    histories: histories(core),
+    histories: createHistories(core),
     get healed() {
       return phase === 'healed'
     },
     machine(name) {
       let machine = machines.get(name)
       if (machine === undefined) {
-        machine = simulatedMachine(core, net, name)
+        machine = createMachine(core, net, name)
         machines.set(name, machine)
       }
       return machine
     },
     start(machine, name, role, main) {
-      const process = simulatedProcess(core, machine, name, role, main, processEvents, owners)
+      const process = createProcess(core, machine, name, role, main, processEvents, owners)
       if (role.optional === true) optional.push(process.name)
       if (options.absent?.has(process.name) === true) {
         process.leaveOut()
@@ -116,17 +116,17 @@ export async function runOnce(
       return process
     },
     ready(process) {
-      if (awaited.delete(process)) open.delete(process)
+      if (awaited.delete(process)) pending.delete(process)
     },
     fail,
-    rot: (draws) => atlas.rot([...machines.values()], draws),
+    rot: (draws) => bitRot.rot([...machines.values()], draws),
   }
-  const faults = faultControl(stage)
+  const faults = createFaultController(stage)
 
-  function fail(name: string, message: string, error?: unknown, kind = kindOf(error)): void {
+  function fail(name: string, message: string, error?: unknown, kind = errorKind(error)): void {
     if (failure !== undefined) return
     const lane = phase === 'over' ? undefined : events.current()?.name
-    film?.mark('violation', lane, `${name}: ${message.split('\n', 1)[0]}`)
+    timeline?.mark('violation', lane, `${name}: ${message.split('\n', 1)[0]}`)
     failure = {
       seed: options.seed,
       name,
@@ -143,23 +143,23 @@ export async function runOnce(
     started(process) {
       if (!process.role.awaited) return
       awaited.add(process)
-      open.add(process)
+      pending.add(process)
     },
-    ended(process, life) {
-      exited.set(life, process)
-      if (open.delete(process)) book.ended()
+    ended(process, owner) {
+      exited.set(owner, process)
+      if (pending.delete(process)) tracker.recordEnd()
     },
     threw(process, what, error) {
       if (error instanceof RuntimeBypassedError)
         return fail('nondeterminism', errorText(error), error)
-      if (!forgiven(process.role.mayThrow, error)) return fail(what, errorText(error), error)
+      if (!isTolerated(process.role.mayThrow, error)) return fail(what, errorText(error), error)
       process.end('kill')
       events.after(nature, restartAfterMs * 1_000, 'restart', () => process.start())
     },
   }
 
   /** An error that a callback threw, or a rejection nobody caught, while `owner`'s event ran. */
-  function uncaught(owner: Incarnation | undefined, error: unknown): void {
+  function onUncaught(owner: Incarnation | undefined, error: unknown): void {
     const process = owner === undefined ? undefined : (owners.get(owner) ?? exited.get(owner))
     if (process === undefined) {
       // Errors from a killed incarnation are ignored, because a real process could not throw them.
@@ -172,7 +172,7 @@ export async function runOnce(
   function prepare(): void {
     events.after(nature, 0, 'begin', () => {
       Promise.resolve()
-        .then(() => scenario(worldOf(stage, faults.byHand)))
+        .then(() => scenario(createWorld(stage, faults.byHand)))
         .then(
           () => {
             phase = 'faults'
@@ -189,7 +189,7 @@ export async function runOnce(
     phase = 'healed'
     faults.healAll()
     log.note(events.nowUs(), 'world', 'healed', '')
-    film?.mark('healed', undefined, 'all faults are healed')
+    timeline?.mark('healed', undefined, 'all faults are healed')
     events.after(nature, options.livenessMs * 1_000, 'liveness over', () => noProgress('in time'))
   }
 
@@ -198,7 +198,7 @@ export async function runOnce(
       fail('scenario', 'the scenario waits for something outside the world, for ever')
       return
     }
-    const waiting = [...open].map((process) => process.name).join(', ')
+    const waiting = [...pending].map((process) => process.name).join(', ')
     fail('no-progress', `after healing, these did not end ${how}: ${waiting}`)
   }
 
@@ -207,7 +207,7 @@ export async function runOnce(
     const verification = stage.verifications.shift() ?? stage.lastChecks.shift()
     if (verification === undefined) {
       phase = 'over'
-      stage.histories.judge((name, message, kind) => fail(name, message, undefined, kind))
+      stage.histories.runCheckers((name, message, kind) => fail(name, message, undefined, kind))
       return
     }
     const machine = stage.machine(verification.machine)
@@ -215,10 +215,10 @@ export async function runOnce(
     stage.start(machine, verification.name, role, finalCheck(stage, verification))
   }
 
-  function settle(): void {
+  function advancePhase(): void {
     checkInvariants(stage)
-    if (phase === 'faults' && awaited.size > 0 && open.size === 0) heal()
-    if (phase === 'healed' && open.size === 0) verifyNext()
+    if (phase === 'faults' && awaited.size > 0 && pending.size === 0) heal()
+    if (phase === 'healed' && pending.size === 0) verifyNext()
     if (events.eventCount() > options.eventsMax) {
       fail('no-progress', `more than ${options.eventsMax} events: the run does not end`)
     }
@@ -226,8 +226,8 @@ export async function runOnce(
 
   let steps = 0
   function step(): boolean {
-    settle()
-    if (options.isGivenUp !== undefined && ++steps % stepsPerLook === 0 && options.isGivenUp()) {
+    advancePhase()
+    if (options.isGivenUp !== undefined && ++steps % stepsPerPoll === 0 && options.isGivenUp()) {
       return false
     }
     if (failure !== undefined || phase === 'over') return false
@@ -239,7 +239,7 @@ export async function runOnce(
   prepare()
   await platform.drive(
     step,
-    (error) => uncaught(events.current(), error),
+    (error) => onUncaught(events.current(), error),
     () => events.current()?.runtime,
   )
   for (const machine of machines.values()) machine.close()
@@ -252,10 +252,10 @@ export async function runOnce(
     traceHash: log.hash(),
     reached: stage.reached,
     errors: stage.errors,
-    struck: book.strikes,
+    struck: tracker.strikes,
     optional,
     undecided: stage.histories.undecided(),
-    recording: film?.recording(),
+    recording: timeline?.recording(),
     notCounted: reasonNotToCount(stage, finish),
   }
 }
@@ -266,42 +266,42 @@ function emptyFindings(hasFailed: () => boolean) {
 }
 
 function reasonNotToCount(
-  { histories, core, doubts }: Stage,
+  { histories, core, doubts }: RunState,
   run: FinishedRun,
 ): string | undefined {
   return (
     histories.reasonNotToCount() ??
     core.progress.reasonNotToCount(run) ??
-    doubts.map((doubt) => doubt()).find(Boolean)
+    doubts.map((check) => check()).find(Boolean)
   )
 }
 
-function coreOf(
+function createContext(
   platform: Platform,
   { seed, rough, record }: RunOptions,
-  uncaught: (owner: Incarnation, error: unknown) => void,
-): Core {
+  onUncaught: (owner: Incarnation, error: unknown) => void,
+): SimulationContext {
   const key = seedKey(seed)
   const log = trace()
-  const events = scheduler(log, uncaught)
+  const events = createScheduler(log, onUncaught)
   return {
     key,
     scheduler: events,
-    nature: incarnation('world', mix(key, hashText('nature'))),
+    nature: createIncarnation('world', mix(key, hashText('nature'))),
     trace: log,
-    weather: weather(rough),
-    progress: progress(),
+    weather: createConditions(rough),
+    progress: createProgress(),
     platform,
-    recorder: record === true ? recorder(() => events.nowUs()) : undefined,
+    recorder: record === true ? createRecorder(() => events.nowUs()) : undefined,
   }
 }
 
-function forgiven(mayThrow: boolean | 'misfortune', error: unknown): boolean {
+function isTolerated(mayThrow: boolean | 'misfortune', error: unknown): boolean {
   if (mayThrow !== 'misfortune') return mayThrow
   return isHoldfastError(error) && error.outcome !== 'invalid'
 }
 
-function kindOf(error: unknown): string | undefined {
+function errorKind(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
   return isHoldfastError(error) ? error.code : error.name
 }

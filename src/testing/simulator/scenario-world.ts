@@ -3,19 +3,19 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
-import type { Stage } from './stage.ts'
+import type { RunState } from './stage.ts'
 import type { History } from './timeline/history.ts'
 import type { FaultControl, Machine, Process, ProcessOptions, World } from './world.ts'
 
 const mainHistory = 'history'
 const clientRole = { protected: true, mayThrow: false, awaited: true } as const
 
-const stages = new WeakMap<World, Stage>()
+const runStates = new WeakMap<World, RunState>()
 
 /** Gives the test utilities access to the state behind a `World`. */
-export const stageOf = (world: World): Stage => stages.get(world) as Stage
+export const getRunState = (world: World): RunState => runStates.get(world) as RunState
 
-export function worldOf(stage: Stage, faults: FaultControl): World {
+export function createWorld(stage: RunState, faults: FaultControl): World {
   const { core } = stage
   const views = new Map<string, Machine>()
   const world: World = {
@@ -40,7 +40,8 @@ export function worldOf(stage: Stage, faults: FaultControl): World {
     },
     history: <Input, Output>(name = mainHistory) =>
       stage.histories.history(name) as unknown as History<Input, Output>,
-    check: (judge, options = {}) => stage.histories.check(judge, options.history ?? mainHistory),
+    check: (checker, options = {}) =>
+      stage.histories.check(checker, options.history ?? mainHistory),
     afterHealing(name, verify, options = {}) {
       const machine = options.machine ?? `verify: ${name}`
       stage.verifications.push({ name, machine, verify })
@@ -51,14 +52,14 @@ export function worldOf(stage: Stage, faults: FaultControl): World {
       void stage.fabric.names.set(`${type} ${name.toLowerCase()}`, answer),
     receives: (address, receiver) => void stage.fabric.receivers.set(address, receiver),
     reached: (label) => void stage.reached.add(label),
-    committed: () => core.progress.committed(),
+    committed: () => core.progress.recordCommit(),
     faults,
   }
-  stages.set(world, stage)
+  runStates.set(world, stage)
   return world
 }
 
-function machineView(stage: Stage, machine: SimulatedMachine): Machine {
+function machineView(stage: RunState, machine: SimulatedMachine): Machine {
   function requireFree(name: string): void {
     if (!machine.processes.has(name)) return
     throw new ConfigurationError(`process "${name}" exists on machine "${machine.name}"`)
@@ -81,15 +82,15 @@ function machineView(stage: Stage, machine: SimulatedMachine): Machine {
       stage.start(machine, name, role, main)
     },
     crash() {
-      stage.core.progress.struck()
+      stage.core.progress.recordFault()
       machine.crash()
     },
     restart: () => machine.restart(),
   }
 }
 
-function processView(stage: Stage, name: string, process: SimulatedProcess): Process {
-  const struck = (): void => stage.core.progress.struck()
+function processView(stage: RunState, name: string, process: SimulatedProcess): Process {
+  const recordFault = (): void => stage.core.progress.recordFault()
   return {
     name,
     get alive() {
@@ -97,12 +98,12 @@ function processView(stage: Stage, name: string, process: SimulatedProcess): Pro
     },
     ready: () => stage.ready(process),
     kill() {
-      struck()
+      recordFault()
       process.end('kill')
     },
     restart: () => process.start(),
     pause(durationMs) {
-      struck()
+      recordFault()
       process.pause(durationMs)
     },
   }

@@ -2,8 +2,8 @@
  * The scheduler runs one event at a time, which is the only concurrency in a simulation. It owns virtual time and tracks which
  * process's event is running.
  */
-import { eventQueue, type SimulatedEvent } from './event-queue.ts'
-import type { Death, Incarnation } from './machines/incarnation.ts'
+import { createEventQueue, type SimulatedEvent } from './event-queue.ts'
+import type { ExitKind, Incarnation } from './machines/incarnation.ts'
 import { mix } from './seeded-random.ts'
 import type { Trace } from './timeline/trace.ts'
 
@@ -22,7 +22,7 @@ export interface Scheduler {
   /** Ends a pause early, which makes the postponed events due. */
   resume(owner: Incarnation): void
   /** Ends an incarnation: drops its events and runs the kernel's cleanup. */
-  end(owner: Incarnation, death: Death): void
+  end(owner: Incarnation, exitKind: ExitKind): void
   /** The owner of the running event or, between events, of the last one. */
   current(): Incarnation | undefined
   /** Runs the next event. @returns `false` if nothing is left to happen. */
@@ -30,11 +30,11 @@ export interface Scheduler {
   eventCount(): number
 }
 
-export function scheduler(
+export function createScheduler(
   trace: Trace,
-  thrown: (owner: Incarnation, error: unknown) => void,
+  onError: (owner: Incarnation, error: unknown) => void,
 ): Scheduler {
-  const queue = eventQueue()
+  const queue = createEventQueue()
   let nowUs = 0
   let dead = 0
   let count = 0
@@ -43,7 +43,7 @@ export function scheduler(
   const isDead = (event: SimulatedEvent): boolean => event.run === undefined || !event.owner.alive
 
   // Purges the queue when cancelled events and those of dead processes fill half of it.
-  function buried(events: number): void {
+  function addDeadEvents(events: number): void {
     dead += events
     if (dead < 1_024 || dead * 2 < queue.size()) return
     queue.purge(isDead)
@@ -72,28 +72,28 @@ export function scheduler(
       event.run = undefined
       if (!event.owner.alive) return
       event.owner.waiting--
-      buried(1)
+      addDeadEvents(1)
     },
     resume(owner) {
       if (owner.pausedUntilUs <= nowUs) return
       owner.pausedUntilUs = nowUs
-      const mine: SimulatedEvent[] = []
+      const postponed: SimulatedEvent[] = []
       queue.purge((event) => {
         const due = event.owner === owner && event.deferred && !isDead(event)
-        if (due) mine.push(event)
+        if (due) postponed.push(event)
         return due || isDead(event)
       })
       dead = 0
-      for (const event of mine) {
+      for (const event of postponed) {
         event.atUs = nowUs
         queue.push(event)
       }
     },
-    end(owner, death) {
+    end(owner, exitKind) {
       if (!owner.alive) return
       owner.alive = false
-      buried(owner.waiting)
-      for (const ending of owner.endings) ending(death)
+      addDeadEvents(owner.waiting)
+      for (const cleanup of owner.endings) cleanup(exitKind)
       owner.endings.clear()
     },
     current: () => current,
@@ -120,7 +120,7 @@ export function scheduler(
         try {
           run()
         } catch (error) {
-          thrown(owner, error)
+          onError(owner, error)
         }
         return true
       }

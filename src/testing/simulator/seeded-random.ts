@@ -53,7 +53,7 @@ export interface Draws {
   pick<Choice>(choices: readonly Choice[]): Choice
 }
 
-export function drawsOf(key: number): Draws {
+export function createDraws(key: number): Draws {
   return new KeyedDraws(key)
 }
 

@@ -28,17 +28,17 @@ export async function simulateOn(
   options: SimulateOptions,
   scenario: Scenario,
 ): Promise<SimulationReport> {
-  const settings = settled(options)
+  const settings = resolveSettings(options)
   await loadLazyModules()
   const { seeds, firstSeed, failuresMax, twiceEvery } = settings
   const failures: SimulationFailure[] = []
   const tally = emptyTally()
   for (let seed = firstSeed; seed < firstSeed + seeds && failures.length < failuresMax; seed++) {
-    const run = (given: Partial<RunOptions>): Promise<RunResult> =>
-      runOnce(platform, { ...settings, plan, seed, ...given }, scenario)
+    const run = (overrides: Partial<RunOptions>): Promise<RunResult> =>
+      runOnce(platform, { ...settings, plan, seed, ...overrides }, scenario)
     const plan = settings.plan ?? planFaults(seed, settings)
     const first = await run({})
-    count(tally, first)
+    addRun(tally, first)
     if (first.failure !== undefined || seed % twiceEvery === 0) {
       const second = await run({})
       if (second.traceHash !== first.traceHash) failures.push(nondeterminism(seed, first, second))
@@ -46,7 +46,7 @@ export async function simulateOn(
     if (first.failure === undefined) continue
     const shrinks = options.shrink === true && failures.length === 0
     const shrinkMs = shrinks ? settings.shrinkMs : undefined
-    failures.push(await explained(platform, settings, first, shrinkMs, run))
+    failures.push(await explainFailure(platform, settings, first, shrinkMs, run))
   }
   return {
     seeds: tally.seeds,
@@ -63,10 +63,10 @@ export async function simulateOn(
   }
 }
 
-type Run = (given: Partial<RunOptions>) => Promise<RunResult>
+type Run = (overrides: Partial<RunOptions>) => Promise<RunResult>
 
 /** Adds a replay fixture and a timeline to a failure, after shrinking it if requested. */
-async function explained(
+async function explainFailure(
   platform: Platform,
   settings: Settings,
   { failure, optional, events }: RunResult,
@@ -76,12 +76,12 @@ async function explained(
   if (failure === undefined) throw new Error('only a failure can be explained')
   // A run with fewer faults may have more events, but one with far more is too slow to be useful.
   const eventsMax = Math.min(settings.eventsMax, 2 * events + 100_000)
-  const within: Run = (given) => run({ eventsMax, ...given })
-  const whole: Candidate = { faults: failure.faults, absent: [...settings.absent] }
+  const boundedRun: Run = (overrides) => run({ eventsMax, ...overrides })
+  const original: Candidate = { faults: failure.faults, absent: [...settings.absent] }
   const shrinks = shrinkMs !== undefined
-  const least = shrinks
-    ? await shrunk(platform, failure, { optional, events }, within, shrinkMs)
-    : whole
+  const minimal = shrinks
+    ? await shrinkFailure(platform, failure, { optional, events }, boundedRun, shrinkMs)
+    : original
   const { durationMs, livenessMs, rough } = settings
   const fixture: Fixture = {
     format: 1,
@@ -89,17 +89,17 @@ async function explained(
     durationMs,
     livenessMs,
     rough,
-    ...least,
+    ...minimal,
   }
   return {
     ...failure,
-    ...(shrinks ? { shrunkFaults: least.faults } : {}),
+    ...(shrinks ? { shrunkFaults: minimal.faults } : {}),
     fixture,
     async timeline() {
-      const absent = new Set(least.absent)
-      const drawn = await run({ plan: least.faults, absent, record: true })
-      const { recording } = drawn
-      const { name, message } = drawn.failure ?? failure
+      const absent = new Set(minimal.absent)
+      const recorded = await run({ plan: minimal.faults, absent, record: true })
+      const { recording } = recorded
+      const { name, message } = recorded.failure ?? failure
       if (recording === undefined) throw new Error('nothing was recorded')
       const [first] = message.split('\n')
       return timelineOf(recording, `seed ${failure.seed}: ${name}: ${first}`)
@@ -108,7 +108,7 @@ async function explained(
 }
 
 /** Finds the smallest case in which this seed fails with the same name and kind. */
-function shrunk(
+function shrinkFailure(
   platform: Platform,
   { name, kind, faults }: SimulationFailure,
   { optional, events }: Pick<RunResult, 'optional' | 'events'>,
@@ -121,12 +121,12 @@ function shrunk(
   const isOver = (): boolean => (platform.elapsedMs?.() ?? 0) > endMs
   const fails = async (candidate: Candidate): Promise<boolean> => {
     const absent = new Set(candidate.absent)
-    const { failure, events: ran } = await run({
+    const { failure, events: eventCount } = await run({
       plan: candidate.faults,
       absent,
       isGivenUp: isOver,
     })
-    lastEvents = ran
+    lastEvents = eventCount
     return failure?.name === name && failure.kind === kind
   }
   return shrinkCase(faults, optional, fails, { isOver, isFailingLong })
@@ -144,10 +144,10 @@ interface Settings extends Omit<RunOptions, 'seed' | 'plan'> {
   readonly plan: readonly Fault[] | undefined
 }
 
-function settled(options: SimulateOptions): Settings {
+function resolveSettings(options: SimulateOptions): Settings {
   const { faults = 'none' } = options
   const kinds = faults === 'all' ? faultKinds : faults === 'none' ? [] : faults
-  const whole = (name: keyof SimulateOptions, fallback: number, min: number): number => {
+  const integer = (name: keyof SimulateOptions, fallback: number, min: number): number => {
     const value = options[name] ?? fallback
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value
     throw new InvalidArgumentError(
@@ -155,15 +155,15 @@ function settled(options: SimulateOptions): Settings {
     )
   }
   return {
-    seeds: whole('seeds', 1, 1),
-    firstSeed: whole('firstSeed', 1, 0),
-    failuresMax: whole('failuresMax', 1, 1),
-    shrinkMs: options.shrinkMs === Infinity ? Infinity : whole('shrinkMs', 10_000, 1),
-    twiceEvery: whole('twiceEvery', 50, 1),
-    faultsMax: whole('faultsMax', 20, 0),
-    durationMs: whole('durationMs', 60_000, 1),
-    livenessMs: whole('livenessMs', 600_000, 1),
-    eventsMax: whole('eventsMax', 20_000_000, 1),
+    seeds: integer('seeds', 1, 1),
+    firstSeed: integer('firstSeed', 1, 0),
+    failuresMax: integer('failuresMax', 1, 1),
+    shrinkMs: options.shrinkMs === Infinity ? Infinity : integer('shrinkMs', 10_000, 1),
+    twiceEvery: integer('twiceEvery', 50, 1),
+    faultsMax: integer('faultsMax', 20, 0),
+    durationMs: integer('durationMs', 60_000, 1),
+    livenessMs: integer('livenessMs', 600_000, 1),
+    eventsMax: integer('eventsMax', 20_000_000, 1),
     kinds,
     rough: kinds.length > 0 || options.plan !== undefined,
     absent: new Set(),
@@ -213,11 +213,11 @@ function emptyTally(): Tally {
   }
 }
 
-function count(tally: Tally, run: RunResult): void {
+function addRun(tally: Tally, run: RunResult): void {
   tally.seeds++
   if (run.notCounted === undefined) tally.seedsThatCount++
   else add(tally.notCounted, run.notCounted, 1)
-  for (const judge of run.undecided) add(tally.undecided, judge, 1)
+  for (const checker of run.undecided) add(tally.undecided, checker, 1)
   tally.events += run.events
   tally.virtualMs += run.virtualMs
   tally.hash = mix(tally.hash, hashText(run.traceHash))
@@ -226,8 +226,8 @@ function count(tally: Tally, run: RunResult): void {
   for (const [kind, times] of run.struck) add(tally.struck, kind, times)
 }
 
-function add<Name>(sums: Map<Name, number>, name: Name, more: number): void {
-  sums.set(name, (sums.get(name) ?? 0) + more)
+function add<Name>(sums: Map<Name, number>, name: Name, amount: number): void {
+  sums.set(name, (sums.get(name) ?? 0) + amount)
 }
 
 function nondeterminism(seed: number, first: RunResult, second: RunResult): SimulationFailure {

@@ -3,23 +3,23 @@
  */
 
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Core } from './core.ts'
+import type { SimulationContext } from './core.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
 import type { Incarnation } from './machines/incarnation.ts'
-import type { Fabric } from './network/network.ts'
+import type { SimulatedNetwork } from './network/network.ts'
 import type { Draws } from './seeded-random.ts'
 import type { Histories } from './timeline/histories.ts'
 
-export interface Stage {
+export interface RunState {
   readonly seed: number
-  readonly core: Core
-  readonly fabric: Fabric
+  readonly core: SimulationContext
+  readonly fabric: SimulatedNetwork
   readonly machines: Map<string, SimulatedMachine>
   readonly owners: Map<Incarnation, SimulatedProcess>
   readonly invariants: (readonly [name: string, holds: () => unknown])[]
-  readonly verifications: Verification[]
+  readonly verifications: FinalCheck[]
   /** Built-in final checks, which run after the scenario's. */
-  readonly lastChecks: Verification[]
+  readonly lastChecks: FinalCheck[]
   /** Errors that nodes caught, for the report. */
   readonly errors: Set<string>
   /** Called at the end of the run. Each may return a reason why the run does not count. */
@@ -43,7 +43,7 @@ export interface Stage {
   rot(draws: Draws): string | undefined
 }
 
-export interface Verification {
+export interface FinalCheck {
   readonly name: string
   readonly machine: string
   readonly verify: (runtime: Runtime) => unknown

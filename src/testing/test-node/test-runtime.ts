@@ -4,7 +4,7 @@
 import type { Timers } from '../../runtime/clock.ts'
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Draws, drawId, drawsOf, hashText, mix } from '../simulator/seeded-random.ts'
+import { createDraws, type Draws, drawId, hashText, mix } from '../simulator/seeded-random.ts'
 import { nodeScope, type Scope } from './scopes.ts'
 import { newSalt, type TestMachine } from './test-machine.ts'
 
@@ -82,7 +82,7 @@ function timersOf(
 function randomOf(real: RandomSource, seed: number | undefined): RandomSource {
   const streams = new Map<string, Draws>()
   function stream(label: string): Draws {
-    const draws = streams.get(label) ?? drawsOf(mix(seed ?? 0, hashText(label)))
+    const draws = streams.get(label) ?? createDraws(mix(seed ?? 0, hashText(label)))
     streams.set(label, draws)
     return draws
   }

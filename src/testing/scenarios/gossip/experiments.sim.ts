@@ -5,7 +5,7 @@ import { Gossip, type GossipEvent, type GossipMessage } from '../../../protocols
 import { PhiAccrual } from '../../../protocols/phi-accrual/phi-accrual.ts'
 import type { SwimMessage, Update } from '../../../protocols/swim/message.ts'
 import { Swim } from '../../../protocols/swim/swim.ts'
-import { drawsOf, seedKey } from '../../simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../simulator/seeded-random.ts'
 import { MachineNetwork } from './machine-network.sim.ts'
 
 export const periodMs = 100
@@ -145,7 +145,7 @@ export function gossipSpread(
 
 /** The share of heartbeats before which φ had reached the threshold. Intervals are normal: 1_000 ± 100 ms. */
 export function phiMistakes(threshold: number, heartbeats: number): number {
-  const draws = drawsOf(seedKey(1))
+  const draws = createDraws(seedKey(1))
   const machine = new PhiAccrual(0, {
     process: 'a',
     everyMs: 1_000,

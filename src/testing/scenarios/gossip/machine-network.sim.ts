@@ -1,6 +1,6 @@
 /** A network for pure machines, in steps of a millisecond: it loses, doubles and reorders, and its members crash and pause. */
 import type { Machine } from '../../../protocols/machine.ts'
-import { drawsOf, seedKey } from '../../simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../simulator/seeded-random.ts'
 
 export interface Station<Hosted> {
   readonly name: string
@@ -25,7 +25,7 @@ export class MachineNetwork<Hosted extends Machine<Message, Event>, Message, Eve
   private readonly steps: ((() => void)[] | undefined)[] = []
 
   constructor(seed: number) {
-    const draws = drawsOf(seedKey(seed))
+    const draws = createDraws(seedKey(seed))
     this.random = () => draws.word() / 2 ** 32
   }
 

@@ -10,7 +10,7 @@
  *   no-answer, answered-twice
  */
 import type { KademliaView } from '../../../protocols/kademlia/types.ts'
-import { drawsOf } from '../../simulator/seeded-random.ts'
+import { createDraws } from '../../simulator/seeded-random.ts'
 import { Overlay } from './overlay.sim.ts'
 
 const key = 'k'
@@ -117,7 +117,7 @@ function checkAtRest(life: Life): void {
 
 /** @returns what happened. @throws the invariant that is broken. */
 export function kademliaLife(seed: number): readonly string[] {
-  const draws = drawsOf(seed)
+  const draws = createDraws(seed)
   const copies = 1 + draws.below(3)
   const bucketSize = Math.max(3, copies + 1)
   const overlay = new Overlay(seed, { copies, bucketSize, ...tuning })

@@ -10,7 +10,7 @@ import type {
   KademliaMessage,
   KademliaOptions,
 } from '../../../protocols/kademlia/types.ts'
-import { type Draws, drawsOf, hashText, mix } from '../../simulator/seeded-random.ts'
+import { createDraws, type Draws, hashText, mix } from '../../simulator/seeded-random.ts'
 
 export interface Packet {
   readonly from: string
@@ -35,7 +35,7 @@ export class Overlay {
   private lastId = 0
 
   constructor(seed: number, options: Options) {
-    this.draws = drawsOf(mix(seed, 19))
+    this.draws = createDraws(mix(seed, 19))
     this.hash = options.hash ?? ((text) => mix(hashText(text), seed))
     this.options = { hash: this.hash, random: () => this.draws.fraction(), ...options }
   }

@@ -5,7 +5,7 @@
  */
 import type { GlobalSnapshot, SnapshotMessage } from '../../../protocols/chandy-lamport/messages.ts'
 import { SnapshotMachine } from '../../../protocols/chandy-lamport/snapshot-machine.ts'
-import { drawsOf, seedKey } from '../../simulator/seeded-random.ts'
+import { createDraws, seedKey } from '../../simulator/seeded-random.ts'
 
 type Name = 'a' | 'b' | 'c'
 type Each<Value> = Record<Name, Value>
@@ -69,7 +69,7 @@ function judge(seed: number, cut: GlobalSnapshot, tally: Tally): void {
 
 /** @throws if a cut is not consistent, or none completes once the faults have ended. */
 export function snapshotLife(seed: number, tally: Tally): void {
-  const draws = drawsOf(seedKey(seed))
+  const draws = createDraws(seedKey(seed))
   const group = { a: member('a', 'a'), b: member('b', 'b'), c: member('c', 'c') }
   const wire: [Name, Name, SnapshotMessage][] = []
   let last: GlobalSnapshot = new Map(

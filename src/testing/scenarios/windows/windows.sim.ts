@@ -20,7 +20,7 @@ import type { Driver } from '../../../ports/driver.ts'
 import type { LogStore, StoredEntry } from '../../../ports/log-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type Draws, drawsOf } from '../../simulator/seeded-random.ts'
+import { createDraws, type Draws } from '../../simulator/seeded-random.ts'
 import type { Process, SimulateOptions } from '../../simulator/world.ts'
 import type { World } from '../../world.ts'
 import { batchAnswer, lineOf, ofSales, type Sale } from './batch-answer.sim.ts'
@@ -50,7 +50,7 @@ function randomSales(draws: Draws): Sale[] {
 }
 
 export function windowsScenario(world: World): void {
-  const draws = drawsOf(world.seed)
+  const draws = createDraws(world.seed)
   const window = draws.pick([
     tumbling({ sizeMs: 50 }),
     sliding({ sizeMs: 70, everyMs: 30 }),

@@ -5,7 +5,7 @@ import { type AgentOptions, agent } from '../../../compute/index.ts'
 import type { Fields } from '../../../observability/index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { sleep } from '../../../runtime/index.ts'
-import { listening } from '../../listening.ts'
+import { eventRecorder } from '../../listening.ts'
 import { withNode } from '../../with-node.ts'
 import {
   type Behaviour,
@@ -31,7 +31,7 @@ export interface AgentFixture {
 export function withAgents(body: (fixture: AgentFixture) => Promise<void>): () => Promise<void> {
   return withNode(async (base) => {
     const { runtime } = base.node
-    const { events, observer } = listening()
+    const { events, observer } = eventRecorder()
     const nodes: HoldfastNode[] = []
     const models: ProcessModel[] = []
     const started: ModelledProcess[] = []

@@ -15,11 +15,11 @@ export interface BrowserPlatformOptions {
 }
 
 /** The globals of a page or worker that Node's types do not declare. */
-interface Page {
-  addEventListener(name: string, listener: (event: Complaint) => void): void
-  removeEventListener(name: string, listener: (event: Complaint) => void): void
+interface BrowserGlobal {
+  addEventListener(name: string, listener: (event: UncaughtEvent) => void): void
+  removeEventListener(name: string, listener: (event: UncaughtEvent) => void): void
 }
-interface Complaint {
+interface UncaughtEvent {
   readonly reason?: unknown
   readonly error?: unknown
   preventDefault(): void
@@ -27,43 +27,43 @@ interface Complaint {
 
 /** The platform for `simulateOn` in a browser. Seeds give the same traces as on Node. */
 export function browserPlatform(options: BrowserPlatformOptions = {}): Platform {
-  const { openDatabase = refuse } = options
+  const { openDatabase = throwNoSqlite } = options
   return {
     openDatabase,
     drive: (step, unhandled) =>
       new Promise((resolve, reject) => {
-        const complained = (event: Complaint): void => {
+        const onUncaught = (event: UncaughtEvent): void => {
           event.preventDefault()
           unhandled(event.reason ?? event.error)
         }
-        const page = globalThis as unknown as Page
-        page.addEventListener('unhandledrejection', complained)
-        page.addEventListener('error', complained)
-        const { port1: near, port2: far } = new MessageChannel()
-        const leave = (settle: () => void): void => {
-          page.removeEventListener('unhandledrejection', complained)
-          page.removeEventListener('error', complained)
-          near.close()
+        const page = globalThis as unknown as BrowserGlobal
+        page.addEventListener('unhandledrejection', onUncaught)
+        page.addEventListener('error', onUncaught)
+        const { port1: receiver, port2: sender } = new MessageChannel()
+        const finish = (settle: () => void): void => {
+          page.removeEventListener('unhandledrejection', onUncaught)
+          page.removeEventListener('error', onUncaught)
+          receiver.close()
           settle()
         }
         // Each step takes two tasks, because the browser reports unhandled rejections in a later task.
         let settled = true
-        ;(near as unknown as { onmessage: () => void }).onmessage = () => {
+        ;(receiver as unknown as { onmessage: () => void }).onmessage = () => {
           settled = !settled
-          if (!settled) return void far.postMessage(undefined)
+          if (!settled) return void sender.postMessage(undefined)
           try {
-            if (step()) far.postMessage(undefined)
-            else leave(resolve)
+            if (step()) sender.postMessage(undefined)
+            else finish(resolve)
           } catch (error) {
-            leave(() => reject(error))
+            finish(() => reject(error))
           }
         }
-        far.postMessage(undefined)
+        sender.postMessage(undefined)
       }),
   }
 }
 
-function refuse(): SyncDatabase {
+function throwNoSqlite(): SyncDatabase {
   throw new ConfigurationError(
     'this page has no SQLite: give browserPlatform({ openDatabase }), or leave SQL to Node',
   )

@@ -19,31 +19,31 @@ interface Columns {
   readonly action: Uint32Array
 }
 
-export function stateSet(): StateSet {
-  let columns = columnsOf(1_024)
+export function createStateSet(): StateSet {
+  let columns = allocateColumns(1_024)
   // An open-addressing table, at most half full. A slot holds a state's index plus one, or 0.
-  let places = new Uint32Array(4_096)
+  let slots = new Uint32Array(4_096)
   let size = 0
 
   /** Returns the slot that holds this hash, or the empty slot where it belongs. */
-  function placeOf(low: number, high: number): number {
-    const mask = places.length - 1
-    for (let place = low & mask; ; place = (place + 1) & mask) {
-      const state = (places[place] ?? 0) - 1
-      if (state < 0 || (columns.low[state] === low && columns.high[state] === high)) return place
+  function findSlot(low: number, high: number): number {
+    const mask = slots.length - 1
+    for (let slot = low & mask; ; slot = (slot + 1) & mask) {
+      const state = (slots[slot] ?? 0) - 1
+      if (state < 0 || (columns.low[state] === low && columns.high[state] === high)) return slot
     }
   }
 
   function grow(): void {
-    const larger = columnsOf(columns.low.length * 2)
+    const larger = allocateColumns(columns.low.length * 2)
     larger.low.set(columns.low)
     larger.high.set(columns.high)
     larger.parent.set(columns.parent)
     larger.action.set(columns.action)
     columns = larger
-    places = new Uint32Array(larger.low.length * 4)
+    slots = new Uint32Array(larger.low.length * 4)
     for (let state = 0; state < size; state++) {
-      places[placeOf(columns.low[state] ?? 0, columns.high[state] ?? 0)] = state + 1
+      slots[findSlot(columns.low[state] ?? 0, columns.high[state] ?? 0)] = state + 1
     }
   }
 
@@ -54,24 +54,25 @@ export function stateSet(): StateSet {
     add(key, parent, action) {
       if (size === columns.low.length) grow()
       const [low, high] = hash64(key)
-      const place = placeOf(low, high)
-      if (places[place] !== 0) return false
+      const slot = findSlot(low, high)
+      if (slots[slot] !== 0) return false
       columns.low[size] = low
       columns.high[size] = high
       columns.parent[size] = parent
       columns.action[size] = action
-      places[place] = ++size
+      slots[slot] = ++size
       return true
     },
     path(state) {
-      const back: number[] = []
-      for (let at = state; at > 0; at = columns.parent[at] ?? 0) back.push(columns.action[at] ?? 0)
-      return back.reverse()
+      const actions: number[] = []
+      for (let at = state; at > 0; at = columns.parent[at] ?? 0)
+        actions.push(columns.action[at] ?? 0)
+      return actions.reverse()
     },
   }
 }
 
-function columnsOf(length: number): Columns {
+function allocateColumns(length: number): Columns {
   const words = (): Uint32Array => new Uint32Array(length)
   return { low: words(), high: words(), parent: new Int32Array(length), action: words() }
 }

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { type Exploration, explore } from './explore.ts'
-import { stateSet } from './explore-set.ts'
+import { createStateSet } from './explore-set.ts'
 import { leastKey, permutations } from './explore-symmetry.ts'
 
 interface Door {
@@ -145,7 +145,7 @@ describe('explore', () => {
 
 describe('the set of states', () => {
   it('tells 200,000 keys apart, and knows each again', () => {
-    const known = stateSet()
+    const known = createStateSet()
     const keyOf = (n: number): string => `state ${n.toString(2)}`
     for (let n = 0; n < 200_000; n++) known.add(keyOf(n), n - 1, n % 7)
     expect(known.size).toBe(200_000)

@@ -11,7 +11,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
-import { stateSet } from './explore-set.ts'
+import { createStateSet } from './explore-set.ts'
 
 export interface Exploration<State> {
   readonly initial: State
@@ -33,7 +33,7 @@ export interface Exploration<State> {
   /** The longest path to explore, in actions: 0 to 1_000_000. Default 1_000_000. */
   readonly depthMax?: number
   /** Called after every 10_000 states. Return `'stop'` to end with an incomplete result. */
-  progress?(far: ExplorationProgress): 'stop' | undefined
+  progress?(progress: ExplorationProgress): 'stop' | undefined
 }
 
 export interface Action<State> {
@@ -80,76 +80,76 @@ const progressEvery = 10_000
  * @throws {InvalidArgumentError} a bound is out of range.
  */
 export function explore<State>(exploration: Exploration<State>): ExplorationReport<State> {
-  const statesMax = bound('statesMax', exploration.statesMax ?? 1_000_000, 1, 100_000_000)
-  const depthMax = bound('depthMax', exploration.depthMax ?? 1_000_000, 0, 1_000_000)
-  const known = stateSet()
+  const statesMax = checkRange('statesMax', exploration.statesMax ?? 1_000_000, 1, 100_000_000)
+  const depthMax = checkRange('depthMax', exploration.depthMax ?? 1_000_000, 0, 1_000_000)
+  const visited = createStateSet()
   const names = new Map<string, number>()
   let transitions = 0
   let depth = 0
   let complete = true
 
   function report(violation?: Violation<State>): ExplorationReport<State> {
-    const whole = complete && violation === undefined
-    const seen = { states: known.size, transitions, depth, complete: whole }
-    return violation === undefined ? seen : { ...seen, violation }
+    const isComplete = complete && violation === undefined
+    const totals = { states: visited.size, transitions, depth, complete: isComplete }
+    return violation === undefined ? totals : { ...totals, violation }
   }
 
-  function violated(message: string, state: State, at: number, last?: string): Violation<State> {
-    const words = [...names.keys()]
-    const path = known.path(at).map((name) => words[name] ?? '')
+  function toViolation(message: string, state: State, at: number, last?: string): Violation<State> {
+    const actionNames = [...names.keys()]
+    const path = visited.path(at).map((name) => actionNames[name] ?? '')
     return { message, path: last === undefined ? path : [...path, last], state }
   }
 
-  function numberOf(name: string): number {
+  function internAction(name: string): number {
     const number = names.get(name) ?? names.size
     if (number === names.size) names.set(name, number)
     return number
   }
 
   const holds = exploration.invariant(exploration.initial)
-  known.add(exploration.key(exploration.initial), -1, 0)
-  if (holds !== true) return report(violated(holds, exploration.initial, 0))
+  visited.add(exploration.key(exploration.initial), -1, 0)
+  if (holds !== true) return report(toViolation(holds, exploration.initial, 0))
 
   // The states at the current depth. Their indexes in `visited` are consecutive from `first`.
   let layer: State[] = [exploration.initial]
   let first = 0
   for (; layer.length > 0; depth++) {
-    const further: State[] = []
-    const firstFurther = known.size
+    const nextLayer: State[] = []
+    const nextFirst = visited.size
     for (const [offset, state] of layer.entries()) {
       const at = first + offset
-      let ways = 0
+      let actionCount = 0
       for (const { name, next } of exploration.actions(state)) {
-        ways++
+        actionCount++
         if (depth === depthMax) continue
         transitions++
-        const taken = attempt(next)
-        if ('thrown' in taken) return report(violated(taken.thrown, state, at, name))
-        if (taken.after === state) continue
-        const step = exploration.transition?.(state, taken.after, name) ?? true
-        if (step !== true) return report(violated(step, taken.after, at, name))
-        if (!known.add(exploration.key(taken.after), at, numberOf(name))) continue
-        further.push(taken.after)
-        const sound = exploration.invariant(taken.after)
-        if (sound !== true) return report(violated(sound, taken.after, known.size - 1))
-        if (known.size % progressEvery !== 0) continue
-        const answer = exploration.progress?.({ states: known.size, transitions, depth })
-        complete = answer !== 'stop'
+        const result = attempt(next)
+        if ('thrown' in result) return report(toViolation(result.thrown, state, at, name))
+        if (result.after === state) continue
+        const step = exploration.transition?.(state, result.after, name) ?? true
+        if (step !== true) return report(toViolation(step, result.after, at, name))
+        if (!visited.add(exploration.key(result.after), at, internAction(name))) continue
+        nextLayer.push(result.after)
+        const verdict = exploration.invariant(result.after)
+        if (verdict !== true) return report(toViolation(verdict, result.after, visited.size - 1))
+        if (visited.size % progressEvery !== 0) continue
+        const decision = exploration.progress?.({ states: visited.size, transitions, depth })
+        complete = decision !== 'stop'
         if (!complete) return report()
       }
-      if (ways > 0 && depth === depthMax) complete = false
-      if (ways === 0 && exploration.mayEnd?.(state) === false) {
-        return report(violated('nothing more can happen, and this is no end', state, at))
+      if (actionCount > 0 && depth === depthMax) complete = false
+      if (actionCount === 0 && exploration.mayEnd?.(state) === false) {
+        return report(toViolation('nothing more can happen, and this is no end', state, at))
       }
       // The limit is checked between states, so that a state is never partly expanded.
-      if (known.size >= statesMax) {
+      if (visited.size >= statesMax) {
         complete = false
         return report()
       }
     }
-    if (further.length === 0) break
-    layer = further
-    first = firstFurther
+    if (nextLayer.length === 0) break
+    layer = nextLayer
+    first = nextFirst
   }
   return report()
 }
@@ -164,7 +164,7 @@ function attempt<State>(
   }
 }
 
-function bound(name: string, value: number, min: number, max: number): number {
+function checkRange(name: string, value: number, min: number, max: number): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value
   throw new InvalidArgumentError(
     `${name} is ${String(value)}; expected a whole number from ${min} to ${max}`,

@@ -8,28 +8,28 @@ import type { Draws } from '../seeded-random.ts'
 import type { MayRot } from '../storage/disk.ts'
 import { sectorBytes } from '../storage/disk-file.ts'
 
-export interface FaultAtlas {
+export interface BitRotInjector {
   /** Corrupts one sector and returns its location, or `undefined` if it finds no eligible sector. */
   rot(machines: readonly SimulatedMachine[], draws: Draws): string | undefined
 }
 
-export function faultAtlas(): FaultAtlas {
+export function createBitRotInjector(): BitRotInjector {
   // To be safe, a sector counts as corrupted for the rest of the run, even if it was repaired.
-  const rotten = new Map<string, Set<string>>()
+  const corrupted = new Map<string, Set<string>>()
   return {
     rot(machines, draws) {
       for (let attempt = 0; attempt < 8 && machines.length > 0; attempt++) {
         const machine = draws.pick(machines)
         const mayRot: MayRot = (path, sector) => {
-          const bad = rotten.get(`${path} ${sector}`) ?? new Set()
+          const bad = corrupted.get(`${path} ${sector}`) ?? new Set()
           const holders = machines.filter(({ holds }) => holds(path, sector * sectorBytes + 1))
           return !bad.has(machine.name) && bad.size + 1 <= (holders.length - 1) / 2
         }
-        const where = machine.rot(draws, mayRot)
-        if (where === undefined) continue
-        const key = where.replace(' sector ', ' ')
-        rotten.set(key, (rotten.get(key) ?? new Set()).add(machine.name))
-        return `${machine.name} ${where}`
+        const location = machine.rot(draws, mayRot)
+        if (location === undefined) continue
+        const key = location.replace(' sector ', ' ')
+        corrupted.set(key, (corrupted.get(key) ?? new Set()).add(machine.name))
+        return `${machine.name} ${location}`
       }
       return undefined
     },

@@ -3,12 +3,12 @@
  * fault whose target is missing or dead has no effect and is not counted.
  */
 
-import type { Stage } from '../stage.ts'
+import type { RunState } from '../stage.ts'
 import type { Fault, FaultControl } from '../world.ts'
-import { type Blow, blows } from './fault-injectors.ts'
+import { type Injection, injectors } from './fault-injectors.ts'
 import type { FaultKind } from './fault-kind.ts'
 
-export interface Faults {
+export interface FaultController {
   readonly byHand: FaultControl
   /** Schedules the fault for its `atMs`. */
   plan(fault: Fault): void
@@ -16,7 +16,7 @@ export interface Faults {
   healAll(): void
 }
 
-export function faultControl(stage: Stage): Faults {
+export function createFaultController(stage: RunState): FaultController {
   const { scheduler, nature, trace, weather, recorder } = stage.core
   // When faults of one kind overlap, the strongest applies.
   const levels = new Map<FaultKind, number[]>()
@@ -33,41 +33,43 @@ export function faultControl(stage: Stage): Faults {
     weather.networkDelayUs = strongest('slow-network') * 1_000
   }
 
-  function raise(kind: FaultKind, amount: number): Blow {
+  function raiseLevel(kind: FaultKind, amount: number): Injection {
     levels.set(kind, [...(levels.get(kind) ?? []), amount])
     applyLevels()
     return {
       whom: `${amount}`,
       end() {
-        const left = [...(levels.get(kind) ?? [])]
-        left.splice(left.indexOf(amount), 1)
-        levels.set(kind, left)
+        const remaining = [...(levels.get(kind) ?? [])]
+        remaining.splice(remaining.indexOf(amount), 1)
+        levels.set(kind, remaining)
         applyLevels()
       },
     }
   }
 
-  function strike(fault: Fault): Blow {
-    const blow = blows[fault.kind]
-    return blow === undefined ? raise(fault.kind, fault.amount ?? 0) : blow(stage, fault)
+  function inject(fault: Fault): Injection {
+    const injector = injectors[fault.kind]
+    return injector === undefined
+      ? raiseLevel(fault.kind, fault.amount ?? 0)
+      : injector(stage, fault)
   }
 
-  function due(fault: Fault): void {
+  function onDue(fault: Fault): void {
     if (stage.healed) return
-    const blow = strike(fault)
-    if (blow === undefined) return
-    stage.core.progress.struck(fault.kind)
-    trace.note(scheduler.nowUs(), 'fault', fault.kind, `${fault.id} ${blow.whom}`)
-    const band = recorder?.band(fault.kind, `${fault.id} ${blow.whom}`)
+    const injection = inject(fault)
+    if (injection === undefined) return
+    stage.core.progress.recordFault(fault.kind)
+    trace.note(scheduler.nowUs(), 'fault', fault.kind, `${fault.id} ${injection.whom}`)
+    const band = recorder?.band(fault.kind, `${fault.id} ${injection.whom}`)
     scheduler.after(nature, Math.ceil(fault.durationMs * 1_000), 'fault over', () => {
       if (stage.healed) return
       if (band !== undefined) recorder?.end(band)
-      blow.end()
+      injection.end()
     })
   }
 
-  function note(kind: string, text: string): void {
-    stage.core.progress.struck()
+  function recordManual(kind: string, text: string): void {
+    stage.core.progress.recordFault()
     trace.note(scheduler.nowUs(), 'by hand', kind, text)
     recorder?.mark('note', undefined, `by hand: ${kind} ${text}`)
   }
@@ -75,7 +77,7 @@ export function faultControl(stage: Stage): Faults {
   return {
     byHand: {
       partition(source, target, options = {}) {
-        note('partition', `${source}${options.oneWay === true ? '>' : '|'}${target}`)
+        recordManual('partition', `${source}${options.oneWay === true ? '>' : '|'}${target}`)
         weather.cut(source, target)
         if (options.oneWay !== true) weather.cut(target, source)
       },
@@ -85,17 +87,17 @@ export function faultControl(stage: Stage): Faults {
         weather.clear()
       },
       loss(share) {
-        note('loss', `${share}`)
+        recordManual('loss', `${share}`)
         weather.datagramLoss = share
         weather.hintLoss = share
       },
       stepWallClock(machine, byMs) {
-        note('step of the wall clock', `${machine} ${byMs}`)
+        recordManual('step of the wall clock', `${machine} ${byMs}`)
         stage.machine(machine).clock.stepWall(byMs)
       },
     },
     plan(fault) {
-      scheduler.after(nature, Math.ceil(fault.atMs * 1_000), 'fault due', () => due(fault))
+      scheduler.after(nature, Math.ceil(fault.atMs * 1_000), 'fault due', () => onDue(fault))
     },
     healAll() {
       levels.clear()

@@ -3,50 +3,50 @@
  */
 
 import type { SimulatedMachine } from '../machines/contract.ts'
-import { drawsOf, hashText, mix } from '../seeded-random.ts'
-import type { Stage } from '../stage.ts'
+import { createDraws, hashText, mix } from '../seeded-random.ts'
+import type { RunState } from '../stage.ts'
 import type { Fault } from '../world.ts'
 import type { FaultKind } from './fault-kind.ts'
-import { chosenLinks, chosenMachine, chosenProcess, mayCrash } from './fault-targets.ts'
+import { chooseLinks, chooseMachine, chooseProcess, mayCrash } from './fault-targets.ts'
 
 /** An injected fault's target and undo function, or `undefined` if the fault found no target. */
-export type Blow = { readonly whom: string; readonly end: () => void } | undefined
+export type Injection = { readonly whom: string; readonly end: () => void } | undefined
 
-type Strike = (stage: Stage, fault: Fault) => Blow
+type Injector = (stage: RunState, fault: Fault) => Injection
 
-const nothing = (): void => {}
+const noop = (): void => {}
 
 /** Omits the kinds that set a shared level of loss or delay. `fault-control.ts` handles those. */
-export const blows: Readonly<Partial<Record<FaultKind, Strike>>> = {
+export const injectors: Readonly<Partial<Record<FaultKind, Injector>>> = {
   kill(stage, fault) {
-    const process = chosenProcess(stage, fault)
+    const process = chooseProcess(stage, fault)
     if (process?.alive() !== true) return undefined
     process.end('kill')
     return { whom: process.name, end: () => process.start() }
   },
   pause(stage, fault) {
-    const process = chosenProcess(stage, fault)
+    const process = chooseProcess(stage, fault)
     if (process?.alive() !== true) return undefined
     process.pause(fault.durationMs)
-    return { whom: process.name, end: nothing }
+    return { whom: process.name, end: noop }
   },
   'machine-crash': powerCut(() => ({})),
   'torn-write': powerCut(() => ({ torn: true })),
   'machine-loss': powerCut((stage) => {
     // A majority of machines must keep their disks, or no replicated system could recover.
-    const all = [...stage.machines.values()].filter(mayCrash)
-    const lost = all.filter((machine) => machine.hasLostDisk()).length
-    return lost + 1 <= (all.length - 1) / 2 ? { lost: true } : undefined
+    const machines = [...stage.machines.values()].filter(mayCrash)
+    const lost = machines.filter((machine) => machine.hasLostDisk()).length
+    return lost + 1 <= (machines.length - 1) / 2 ? { lost: true } : undefined
   }),
   suspend(stage, fault) {
-    const machine = chosenMachine(stage, fault, mayCrash)
+    const machine = chooseMachine(stage, fault, mayCrash)
     if (machine?.isUp() !== true) return undefined
     machine.clock.freeze()
     for (const process of machine.processes.values()) process.pause(fault.durationMs)
     return { whom: machine.name, end: () => machine.clock.thaw() }
   },
-  partition: cutAll,
-  'one-way-partition': cutAll,
+  partition: cutLinks,
+  'one-way-partition': cutLinks,
   'stream-break': onStreams('breakSome'),
   'half-open': onStreams('silenceSome'),
   'wall-clock-step': onMachine(({ clock }, amount) => {
@@ -69,65 +69,65 @@ export const blows: Readonly<Partial<Record<FaultKind, Strike>>> = {
   'disk-full': onDisk('fullShare', 0),
   'sync-failure': onDisk('syncFailureShare', 0),
   'bit-rot'(stage, fault) {
-    const rotten = stage.rot(drawsOf(mix(stage.core.key, hashText(fault.target))))
-    return rotten === undefined ? undefined : { whom: rotten, end: nothing }
+    const location = stage.rot(createDraws(mix(stage.core.key, hashText(fault.target))))
+    return location === undefined ? undefined : { whom: location, end: noop }
   },
 }
 
 type CrashOptions = { readonly torn?: boolean; readonly lost?: boolean }
 
-function powerCut(how: (stage: Stage) => CrashOptions | undefined): Strike {
+function powerCut(getOptions: (stage: RunState) => CrashOptions | undefined): Injector {
   return (stage, fault) => {
-    const machine = chosenMachine(stage, fault, mayCrash)
-    const options = machine?.isUp() === true ? how(stage) : undefined
+    const machine = chooseMachine(stage, fault, mayCrash)
+    const options = machine?.isUp() === true ? getOptions(stage) : undefined
     if (machine === undefined || options === undefined) return undefined
     machine.crash(options)
     return { whom: machine.name, end: () => machine.restart() }
   }
 }
 
-function onMachine(change: (machine: SimulatedMachine, amount: number) => () => void): Strike {
+function onMachine(change: (machine: SimulatedMachine, amount: number) => () => void): Injector {
   return (stage, fault) => {
-    const machine = chosenMachine(stage, fault, () => true)
+    const machine = chooseMachine(stage, fault, () => true)
     if (machine === undefined) return undefined
     const { amount = 0 } = fault
     return { whom: `${machine.name} ${amount}`, end: change(machine, amount) }
   }
 }
 
-function onDisk(trouble: 'factor' | 'fullShare' | 'syncFailureShare', well: number): Strike {
+function onDisk(field: 'factor' | 'fullShare' | 'syncFailureShare', healthy: number): Injector {
   return (stage, fault) => {
-    const machine = chosenMachine(stage, fault, () => true)
+    const machine = chooseMachine(stage, fault, () => true)
     if (machine === undefined) return undefined
     const disk = stage.core.weather.diskOf(machine.name)
     const { amount = 1 } = fault
-    disk[trouble] = amount
+    disk[field] = amount
     return {
       whom: `${machine.name} ${amount}`,
       end() {
-        disk[trouble] = well
+        disk[field] = healthy
       },
     }
   }
 }
 
-function onStreams(how: 'breakSome' | 'silenceSome'): Strike {
+function onStreams(method: 'breakSome' | 'silenceSome'): Injector {
   return ({ core, fabric }, fault) => {
-    const draws = drawsOf(mix(core.key, hashText(fault.target)))
-    const count = fabric.streams[how](() => draws.happens(fault.amount ?? 1))
-    return count === 0 ? undefined : { whom: `${count} streams`, end: nothing }
+    const draws = createDraws(mix(core.key, hashText(fault.target)))
+    const count = fabric.streams[method](() => draws.happens(fault.amount ?? 1))
+    return count === 0 ? undefined : { whom: `${count} streams`, end: noop }
   }
 }
 
-function cutAll(stage: Stage, fault: Fault): Blow {
+function cutLinks(stage: RunState, fault: Fault): Injection {
   const { weather } = stage.core
-  const links = chosenLinks(stage, fault)
+  const links = chooseLinks(stage, fault)
   if (links.length === 0) return undefined
   for (const [source, target] of links) weather.cut(source, target)
   return {
     whom: links.map(([source, target]) => `${source}>${target}`).join(' '),
     end() {
-      for (const [source, target] of links) weather.mend(source, target)
+      for (const [source, target] of links) weather.restore(source, target)
     },
   }
 }

@@ -2,7 +2,7 @@
  * The fault plan of a seed. It is generated up front as data, so that it can be shrunk, saved and replayed. Seeds vary the
  * kinds, number and spread of their faults (swarm testing), which also finds a bug that needs ten kills and no other fault.
  */
-import { type Draws, drawsOf, hashText, mix, seedKey } from '../seeded-random.ts'
+import { createDraws, type Draws, hashText, mix, seedKey } from '../seeded-random.ts'
 import type { Fault } from '../world.ts'
 import type { FaultKind } from './fault-kind.ts'
 
@@ -42,16 +42,18 @@ export function planFaults(seed: number, options: PlanOptions): readonly Fault[]
   const { faultsMax, durationMs } = options
   if (options.kinds.length === 0 || faultsMax === 0) return []
   const key = mix(seedKey(seed), hashText('fault plan'))
-  const draws = drawsOf(key)
-  const awake = options.kinds.filter(() => draws.happens(0.6))
-  const kinds = awake.length > 0 ? awake : [draws.pick(options.kinds)]
+  const draws = createDraws(key)
+  const enabled = options.kinds.filter(() => draws.happens(0.6))
+  const kinds = enabled.length > 0 ? enabled : [draws.pick(options.kinds)]
   // Plans at least four, because a seed counts only if three faults hit, and some find no target.
   const drawn = 1 + draws.below(draws.happens(0.5) ? faultsMax : Math.ceil(faultsMax / 4))
   const count = Math.max(drawn, Math.min(faultsMax, 4))
   const horizonMs = durationMs / draws.pick([1, 1, 4, 16, 64])
   const faults: Fault[] = []
   for (let index = 0; index < count; index++) {
-    faults.push(drawFault(`f${index}`, kinds, horizonMs, durationMs, drawsOf(mix(key, index + 1))))
+    faults.push(
+      drawFault(`f${index}`, kinds, horizonMs, durationMs, createDraws(mix(key, index + 1))),
+    )
   }
   return faults.sort((left, right) => left.atMs - right.atMs)
 }
@@ -74,11 +76,11 @@ function drawFault(
     atMs: Math.floor(draws.below(1_000_000) * (horizonMs / 1_000)) / 1_000,
     durationMs: Math.ceil(Math.min(lengthMs, durationMs / 2)),
     target: `any:${draws.word()}`,
-    ...amountOf(kind, draws),
+    ...drawAmount(kind, draws),
   }
 }
 
-function amountOf(kind: FaultKind, draws: Draws): { readonly amount?: number } {
+function drawAmount(kind: FaultKind, draws: Draws): { readonly amount?: number } {
   switch (kind) {
     case 'partition':
     case 'one-way-partition':

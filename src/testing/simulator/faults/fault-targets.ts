@@ -3,7 +3,7 @@
  */
 import type { SimulatedMachine, SimulatedProcess } from '../machines/contract.ts'
 import { hashText, mix } from '../seeded-random.ts'
-import type { Stage } from '../stage.ts'
+import type { RunState } from '../stage.ts'
 import type { Fault } from '../world.ts'
 
 /**
@@ -17,7 +17,7 @@ function choose(names: readonly string[], target: string): string | undefined {
   return [...names].sort((left, right) => rank(left) - rank(right))[0]
 }
 
-export function chosenProcess({ machines }: Stage, fault: Fault): SimulatedProcess | undefined {
+export function chooseProcess({ machines }: RunState, fault: Fault): SimulatedProcess | undefined {
   const processes = [...machines.values()]
     .flatMap((machine) => [...machine.processes.values()])
     .filter((process) => !process.role.protected)
@@ -28,12 +28,12 @@ export function chosenProcess({ machines }: Stage, fault: Fault): SimulatedProce
   return processes.find((process) => process.name === name)
 }
 
-export function chosenMachine(
-  { machines }: Stage,
+export function chooseMachine(
+  { machines }: RunState,
   fault: Fault,
-  may: (machine: SimulatedMachine) => boolean,
+  isEligible: (machine: SimulatedMachine) => boolean,
 ): SimulatedMachine | undefined {
-  const names = [...machines.values()].filter(may).map((machine) => machine.name)
+  const names = [...machines.values()].filter(isEligible).map((machine) => machine.name)
   return machines.get(choose(names, fault.target) ?? '')
 }
 
@@ -44,8 +44,8 @@ export function mayCrash({ processes }: SimulatedMachine): boolean {
 }
 
 /** The directions that a partition cuts. A target `a|b` names the two machines. */
-export function chosenLinks(
-  { machines }: Stage,
+export function chooseLinks(
+  { machines }: RunState,
   fault: Fault,
 ): readonly (readonly [string, string])[] {
   const names = [...machines.keys()]

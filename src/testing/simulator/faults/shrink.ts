@@ -24,7 +24,7 @@ export interface ShrinkLimits {
   readonly isFailingLong?: () => boolean
 }
 
-type Fails = (candidate: Candidate) => Promise<boolean>
+type FailurePredicate = (candidate: Candidate) => Promise<boolean>
 
 /**
  * Returns the smallest failing case found. `fails` runs a candidate and reports whether it fails in the same way as the
@@ -33,11 +33,12 @@ type Fails = (candidate: Candidate) => Promise<boolean>
 export async function shrinkCase(
   faults: readonly Fault[],
   optional: readonly string[],
-  fails: Fails,
+  fails: FailurePredicate,
   { runsMax = 2_000, isOver = () => false, isFailingLong = () => false }: ShrinkLimits = {},
 ): Promise<Candidate> {
   let runs = 0
-  const stillFails: Fails = async (candidate) => !isOver() && ++runs <= runsMax && fails(candidate)
+  const stillFails: FailurePredicate = async (candidate) =>
+    !isOver() && ++runs <= runsMax && fails(candidate)
   const fewest = await shrinkPlan(
     faults,
     (plan) => stillFails({ faults: plan, absent: [] }),
@@ -65,17 +66,17 @@ export async function shrinkPlan(
 ): Promise<readonly Fault[]> {
   if (plan.length === 0 || (await fails([]))) return []
   if (plan.length === 1) return plan
-  const aloneFirst = isFailingLong()
-  const first = aloneFirst ? await anyAlone(plan, fails) : undefined
+  const singlesFirst = isFailingLong()
+  const first = singlesFirst ? await findSingleFault(plan, fails) : undefined
   if (first !== undefined) return first
-  const smallest = await cutDown(plan, fails)
+  const smallest = await deltaDebug(plan, fails)
   if (smallest.length === 1) return smallest
-  const alone = aloneFirst ? undefined : await anyAlone(plan, fails)
-  if (alone !== undefined || smallest.length === 2) return alone ?? smallest
-  return (await anyPair(plan, fails)) ?? smallest
+  const single = singlesFirst ? undefined : await findSingleFault(plan, fails)
+  if (single !== undefined || smallest.length === 2) return single ?? smallest
+  return (await findFaultPair(plan, fails)) ?? smallest
 }
 
-async function anyAlone(
+async function findSingleFault(
   plan: readonly Fault[],
   fails: (plan: readonly Fault[]) => Promise<boolean>,
 ): Promise<readonly Fault[] | undefined> {
@@ -83,7 +84,7 @@ async function anyAlone(
   return undefined
 }
 
-async function cutDown(
+async function deltaDebug(
   plan: readonly Fault[],
   fails: (plan: readonly Fault[]) => Promise<boolean>,
 ): Promise<readonly Fault[]> {
@@ -100,7 +101,7 @@ async function cutDown(
   return smallest
 }
 
-async function anyPair(
+async function findFaultPair(
   plan: readonly Fault[],
   fails: (plan: readonly Fault[]) => Promise<boolean>,
 ): Promise<readonly Fault[] | undefined> {

@@ -4,7 +4,7 @@
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpAnswer, HttpRequest, Network } from '../../../runtime/network.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 
 /** Handles a simulated HTTP request. Return `undefined` to leave it without a response. */
@@ -19,7 +19,7 @@ export interface HttpReply extends Partial<HttpAnswer> {
 const portOf = ({ port, protocol }: URL): string => port || (protocol === 'https:' ? '443' : '80')
 
 export function httpClient(
-  { after, cancel }: Core['scheduler'],
+  { after, cancel }: SimulationContext['scheduler'],
   receivers: ReadonlyMap<string, HttpReceiver>,
   owner: Incarnation,
 ): Network['request'] {
@@ -35,16 +35,16 @@ export function httpClient(
         after(owner, 1_000, 'http refused', () => reject(refused))
         return
       }
-      const unanswered = (): void => reject(new OutcomeUnknownError(`no answer from ${target}`))
-      const late = after(owner, timeoutMs * 1_000, 'http timeout', unanswered)
-      signal?.addEventListener('abort', unanswered, { once: true })
+      const onNoResponse = (): void => reject(new OutcomeUnknownError(`no answer from ${target}`))
+      const timeout = after(owner, timeoutMs * 1_000, 'http timeout', onNoResponse)
+      signal?.addEventListener('abort', onNoResponse, { once: true })
       // The receiver sees the request even if the sender dies before the response.
       const reply = receiver(request)
       if (reply === undefined) return
       const { status, headers = {}, body, afterMs = 1 } = reply
       after(owner, afterMs * 1_000, 'http answer', () => {
-        cancel(late)
-        signal?.removeEventListener('abort', unanswered)
+        cancel(timeout)
+        signal?.removeEventListener('abort', onNoResponse)
         resolve({ status, headers, ...(body && request.answerBytesMax !== undefined && { body }) })
       })
     })

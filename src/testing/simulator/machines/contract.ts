@@ -7,7 +7,7 @@ import type { Network } from '../../../runtime/network.ts'
 import type { SqlEngine } from '../../../runtime/sql.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { MayRot } from '../storage/disk.ts'
-import type { Death, Incarnation } from './incarnation.ts'
+import type { ExitKind, Incarnation } from './incarnation.ts'
 import type { MachineClock } from './machine-clock.ts'
 
 export interface SimulatedProcess {
@@ -21,7 +21,7 @@ export interface SimulatedProcess {
   start(): void
   /** Prevents an optional process from ever starting. */
   leaveOut(): void
-  end(death: Death): void
+  end(death: ExitKind): void
   pause(durationMs: number): void
   resume(): void
 }

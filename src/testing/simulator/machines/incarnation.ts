@@ -6,7 +6,7 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 /** `exit` closes sockets gracefully, `kill` breaks them, and `power-cut` notifies no peer. */
-export type Death = 'exit' | 'kill' | 'power-cut'
+export type ExitKind = 'exit' | 'kill' | 'power-cut'
 
 export interface Incarnation {
   /** `machine/process` */
@@ -25,12 +25,12 @@ export interface Incarnation {
   /** How many of its events the current pause has postponed. The count preserves their order. */
   deferred: number
   /** The kernel's cleanup when the process ends, such as closing sockets and releasing locks. */
-  readonly endings: Set<(death: Death) => void>
+  readonly endings: Set<(death: ExitKind) => void>
   /** Set when its program starts. */
   runtime: Runtime | undefined
 }
 
-export function incarnation(name: string, key: number): Incarnation {
+export function createIncarnation(name: string, key: number): Incarnation {
   return {
     name,
     key,

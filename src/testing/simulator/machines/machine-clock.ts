@@ -3,8 +3,8 @@
  * starts out correct, and faults make it jump or drift.
  */
 import type { Clock } from '../../../runtime/clock.ts'
-import type { Core } from '../core.ts'
-import { streamOf } from '../network/network-conditions.ts'
+import type { SimulationContext } from '../core.ts'
+import { randomStream } from '../network/network-conditions.ts'
 import { drawId } from '../seeded-random.ts'
 
 export interface MachineClock {
@@ -28,11 +28,11 @@ export interface MachineClock {
 }
 
 /** 2030-01-01 UTC, the wall time at which every simulation starts. */
-const beginningMs = 1_893_456_000_000
+const epochMs = 1_893_456_000_000
 
-export function machineClock(core: Core, machine: string): MachineClock {
+export function createMachineClock(core: SimulationContext, machine: string): MachineClock {
   const { scheduler } = core
-  const draws = streamOf(core.key, `clock of ${machine}`)
+  const draws = randomStream(core.key, `clock of ${machine}`)
   let bootedUs = 0
   let upUs = 0
   let rate = 1
@@ -49,15 +49,15 @@ export function machineClock(core: Core, machine: string): MachineClock {
   const monotonicUs = (): number => (frozen ? upUs : (scheduler.nowUs() - bootedUs) * rate + upUs)
 
   /** Saves the current reading first, so that the change affects only future time. */
-  function turnOver(change: () => void): void {
+  function changeRate(change: () => void): void {
     upUs = monotonicUs()
     bootedUs = scheduler.nowUs()
     change()
   }
 
-  const clockOfMachine: MachineClock = {
+  const clocks: MachineClock = {
     clock: {
-      wallMs: () => Math.floor(beginningMs + scheduler.nowUs() / 1_000 + stepMs + driftedMs()),
+      wallMs: () => Math.floor(epochMs + scheduler.nowUs() / 1_000 + stepMs + driftedMs()),
       monotonicMs: () => monotonicUs() / 1_000,
       get bootId() {
         return bootId
@@ -78,16 +78,16 @@ export function machineClock(core: Core, machine: string): MachineClock {
       driftPpm = partsPerMillion
     },
     driftMonotonic(partsPerMillion) {
-      turnOver(() => {
+      changeRate(() => {
         rate = 1 + partsPerMillion / 1_000_000
       })
     },
     freeze: () =>
-      turnOver(() => {
+      changeRate(() => {
         frozen = true
       }),
     thaw: () =>
-      turnOver(() => {
+      changeRate(() => {
         frozen = false
       }),
     monotonicUs,
@@ -95,12 +95,12 @@ export function machineClock(core: Core, machine: string): MachineClock {
     correct() {
       stepMs = 0
       driftPpm = 0
-      turnOver(() => {
+      changeRate(() => {
         frozen = false
         rate = 1
       })
     },
   }
-  clockOfMachine.boot()
-  return clockOfMachine
+  clocks.boot()
+  return clocks
 }

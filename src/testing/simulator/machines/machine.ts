@@ -3,17 +3,21 @@
  * cut ends all of its processes and can lose unsynced writes.
  */
 
-import type { Core } from '../core.ts'
-import type { Fabric } from '../network/network.ts'
-import { machineDisk } from '../storage/disk.ts'
-import { sqlDisk } from '../storage/sql.ts'
+import type { SimulationContext } from '../core.ts'
+import type { SimulatedNetwork } from '../network/network.ts'
+import { createDisk } from '../storage/disk.ts'
+import { createSqlDisk } from '../storage/sql.ts'
 import type { SimulatedMachine, SimulatedProcess } from './contract.ts'
-import { machineClock } from './machine-clock.ts'
+import { createMachineClock } from './machine-clock.ts'
 
-export function simulatedMachine(core: Core, fabric: Fabric, name: string): SimulatedMachine {
-  const clock = machineClock(core, name)
-  const disk = machineDisk(core, name)
-  const sql = sqlDisk(core, name)
+export function createMachine(
+  core: SimulationContext,
+  fabric: SimulatedNetwork,
+  name: string,
+): SimulatedMachine {
+  const clock = createMachineClock(core, name)
+  const disk = createDisk(core, name)
+  const sql = createSqlDisk(core, name)
   const processes = new Map<string, SimulatedProcess>()
   let up = true
   let lost = false
@@ -51,7 +55,7 @@ export function simulatedMachine(core: Core, fabric: Fabric, name: string): Simu
       clock.boot()
       for (const process of interrupted) process.start()
       interrupted.clear()
-      for (const mended of core.weather.onMended) mended()
+      for (const listener of core.weather.onMended) listener()
     },
     close: () => sql.close(),
   }

@@ -8,30 +8,30 @@ import type { Incarnation } from './incarnation.ts'
 
 /** A timer with a longer delay does not count as pending work. */
 export const lingerMsMax = 30_000
-const lookEveryMs = 100
+const pollMs = 100
 
-const lives = new WeakMap<Runtime, { readonly life: Incarnation; readonly isAwaited: boolean }>()
+const owners = new WeakMap<Runtime, { readonly life: Incarnation; readonly isAwaited: boolean }>()
 
-export function belongsTo(runtime: Runtime, life: Incarnation, isAwaited: boolean): void {
-  lives.set(runtime, { life, isAwaited })
+export function registerRuntime(runtime: Runtime, life: Incarnation, isAwaited: boolean): void {
+  owners.set(runtime, { life, isAwaited })
 }
 
 /** Whether the run waits for this process to end, as it does for a client. */
-export const isAwaited = (runtime: Runtime): boolean => lives.get(runtime)?.isAwaited ?? true
+export const isAwaited = (runtime: Runtime): boolean => owners.get(runtime)?.isAwaited ?? true
 
 function hasPendingWork(runtime: Runtime): boolean {
-  const { life } = lives.get(runtime) ?? {}
+  const { life } = owners.get(runtime) ?? {}
   return life !== undefined && life.waiting > life.idleTimers
 }
 
 /** Resolves when the process has no timer or I/O pending, or after `withinMs`. */
-export async function pendingWorkEnded(
+export async function waitForPendingWork(
   runtime: Runtime,
   withinMs: number = lingerMsMax,
 ): Promise<void> {
   // A call that was not awaited may not have reached its first timer or I/O yet.
   await new Promise<void>(runtime.timers.defer)
-  for (let waitedMs = 0; waitedMs < withinMs && hasPendingWork(runtime); waitedMs += lookEveryMs) {
-    await sleep(runtime.timers, lookEveryMs)
+  for (let waitedMs = 0; waitedMs < withinMs && hasPendingWork(runtime); waitedMs += pollMs) {
+    await sleep(runtime.timers, pollMs)
   }
 }

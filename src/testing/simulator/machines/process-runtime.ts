@@ -8,23 +8,28 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { RandomSource } from '../../../runtime/random.ts'
 import type { Probe, Runtime } from '../../../runtime/runtime.ts'
 import type { Tasks } from '../../../runtime/tasks.ts'
-import type { Core } from '../core.ts'
-import { streamOf } from '../network/network-conditions.ts'
-import { type Draws, drawId, drawsOf, hashText, mix } from '../seeded-random.ts'
+import type { SimulationContext } from '../core.ts'
+import { randomStream } from '../network/network-conditions.ts'
+import { createDraws, type Draws, drawId, hashText, mix } from '../seeded-random.ts'
 import type { SimulatedMachine } from './contract.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { MachineClock } from './machine-clock.ts'
 import { lingerMsMax } from './pending-work.ts'
 
-const century = 100 * 366 * 86_400_000
+const centuryMs = 100 * 366 * 86_400_000
 
-function missing(): never {
+function throwMissing(): never {
   throw new CapabilityMissingError('this world has no cryptography; expected one that runs on Node')
 }
-const noCryptography = { deriveKey: missing, hmac: missing, encrypt: missing, decrypt: missing }
+const noCryptography = {
+  deriveKey: throwMissing,
+  hmac: throwMissing,
+  encrypt: throwMissing,
+  decrypt: throwMissing,
+}
 
-export function processRuntime(
-  core: Core,
+export function createRuntime(
+  core: SimulationContext,
   machine: SimulatedMachine,
   process: string,
   owner: Incarnation,
@@ -34,21 +39,21 @@ export function processRuntime(
     identity: {
       machine: machine.name,
       process,
-      incarnation: drawId(drawsOf(mix(owner.key, 1))),
+      incarnation: drawId(createDraws(mix(owner.key, 1))),
     },
     clock: machine.clock.clock,
-    timers: countingIdle(timersOf(core, machine.clock, owner), owner),
-    random: randomOf(owner),
+    timers: trackIdleTimers(createTimers(core, machine.clock, owner), owner),
+    random: createRandom(owner),
     cryptography: core.platform.cryptography ?? noCryptography,
     network: machine.network(owner),
     disk: machine.disk(owner),
     sql: machine.sql(owner),
-    tasks: tasksOf(taskFailed),
-    probe: probeOf(core, owner),
+    tasks: createTasks(taskFailed),
+    probe: createProbe(core, owner),
   }
 }
 
-function countingIdle({ defer, schedule }: Timers, owner: Incarnation): Timers {
+function trackIdleTimers({ defer, schedule }: Timers, owner: Incarnation): Timers {
   return {
     defer,
     schedule(delayMs, callback, options) {
@@ -56,17 +61,17 @@ function countingIdle({ defer, schedule }: Timers, owner: Incarnation): Timers {
         return schedule(delayMs, callback)
       let isPending = true
       owner.idleTimers++
-      function over(): void {
+      function untrack(): void {
         if (isPending) owner.idleTimers--
         isPending = false
       }
       const timer = schedule(delayMs, () => {
-        over()
+        untrack()
         callback()
       })
       return {
         cancel() {
-          over()
+          untrack()
           timer.cancel()
         },
       }
@@ -74,17 +79,17 @@ function countingIdle({ defer, schedule }: Timers, owner: Incarnation): Timers {
   }
 }
 
-function timersOf(core: Core, clock: MachineClock, owner: Incarnation): Timers {
-  const late = core.weather.rough ? streamOf(owner.key, 'timers') : undefined
+function createTimers(core: SimulationContext, clock: MachineClock, owner: Incarnation): Timers {
+  const jitter = core.weather.rough ? randomStream(owner.key, 'timers') : undefined
   return {
     defer: (callback) => void core.scheduler.after(owner, 0, 'timer', callback),
     schedule(delayMs, callback) {
-      const delay = Number.isNaN(delayMs) ? 0 : Math.min(Math.max(delayMs, 0), century)
+      const delay = Number.isNaN(delayMs) ? 0 : Math.min(Math.max(delayMs, 0), centuryMs)
       // A loaded event loop fires late: mostly by little, sometimes by a few milliseconds.
-      const word = late === undefined ? 0 : late.word()
+      const word = jitter === undefined ? 0 : jitter.word()
       const lateUs = (word & 15) === 15 ? (word >>> 8) % 4_000 : (word >>> 8) % 200
       const countedUs = Math.ceil(delay * 1_000)
-      if (late === undefined) {
+      if (jitter === undefined) {
         const event = core.scheduler.after(owner, countedUs, 'timer', callback)
         return { cancel: () => core.scheduler.cancel(event) }
       }
@@ -102,12 +107,12 @@ function timersOf(core: Core, clock: MachineClock, owner: Incarnation): Timers {
   }
 }
 
-function randomOf(owner: Incarnation): RandomSource {
+function createRandom(owner: Incarnation): RandomSource {
   const streams = new Map<string, Draws>()
   function stream(label: string): Draws {
     let draws = streams.get(label)
     if (draws === undefined) {
-      draws = drawsOf(mix(owner.key, hashText(label)))
+      draws = createDraws(mix(owner.key, hashText(label)))
       streams.set(label, draws)
     }
     return draws
@@ -124,7 +129,7 @@ function randomOf(owner: Incarnation): RandomSource {
   }
 }
 
-function tasksOf(failed: (name: string, error: unknown) => void): Tasks {
+function createTasks(failed: (name: string, error: unknown) => void): Tasks {
   return {
     spawn(name, work) {
       // Started in a microtask, so that a synchronous throw is a failure of the task alone.
@@ -136,15 +141,15 @@ function tasksOf(failed: (name: string, error: unknown) => void): Tasks {
 }
 
 /** Prevents a bigint in a note from failing the run. */
-const plain = (_key: string, value: unknown): unknown =>
+const bigintReplacer = (_key: string, value: unknown): unknown =>
   typeof value === 'bigint' ? String(value) : value
 
-function probeOf(core: Core, owner: Incarnation): Probe {
-  const sites = new Map<string, Draws | undefined>()
+function createProbe(core: SimulationContext, owner: Incarnation): Probe {
+  const streams = new Map<string, Draws | undefined>()
   return {
     note(kind, data) {
       if (!owner.alive) return
-      const text = data === undefined ? '' : JSON.stringify(data, plain)
+      const text = data === undefined ? '' : JSON.stringify(data, bigintReplacer)
       core.trace.note(core.scheduler.nowUs(), owner.name, kind, text)
       if (core.recorder === undefined) return
       core.recorder.mark('note', owner.name, text === '' ? kind : `${kind} ${text}`)
@@ -156,11 +161,11 @@ function probeOf(core: Core, owner: Incarnation): Probe {
     // Each label is enabled in a quarter of the runs, and then fires on a quarter of its calls.
     chance(label) {
       if (!core.weather.rough) return false
-      if (!sites.has(label)) {
-        const awake = streamOf(core.key, `awake: ${label}`).happens(0.25)
-        sites.set(label, awake ? streamOf(owner.key, `chance: ${label}`) : undefined)
+      if (!streams.has(label)) {
+        const isEnabled = randomStream(core.key, `awake: ${label}`).happens(0.25)
+        streams.set(label, isEnabled ? randomStream(owner.key, `chance: ${label}`) : undefined)
       }
-      return sites.get(label)?.happens(0.25) ?? false
+      return streams.get(label)?.happens(0.25) ?? false
     },
   }
 }

@@ -4,12 +4,12 @@
  */
 
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { hashText, mix } from '../seeded-random.ts'
 import type { ProcessRole, SimulatedMachine, SimulatedProcess } from './contract.ts'
-import { type Incarnation, incarnation } from './incarnation.ts'
-import { belongsTo } from './pending-work.ts'
-import { processRuntime } from './process-runtime.ts'
+import { createIncarnation, type Incarnation } from './incarnation.ts'
+import { registerRuntime } from './pending-work.ts'
+import { createRuntime } from './process-runtime.ts'
 
 export interface ProcessEvents {
   /** A new incarnation has started. */
@@ -20,8 +20,8 @@ export interface ProcessEvents {
   threw(process: SimulatedProcess, what: string, error: unknown): void
 }
 
-export function simulatedProcess(
-  core: Core,
+export function createProcess(
+  core: SimulationContext,
   machine: SimulatedMachine,
   process: string,
   role: ProcessRole,
@@ -31,64 +31,64 @@ export function simulatedProcess(
 ): SimulatedProcess {
   const name = `${machine.name}/${process}`
   const key = mix(core.key, hashText(name))
-  let lives = 0
+  let startCount = 0
   let finished = false
-  let life: Incarnation | undefined
+  let current: Incarnation | undefined
 
   const self: SimulatedProcess = {
     name,
     machine,
     role,
-    alive: () => life?.alive === true,
+    alive: () => current?.alive === true,
     finished: () => finished,
     leaveOut() {
       finished = true
     },
     start() {
-      if (life?.alive || finished) return
+      if (current?.alive || finished) return
       if (!machine.isUp()) {
         machine.interrupted.add(self)
         return
       }
-      const own = incarnation(name, mix(key, ++lives))
-      life = own
-      owners.set(own, self)
+      const owner = createIncarnation(name, mix(key, ++startCount))
+      current = owner
+      owners.set(owner, self)
       events.started(self)
-      const failed = (what: string, error: unknown): void => {
-        if (own.alive) events.threw(self, what, error)
+      const onError = (what: string, error: unknown): void => {
+        if (owner.alive) events.threw(self, what, error)
       }
-      const returned = (): void => {
-        if (!own.alive) return
+      const onReturn = (): void => {
+        if (!owner.alive) return
         finished = true
         self.end('exit')
-        events.ended(self, own)
+        events.ended(self, owner)
       }
-      core.scheduler.after(own, 0, 'start', () => {
-        core.recorder?.mark('start', name, lives === 1 ? '' : `life ${lives}`)
-        const runtime = processRuntime(core, machine, process, own, (task, error) =>
-          failed(`task ${task} of ${name}`, error),
+      core.scheduler.after(owner, 0, 'start', () => {
+        core.recorder?.mark('start', name, startCount === 1 ? '' : `life ${startCount}`)
+        const runtime = createRuntime(core, machine, process, owner, (task, error) =>
+          onError(`task ${task} of ${name}`, error),
         )
-        own.runtime = runtime
-        belongsTo(runtime, own, role.awaited)
+        owner.runtime = runtime
+        registerRuntime(runtime, owner, role.awaited)
         Promise.resolve()
           .then(() => main(runtime))
-          .then(returned, (error: unknown) => failed(role.title ?? name, error))
+          .then(onReturn, (error: unknown) => onError(role.title ?? name, error))
       })
     },
     end(death) {
-      if (life === undefined) return
-      if (life.alive) core.recorder?.mark(death, name, '')
-      core.scheduler.end(life, death)
-      owners.delete(life)
+      if (current === undefined) return
+      if (current.alive) core.recorder?.mark(death, name, '')
+      core.scheduler.end(current, death)
+      owners.delete(current)
     },
     pause(durationMs) {
-      if (!life?.alive) return
+      if (!current?.alive) return
       const untilUs = core.scheduler.nowUs() + Math.ceil(durationMs * 1_000)
       core.recorder?.mark('pause', name, `${durationMs} ms`, untilUs)
-      life.pausedUntilUs = Math.max(life.pausedUntilUs, untilUs)
+      current.pausedUntilUs = Math.max(current.pausedUntilUs, untilUs)
     },
     resume() {
-      if (life !== undefined) core.scheduler.resume(life)
+      if (current !== undefined) core.scheduler.resume(current)
     },
   }
   return self

@@ -2,12 +2,12 @@
  * The current network and disk conditions: cut links, loss rates and delays. Faults change them, healing resets them, and the
  * simulated network, disk and SQL read them.
  */
-import { type Draws, drawsOf, hashText, mix } from '../seeded-random.ts'
+import { createDraws, type Draws, hashText, mix } from '../seeded-random.ts'
 
-export interface Weather {
+export interface Conditions {
   /** Cuts one direction. Cuts are counted, so overlapping faults end one by one. */
   cut(source: string, target: string): void
-  mend(source: string, target: string): void
+  restore(source: string, target: string): void
   isCut(source: string, target: string): boolean
   /** Called after links are restored, so that stalled streams resume. */
   readonly onMended: Set<() => void>
@@ -19,18 +19,18 @@ export interface Weather {
   hintLoss: number
   /** Extra delay of each message, in microseconds, at most. */
   networkDelayUs: number
-  diskOf(machine: string): DiskTrouble
+  diskOf(machine: string): DiskFaults
   /** Enables minor irregularities, such as timers that fire late. Off in runs without faults. */
   readonly rough: boolean
   /** Time for one message to travel. */
-  travelUs(source: string, target: string, draws: Draws): number
+  latencyUs(source: string, target: string, draws: Draws): number
   /** Time for one disk operation of about `baseUs`. */
   diskUs(machine: string, baseUs: number, draws: Draws): number
   /** Removes all faults. */
   clear(): void
 }
 
-export interface DiskTrouble {
+export interface DiskFaults {
   /** The slowdown factor. */
   factor: number
   /** Share of writes that find no space. */
@@ -40,17 +40,17 @@ export interface DiskTrouble {
 }
 
 // Latencies come from tables because logarithms can differ between JavaScript engines. One sample in sixteen is slow.
-const nearUs = [20, 20, 25, 25, 30, 30, 35, 35, 40, 40, 50, 50, 60, 80, 120, 400] as const
-const farUs = [
+const loopbackUs = [20, 20, 25, 25, 30, 30, 35, 35, 40, 40, 50, 50, 60, 80, 120, 400] as const
+const remoteUs = [
   180, 190, 200, 220, 240, 260, 280, 300, 330, 360, 400, 500, 700, 1_000, 2_500, 9_000,
 ] as const
 const diskTimes = [4, 5, 6, 7, 8, 8, 9, 9, 10, 10, 11, 12, 14, 18, 30, 80] as const
 
-export function weather(rough: boolean): Weather {
+export function createConditions(rough: boolean): Conditions {
   const cuts = new Map<string, number>()
-  const disks = new Map<string, DiskTrouble>()
+  const disks = new Map<string, DiskFaults>()
   const link = (source: string, target: string): string => `${source}>${target}`
-  const state: Weather = {
+  const state: Conditions = {
     rough,
     datagramLoss: 0,
     datagramCopies: 0,
@@ -69,15 +69,15 @@ export function weather(rough: boolean): Weather {
     cut(source, target) {
       cuts.set(link(source, target), (cuts.get(link(source, target)) ?? 0) + 1)
     },
-    mend(source, target) {
+    restore(source, target) {
       const left = (cuts.get(link(source, target)) ?? 0) - 1
       if (left > 0) cuts.set(link(source, target), left)
       else cuts.delete(link(source, target))
-      for (const mended of state.onMended) mended()
+      for (const listener of state.onMended) listener()
     },
     isCut: (source, target) => cuts.size > 0 && source !== target && cuts.has(link(source, target)),
-    travelUs(source, target, draws) {
-      const table = source === target ? nearUs : farUs
+    latencyUs(source, target, draws) {
+      const table = source === target ? loopbackUs : remoteUs
       const word = draws.word()
       const extra = state.networkDelayUs === 0 ? 0 : draws.below(state.networkDelayUs)
       return (table[word & 15] ?? 0) + ((word >>> 8) & 31) + extra
@@ -97,12 +97,12 @@ export function weather(rough: boolean): Weather {
       for (const disk of disks.values()) {
         Object.assign(disk, { factor: 1, fullShare: 0, syncFailureShare: 0 })
       }
-      for (const mended of state.onMended) mended()
+      for (const listener of state.onMended) listener()
     },
   }
   return state
 }
 
-export function streamOf(key: number, label: string): Draws {
-  return drawsOf(mix(key, hashText(label)))
+export function randomStream(key: number, label: string): Draws {
+  return createDraws(mix(key, hashText(label)))
 }

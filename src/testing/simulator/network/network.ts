@@ -19,16 +19,16 @@ import type {
   RecordsByType,
   StreamOptions,
 } from '../../../runtime/network.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { type HttpReceiver, httpClient } from '../http/http-client.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
-import { type Draws, drawsOf, hashBytes } from '../seeded-random.ts'
+import { createDraws, type Draws, hashBytes } from '../seeded-random.ts'
 import { handshake, type Presented, present, type Side, type Verdict } from '../tls/handshake.ts'
-import { streamOf } from './network-conditions.ts'
-import { type Streams, streams } from './stream.ts'
+import { randomStream } from './network-conditions.ts'
+import { createStreams, type Streams } from './stream.ts'
 import { streamEnd } from './stream-end.ts'
 
-export interface Fabric {
+export interface SimulatedNetwork {
   network(owner: Incarnation, host: string, wallMs: () => number): Network
   readonly streams: Streams
   /** DNS responses by `<type> <name>`. `undefined` makes the lookup time out. */
@@ -37,18 +37,18 @@ export interface Fabric {
   readonly receivers: Map<string, HttpReceiver>
 }
 
-interface Listening extends ListenOptions {
+interface ListenerEntry extends ListenOptions {
   readonly wallMs: () => number
   readonly owner: Incarnation
   readonly accept: (stream: ByteStream) => void
 }
-interface Bound {
+interface BoundSocket {
   readonly owner: Incarnation
   readonly receive: (datagram: Datagram) => void
 }
 
 /** The route from a socket to an address, cached because datagrams are frequent. */
-interface Way {
+interface Route {
   readonly owner: Incarnation
   readonly from: string
   /** The source and destination machines. */
@@ -63,24 +63,27 @@ interface Way {
 
 const datagramBytesMax = 65_507
 /** The limit of cached routes per socket. */
-const waysMax = 10_000
-const ownNames: ReadonlySet<string> = new Set(['', '0.0.0.0', '127.0.0.1', 'localhost', '::1'])
+const routesMax = 10_000
+const localNames: ReadonlySet<string> = new Set(['', '0.0.0.0', '127.0.0.1', 'localhost', '::1'])
 
-export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
+export function createNetwork(
+  core: SimulationContext,
+  isUp: (host: string) => boolean,
+): SimulatedNetwork {
   const { scheduler, weather, nature, recorder } = core
-  const all = streams(core, isUp)
-  const listeners = new Map<string, Listening>()
-  const sockets = new Map<string, Bound>()
-  const names: Fabric['names'] = new Map()
-  const receivers: Fabric['receivers'] = new Map()
+  const tcp = createStreams(core, isUp)
+  const listeners = new Map<string, ListenerEntry>()
+  const sockets = new Map<string, BoundSocket>()
+  const names: SimulatedNetwork['names'] = new Map()
+  const receivers: SimulatedNetwork['receivers'] = new Map()
   let freePort = 40_000
 
   function claim(taken: ReadonlyMap<string, unknown>, host: string, address: string): string {
-    const wanted = split(address)
-    if (wanted.host !== host && !ownNames.has(wanted.host)) {
+    const parsed = parseAddress(address)
+    if (parsed.host !== host && !localNames.has(parsed.host)) {
       throw new ConfigurationError(`${address} is not an address of machine ${host}`)
     }
-    const claimed = `${host}:${wanted.port === 0 ? freePort++ : wanted.port}`
+    const claimed = `${host}:${parsed.port === 0 ? freePort++ : parsed.port}`
     if (taken.has(claimed)) throw new ConfigurationError(`${claimed} is taken`)
     return claimed
   }
@@ -93,70 +96,69 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
     word: number,
     presented: Presented | undefined,
   ): Promise<ByteStream> {
-    const wanted = split(address)
-    const host = ownNames.has(wanted.host) ? source : wanted.host
-    const target = `${host}:${wanted.port}`
-    const { signal, timeoutMs, serverName = wanted.host } = options
-    const draws = drawsOf(word)
+    const parsed = parseAddress(address)
+    const host = localNames.has(parsed.host) ? source : parsed.host
+    const target = `${host}:${parsed.port}`
+    const { signal, timeoutMs, serverName = parsed.host } = options
+    const draws = createDraws(word)
     return new Promise((resolve, reject) => {
       let open = true
-      const settle = (answer: () => void): void => {
+      const settle = (finish: () => void): void => {
         if (!open) return
         open = false
         scheduler.cancel(timer)
-        signal?.removeEventListener('abort', aborted)
-        answer()
+        signal?.removeEventListener('abort', onAbort)
+        finish()
       }
       const timer = scheduler.after(owner, timeoutMs * 1_000, 'connect timeout', () =>
         settle(() => reject(new UnavailableError(`${target} did not answer in ${timeoutMs} ms`))),
       )
-      const aborted = (): void =>
+      const onAbort = (): void =>
         settle(() => reject(new CancelledError('connect was aborted', { cause: signal?.reason })))
-      if (signal?.aborted) return aborted()
-      signal?.addEventListener('abort', aborted, { once: true })
+      if (signal?.aborted) return onAbort()
+      signal?.addEventListener('abort', onAbort, { once: true })
 
-      const travelUs = weather.travelUs(source, host, draws)
-      const said = { kind: 'connect', source: owner.name, target: host, sizeBytes: 0 } as const
-      const record = recorder?.message(said)
+      const travelUs = weather.latencyUs(source, host, draws)
+      const info = { kind: 'connect', source: owner.name, target: host, sizeBytes: 0 } as const
+      const record = recorder?.message(info)
       scheduler.after(nature, travelUs, 'connect', () => {
         if (weather.isCut(source, host) || weather.isCut(host, source) || !isUp(host)) {
           if (record !== undefined) record.dropped = isUp(host) ? 'cut' : 'no listener'
           return
         }
         if (!owner.alive) return // its kernel resets the handshake, so the server never accepts
-        const backUs = weather.travelUs(host, source, draws)
-        const listening = listeners.get(target)
-        if (listening === undefined) {
+        const backUs = weather.latencyUs(host, source, draws)
+        const listener = listeners.get(target)
+        if (listener === undefined) {
           if (record !== undefined) record.dropped = 'no listener'
           const refused = (): void => reject(new UnavailableError(`${target} refused to connect`))
           scheduler.after(owner, backUs, 'refused', () => settle(refused))
           return
         }
-        recorder?.arrived(record, listening.owner.name)
+        recorder?.arrived(record, listener.owner.name)
         const near = streamEnd(owner, source, target, draws)
         const from = `${source}:${freePort++}`
-        const far = streamEnd(listening.owner, host, from, drawsOf(draws.word()))
-        all.join(near, far)
-        const connected = (learned?: Verdict['client']): void => {
+        const far = streamEnd(listener.owner, host, from, createDraws(draws.word()))
+        tcp.join(near, far)
+        const connected = (result?: Verdict['client']): void => {
           scheduler.after(owner, backUs, 'connected', () => {
-            const stream = all.stream(near)
-            if (!open || learned instanceof Error) stream.destroy()
-            if (learned instanceof Error) settle(() => reject(learned))
-            else settle(() => resolve(named(stream, learned)))
+            const stream = tcp.stream(near)
+            if (!open || result instanceof Error) stream.destroy()
+            if (result instanceof Error) settle(() => reject(result))
+            else settle(() => resolve(named(stream, result)))
           })
         }
         if (presented === undefined) connected()
-        scheduler.after(listening.owner, 2 * backUs, 'accepted', () => {
-          const stream = all.stream(far)
-          if (presented === undefined && listening.tls === undefined)
-            return listening.accept(stream)
-          void verdictOf(listening, target, { address: from, presented }, serverName).then(
+        scheduler.after(listener.owner, 2 * backUs, 'accepted', () => {
+          const stream = tcp.stream(far)
+          if (presented === undefined && listener.tls === undefined) return listener.accept(stream)
+          void negotiateTls(listener, target, { address: from, presented }, serverName).then(
             ({ client, server }) => {
-              if (!listening.owner.alive) return
+              if (!listener.owner.alive) return
               if (presented !== undefined) connected(client)
-              if (!(server instanceof Error)) return listening.accept(named(stream, server))
+              if (!(server instanceof Error)) return listener.accept(named(stream, server))
               stream.destroy()
-              listening.refused?.(from, server)
+              listener.refused?.(from, server)
             },
           )
         })
@@ -164,19 +166,22 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
     })
   }
 
-  function send({ owner, from, source, host, target, kind, draws: words }: Way, bytes: Uint8Array) {
-    const draws = drawsOf(words.word())
+  function send(
+    { owner, from, source, host, target, kind, draws: words }: Route,
+    bytes: Uint8Array,
+  ) {
+    const draws = createDraws(words.word())
     const copies = draws.happens(weather.datagramCopies) ? 2 : 1
     const copy = bytes.slice()
     for (let sent = 0; sent < copies; sent++) {
       const lost = draws.happens(weather.datagramLoss)
-      let travelUs = weather.travelUs(source, host, draws)
+      let travelUs = weather.latencyUs(source, host, draws)
       if (weather.datagramDisorder > 0 && draws.happens(weather.datagramDisorder)) {
         travelUs += draws.below(500_000)
       }
       const sizeBytes = bytes.length
-      const said = { kind: 'datagram', source: owner.name, target: host, sizeBytes } as const
-      const record = recorder?.message(said)
+      const info = { kind: 'datagram', source: owner.name, target: host, sizeBytes } as const
+      const record = recorder?.message(info)
       if (lost) {
         if (record !== undefined) record.dropped = 'lost'
         continue
@@ -201,14 +206,14 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
     const link = (target: string): Draws => {
       let draws = links.get(target)
       if (draws === undefined) {
-        draws = streamOf(owner.key, target)
+        draws = randomStream(owner.key, target)
         links.set(target, draws)
       }
       return draws
     }
-    const wayTo = (address: string, from: string): Way => {
-      const { host: named, port } = split(address)
-      const to = ownNames.has(named) ? host : named
+    const routeTo = (address: string, from: string): Route => {
+      const { host: named, port } = parseAddress(address)
+      const to = localNames.has(named) ? host : named
       const target = `${to}:${port}`
       const kind = `datagram ${host}>${to}`
       return { owner, from, source: host, host: to, target, kind, draws: link(target) }
@@ -218,7 +223,7 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
         if (options.tls !== undefined) await present(options.tls, wallMs)
         if (!owner.alive) return never()
         const claimed = claim(listeners, host, address)
-        return keep(listeners, owner, claimed, { ...options, owner, accept, wallMs })
+        return register(listeners, owner, claimed, { ...options, owner, accept, wallMs })
       },
       async connect(address, options) {
         const presented = options.tls && (await present(options.tls, wallMs))
@@ -232,14 +237,14 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
           presented,
         )
       },
-      resolve: nameServers(scheduler, names, owner),
+      resolve: createResolver(scheduler, names, owner),
       request: httpClient(scheduler, receivers, owner),
       async bind(address, receive) {
         if (!owner.alive) return never()
         const claimed = claim(sockets, host, address)
         let open = true
-        const kept = keep(sockets, owner, claimed, { owner, receive })
-        const ways = new Map<string, Way>()
+        const binding = register(sockets, owner, claimed, { owner, receive })
+        const routes = new Map<string, Route>()
         return {
           address: claimed,
           send(target, bytes) {
@@ -248,27 +253,27 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
                 `datagram is ${bytes.length} bytes; expected at most ${datagramBytesMax}`,
               )
             }
-            let way = ways.get(target)
-            if (way === undefined) {
-              way = wayTo(target, claimed)
-              if (ways.size < waysMax) ways.set(target, way)
+            let route = routes.get(target)
+            if (route === undefined) {
+              route = routeTo(target, claimed)
+              if (routes.size < routesMax) routes.set(target, route)
             }
-            if (open && owner.alive) send(way, bytes)
+            if (open && owner.alive) send(route, bytes)
           },
           close() {
             open = false
-            return kept.close()
+            return binding.close()
           },
         }
       },
     }
   }
 
-  return { network, streams: all, names, receivers }
+  return { network, streams: tcp, names, receivers }
 }
 
 /** Keeps `entry` under `address` until closed or the owner dies. */
-function keep<Entry>(
+function register<Entry>(
   entries: Map<string, Entry>,
   owner: Incarnation,
   address: string,
@@ -293,8 +298,8 @@ function named(stream: ByteStream, peerNames: readonly string[] | undefined): By
 }
 
 /** A listener that cannot load its certificates hangs up. */
-async function verdictOf(
-  { tls, wallMs }: Listening,
+async function negotiateTls(
+  { tls, wallMs }: ListenerEntry,
   address: string,
   client: Side,
   serverName: string,
@@ -314,9 +319,9 @@ async function verdictOf(
 }
 
 /** A lookup takes one millisecond. An unregistered name has no records. */
-function nameServers(
-  scheduler: Core['scheduler'],
-  names: Fabric['names'],
+function createResolver(
+  scheduler: SimulationContext['scheduler'],
+  names: SimulatedNetwork['names'],
   owner: Incarnation,
 ): Network['resolve'] {
   return <Type extends keyof RecordsByType>(
@@ -324,19 +329,19 @@ function nameServers(
     type: Type,
     { timeoutMs }: ConnectOptions,
   ) =>
-    new Promise<NameAnswer<RecordsByType[Type]>>((answer, reject) => {
+    new Promise<NameAnswer<RecordsByType[Type]>>((resolve, reject) => {
       const key = `${type} ${name.toLowerCase()}`
-      const known = names.has(key) ? names.get(key) : { records: [], ttlMs: 5_000 }
-      const said = (): void => {
+      const entry = names.has(key) ? names.get(key) : { records: [], ttlMs: 5_000 }
+      const respond = (): void => {
         // `World.resolves` guarantees that the records have this type.
-        if (known !== undefined) answer(known as NameAnswer<RecordsByType[Type]>)
+        if (entry !== undefined) resolve(entry as NameAnswer<RecordsByType[Type]>)
         else reject(new UnavailableError(`no name server could say "${key}"`))
       }
-      scheduler.after(owner, known === undefined ? timeoutMs * 1_000 : 1_000, 'name', said)
+      scheduler.after(owner, entry === undefined ? timeoutMs * 1_000 : 1_000, 'name', respond)
     })
 }
 
-function split(address: string): { host: string; port: number } {
+function parseAddress(address: string): { host: string; port: number } {
   const colon = address.lastIndexOf(':')
   const port = Number(address.slice(colon + 1))
   if (colon < 0 || !Number.isInteger(port) || port < 0 || port > 65_535) {

@@ -19,7 +19,7 @@ export interface Delivery {
   retire(end: StreamEnd): void
 }
 
-export function delivery(scheduler: Scheduler): Delivery {
+export function createDelivery(scheduler: Scheduler): Delivery {
   const open = new Set<StreamEnd>()
   const troubled = new Set<StreamEnd>()
 
@@ -46,17 +46,17 @@ export function delivery(scheduler: Scheduler): Delivery {
   }
 
   function flush(end: StreamEnd): void {
-    const something = end.failure !== undefined || (end.reading && end.inbox.length > 0)
-    if (end.flushing || !something || end.receiver === undefined) return
+    const hasPending = end.failure !== undefined || (end.reading && end.inbox.length > 0)
+    if (end.flushing || !hasPending || end.receiver === undefined) return
     end.flushing = true
     scheduler.after(end.owner, 1 + (end.draws.word() & 15), 'stream', () => {
       end.flushing = false
-      handOver(end)
+      deliverNext(end)
       flush(end)
     })
   }
 
-  function handOver(end: StreamEnd): void {
+  function deliverNext(end: StreamEnd): void {
     const { receiver, failure } = end
     if (receiver === undefined) return
     if (failure !== undefined) {
@@ -74,11 +74,11 @@ export function delivery(scheduler: Scheduler): Delivery {
       receiver.ended()
       return
     }
-    if (end.peer !== undefined) taken(end.peer, segment.length)
+    if (end.peer !== undefined) acknowledge(end.peer, segment.length)
     receiver.data(segment)
   }
 
-  function taken(sender: StreamEnd, bytes: number): void {
+  function acknowledge(sender: StreamEnd, bytes: number): void {
     sender.bufferedBytes -= bytes
     if (sender.waiters.length > 0 && sender.bufferedBytes <= streamHighWaterBytes) wake(sender)
   }

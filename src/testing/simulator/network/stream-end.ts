@@ -2,7 +2,7 @@
  * The state and buffers of one end of a simulated connection.
  */
 import type { StreamReceiver } from '../../../runtime/network.ts'
-import type { Death, Incarnation } from '../machines/incarnation.ts'
+import type { ExitKind, Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { Message } from '../timeline/recorder.ts'
 
@@ -40,7 +40,7 @@ export interface StreamEnd {
   /** The id of the current stall, or 0. It keeps an old timeout from failing a newer stall. */
   stall: number
   stalls: number
-  ending: (death: Death) => void
+  ending: (death: ExitKind) => void
 }
 
 /** A fresh end, not joined to any other. */

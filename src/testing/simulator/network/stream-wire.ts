@@ -3,7 +3,7 @@
  * sender times out if it stalls for too long, and receives a reset if its peer is dead.
  */
 import { UnavailableError } from '../../../errors.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { hashBytes } from '../seeded-random.ts'
 import type { Delivery } from './stream-delivery.ts'
 import type { Segment, StreamEnd } from './stream-end.ts'
@@ -18,11 +18,15 @@ export interface Wire {
 const giveUpUs = { min: 15_000_000, max: 45_000_000 } as const
 const retransmitUs = 1_000_000
 
-export function wire(core: Core, isUp: (host: string) => boolean, delivered: Delivery): Wire {
+export function createWire(
+  core: SimulationContext,
+  isUp: (host: string) => boolean,
+  delivery: Delivery,
+): Wire {
   const { scheduler, weather, nature, recorder } = core
-  const { troubled, flush, fail } = delivered
+  const { troubled, flush, fail } = delivery
 
-  const reachable = (source: StreamEnd, target: StreamEnd): boolean =>
+  const isReachable = (source: StreamEnd, target: StreamEnd): boolean =>
     isUp(target.host) && !weather.isCut(source.host, target.host)
 
   function onWire(from: StreamEnd, delayUs: number, kind: string, run: () => void, digest = 0) {
@@ -31,7 +35,7 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
   }
 
   function send(from: StreamEnd, to: StreamEnd, segment: Segment): void {
-    const travelUs = weather.travelUs(from.host, to.host, from.draws)
+    const travelUs = weather.latencyUs(from.host, to.host, from.draws)
     const delayUs = Math.max(travelUs, from.lastArrivalUs + 1 - scheduler.nowUs())
     const digest = segment === 'end' ? 1 : hashBytes(segment)
     const record = recorder?.message({
@@ -44,7 +48,7 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     onWire(from, delayUs, from.kind, () => arrive(from, to), digest)
   }
 
-  function stallNow(from: StreamEnd): void {
+  function markStalled(from: StreamEnd): void {
     if (from.stall !== 0 || from.over) return
     const stall = ++from.stalls
     from.stall = stall
@@ -59,10 +63,10 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     const first = from.travelling.shift()
     if (first === undefined) return
     const { segment, record } = first
-    if (from.stalled.length > 0 || from.silenced || !reachable(from, to)) {
+    if (from.stalled.length > 0 || from.silenced || !isReachable(from, to)) {
       from.stalled.push(segment)
       if (record !== undefined) record.dropped = 'stalled'
-      stallNow(from)
+      markStalled(from)
       return
     }
     if (to.over || !to.owner.alive) {
@@ -74,15 +78,15 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     to.inbox.push(segment)
     flush(to)
     // The data arrived but cannot be acknowledged, so the sender still times out.
-    if (!reachable(to, from)) stallNow(from)
+    if (!isReachable(to, from)) markStalled(from)
   }
 
   function reset(source: StreamEnd, target: StreamEnd): void {
-    const delayUs = weather.travelUs(source.host, target.host, source.draws)
-    const said = { kind: 'reset', source: source.owner.name, target: target.owner.name } as const
-    const record = recorder?.message({ ...said, sizeBytes: 0 })
+    const delayUs = weather.latencyUs(source.host, target.host, source.draws)
+    const info = { kind: 'reset', source: source.owner.name, target: target.owner.name } as const
+    const record = recorder?.message({ ...info, sizeBytes: 0 })
     scheduler.after(nature, delayUs, 'reset', () => {
-      if (source.silenced || !reachable(source, target)) {
+      if (source.silenced || !isReachable(source, target)) {
         if (record !== undefined) record.dropped = 'cut'
         return
       }
@@ -92,22 +96,22 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
   }
 
   /** Retransmits the stalled segments of restored links. */
-  function goOn(): void {
+  function retransmit(): void {
     for (const end of [...troubled]) {
       const { peer } = end
       if (peer === undefined || end.silenced) continue
-      if (!reachable(end, peer) || !reachable(peer, end)) continue
+      if (!isReachable(end, peer) || !isReachable(peer, end)) continue
       const waiting = end.stalled
       end.stalled = []
       end.stall = 0
       troubled.delete(end)
       end.lastArrivalUs = scheduler.nowUs() + end.draws.below(retransmitUs)
-      const younger = end.travelling.splice(0)
+      const inTransit = end.travelling.splice(0)
       for (const segment of waiting) send(end, peer, segment)
-      end.travelling = end.travelling.concat(younger)
+      end.travelling = end.travelling.concat(inTransit)
     }
   }
-  weather.onMended.add(goOn)
+  weather.onMended.add(retransmit)
 
   return { send, reset }
 }

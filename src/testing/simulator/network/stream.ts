@@ -5,11 +5,11 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import { type ByteStream, streamHighWaterBytes } from '../../../runtime/network.ts'
-import type { Core } from '../core.ts'
-import type { Death } from '../machines/incarnation.ts'
-import { delivery } from './stream-delivery.ts'
+import type { SimulationContext } from '../core.ts'
+import type { ExitKind } from '../machines/incarnation.ts'
+import { createDelivery } from './stream-delivery.ts'
 import type { StreamEnd } from './stream-end.ts'
-import { wire } from './stream-wire.ts'
+import { createWire } from './stream-wire.ts'
 
 export interface Streams {
   join(client: StreamEnd, server: StreamEnd): void
@@ -23,11 +23,11 @@ export interface Streams {
   silenceSome(happens: () => boolean): number
 }
 
-export function streams(core: Core, isUp: (host: string) => boolean): Streams {
+export function createStreams(core: SimulationContext, isUp: (host: string) => boolean): Streams {
   const { weather } = core
-  const delivered = delivery(core.scheduler)
-  const { open, flush, fail, retire } = delivered
-  const { send, reset } = wire(core, isUp, delivered)
+  const delivery = createDelivery(core.scheduler)
+  const { open, flush, fail, retire } = delivery
+  const { send, reset } = createWire(core, isUp, delivery)
 
   function write(end: StreamEnd, bytes: Uint8Array): boolean {
     const { peer } = end
@@ -53,17 +53,17 @@ export function streams(core: Core, isUp: (host: string) => boolean): Streams {
   function drop(end: StreamEnd): void {
     if (end.over || end.peer === undefined) return
     // The kernel sends either FIN or RST, so even a clean end can cut a message in half.
-    const polite = weather.rough && !end.sentEnd && end.draws.happens(0.5)
-    if (polite) send(end, end.peer, 'end')
+    const isGraceful = weather.rough && !end.sentEnd && end.draws.happens(0.5)
+    if (isGraceful) send(end, end.peer, 'end')
     else reset(end, end.peer)
     retire(end)
     end.receiver = undefined
     end.inbox.length = 0
   }
 
-  function died(end: StreamEnd, death: Death): void {
-    if (death === 'power-cut') retire(end)
-    else if (death === 'exit') {
+  function onExit(end: StreamEnd, exitKind: ExitKind): void {
+    if (exitKind === 'power-cut') retire(end)
+    else if (exitKind === 'exit') {
       finish(end)
       retire(end)
     } else drop(end)
@@ -77,7 +77,7 @@ export function streams(core: Core, isUp: (host: string) => boolean): Streams {
         end.kind = `wire ${end.host}>${end.peer?.host}`
         if (!end.owner.alive) continue
         open.add(end)
-        end.ending = (death) => died(end, death)
+        end.ending = (exitKind) => onExit(end, exitKind)
         end.owner.endings.add(end.ending)
       }
     },

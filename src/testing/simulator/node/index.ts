@@ -23,11 +23,16 @@ export async function simulate(
   const report = await simulateOn(nodePlatform(), options, scenario)
   const { timelineFolder } = options
   if (timelineFolder === undefined) return report
-  const failures = await Promise.all(report.failures.map((one) => pictured(one, timelineFolder)))
+  const failures = await Promise.all(
+    report.failures.map((failure) => saveTimeline(failure, timelineFolder)),
+  )
   return { ...report, failures }
 }
 
-async function pictured(failure: SimulationFailure, folder: string): Promise<SimulationFailure> {
+async function saveTimeline(
+  failure: SimulationFailure,
+  folder: string,
+): Promise<SimulationFailure> {
   if (failure.timeline === undefined) return failure
   const timelineFile = join(folder, `${failure.seed}.html`)
   await writeFile(timelineFile, (await failure.timeline()).html())

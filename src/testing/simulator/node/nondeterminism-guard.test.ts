@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { enterWorld } from './nondeterminism-guard.ts'
+import { enterSimulation } from './nondeterminism-guard.ts'
 
 const calls = { now: () => Date.now(), construct: () => new Date(), apply: () => Date() }
 
 it.each(Object.keys(calls))('the stack of a refused call begins at its caller: %s', (name) => {
   const reported = []
-  const leave = enterWorld(
+  const leave = enterSimulation(
     (error) => reported.push(error),
     () => undefined,
   )

@@ -4,12 +4,12 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
-import { goInside, isPatched, ownGlobal } from './patched.ts'
+import { getSimulatedGlobal, isPatched, setCurrentRuntime } from './patched.ts'
 
 type Callable = (...parameters: unknown[]) => unknown
 
 /** Each entry has the owner, the property, a label, and what to use instead. */
-const watched: readonly (readonly [object, string, string, string])[] = [
+const guardedGlobals: readonly (readonly [object, string, string, string])[] = [
   [Date, 'now', 'Date.now()', 'runtime.clock.wallMs()'],
   [Math, 'random', 'Math.random()', 'runtime.random'],
   [performance, 'now', 'performance.now()', 'runtime.clock.monotonicMs()'],
@@ -30,23 +30,23 @@ const allowedCallers =
  * Installs the guards, and returns a function that removes them. The guarded globals return simulated values to `patched`
  * programs, and throw in all others.
  */
-export function enterWorld(
+export function enterSimulation(
   unhandled: (error: unknown) => void,
   current: () => Runtime | undefined,
 ): () => void {
-  const dropWires = setWires(unhandled, current)
-  const goOutside = goInside(current)
-  const giveBack = takeErrors(unhandled)
+  const removeGuards = installGuards(unhandled, current)
+  const restoreRuntime = setCurrentRuntime(current)
+  const restoreHandlers = captureUncaught(unhandled)
   return () => {
-    goOutside()
-    dropWires()
-    giveBack()
+    restoreRuntime()
+    removeGuards()
+    restoreHandlers()
   }
 }
 
-function takeErrors(unhandled: (error: unknown) => void): () => void {
+function captureUncaught(unhandled: (error: unknown) => void): () => void {
   const names = ['unhandledRejection', 'uncaughtException'] as const
-  const before = names.map((name) => process.rawListeners(name))
+  const original = names.map((name) => process.rawListeners(name))
   for (const name of names) {
     process.removeAllListeners(name)
     process.on(name, unhandled)
@@ -54,19 +54,23 @@ function takeErrors(unhandled: (error: unknown) => void): () => void {
   return () => {
     names.forEach((name, index) => {
       process.removeListener(name, unhandled)
-      for (const listener of before[index] ?? []) process.on(name, listener as () => void)
+      for (const listener of original[index] ?? []) process.on(name, listener as () => void)
     })
   }
 }
 
 /** @param called the replacement that the program has called. The error's stack begins at its caller. */
-type Trip = (name: string, instead: string, called: (...parameters: never[]) => unknown) => void
+type ReportBypass = (
+  name: string,
+  instead: string,
+  called: (...parameters: never[]) => unknown,
+) => void
 
-function setWires(
+function installGuards(
   unhandled: (error: unknown) => void,
   current: () => Runtime | undefined,
 ): () => void {
-  const trip: Trip = (name, instead, called) => {
+  const report: ReportBypass = (name, instead, called) => {
     const error = new RuntimeBypassedError(
       `${name} was called in a simulated world: use ${instead}`,
     )
@@ -77,16 +81,16 @@ function setWires(
     unhandled(error) // the program may catch the error, but the run must still fail
     throw error
   }
-  const restore = watched.map(([owner, name, label, instead]) =>
-    replace(owner, name, (parameters, wire) => {
-      const own = ownGlobal(label)
-      if (own !== undefined) return { own: own(...parameters) }
-      trip(label, instead, wire)
+  const restore = guardedGlobals.map(([owner, name, label, instead]) =>
+    replace(owner, name, (parameters, wrapper) => {
+      const simulated = getSimulatedGlobal(label)
+      if (simulated !== undefined) return { own: simulated(...parameters) }
+      report(label, instead, wrapper)
       return undefined
     }),
   )
   const RealDate = globalThis.Date
-  globalThis.Date = watchedDate(RealDate, trip, current)
+  globalThis.Date = guardDate(RealDate, report, current)
   return () => {
     globalThis.Date = RealDate
     for (const undo of restore) undo()
@@ -96,30 +100,30 @@ function setWires(
 /** Returns the simulated result, or `undefined` to call the real function. */
 type Guard = (
   parameters: readonly unknown[],
-  wire: Callable,
+  wrapper: Callable,
 ) => { readonly own: unknown } | undefined
 
 function replace(owner: object, name: string, guard: Guard): () => void {
-  const before = Object.getOwnPropertyDescriptor(owner, name)
+  const original = Object.getOwnPropertyDescriptor(owner, name)
   const real = Reflect.get(owner, name) as Callable
-  const wire: Callable = (...parameters) => {
-    const answer = guard(parameters, wire)
-    return answer === undefined ? Reflect.apply(real, owner, parameters) : answer.own
+  const wrapper: Callable = (...parameters) => {
+    const result = guard(parameters, wrapper)
+    return result === undefined ? Reflect.apply(real, owner, parameters) : result.own
   }
-  Object.defineProperty(owner, name, { value: wire, configurable: true, writable: true })
+  Object.defineProperty(owner, name, { value: wrapper, configurable: true, writable: true })
   return () => {
-    if (before === undefined) Reflect.deleteProperty(owner, name)
-    else Object.defineProperty(owner, name, before)
+    if (original === undefined) Reflect.deleteProperty(owner, name)
+    else Object.defineProperty(owner, name, original)
   }
 }
 
 /** Allows dates that are built from arguments, and guards reads of the current time. */
-function watchedDate(
+function guardDate(
   real: DateConstructor,
-  trip: Trip,
+  report: ReportBypass,
   current: () => Runtime | undefined,
 ): DateConstructor {
-  const ownWallMs = (): number | undefined => {
+  const simulatedWallMs = (): number | undefined => {
     const runtime = current()
     return runtime !== undefined && isPatched(runtime) ? runtime.clock.wallMs() : undefined
   }
@@ -128,15 +132,15 @@ function watchedDate(
     parameters: unknown[],
     newTarget: DateConstructor,
   ): object {
-    const wallMs = parameters.length === 0 ? ownWallMs() : undefined
+    const wallMs = parameters.length === 0 ? simulatedWallMs() : undefined
     if (wallMs !== undefined) return Reflect.construct(target, [wallMs], newTarget)
-    if (parameters.length === 0) trip('new Date()', 'runtime.clock.wallMs()', construct)
+    if (parameters.length === 0) report('new Date()', 'runtime.clock.wallMs()', construct)
     return Reflect.construct(target, parameters, newTarget)
   }
   function apply(target: DateConstructor, self: unknown, parameters: unknown[]): unknown {
-    const wallMs = ownWallMs()
+    const wallMs = simulatedWallMs()
     if (wallMs !== undefined) return new real(wallMs).toString()
-    trip('Date()', 'runtime.clock.wallMs()', apply)
+    report('Date()', 'runtime.clock.wallMs()', apply)
     return Reflect.apply(target, self, parameters)
   }
   return new Proxy(real, { construct, apply })

@@ -16,16 +16,16 @@ import process from 'node:process'
 import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { isAwaited, pendingWorkEnded } from '../machines/pending-work.ts'
+import { isAwaited, waitForPendingWork } from '../machines/pending-work.ts'
 import { patchFiles } from './simulated-fs-routes.ts'
-import { type Callable, ownAnswers } from './simulated-globals.ts'
+import { type Callable, getSimulatedGlobals } from './simulated-globals.ts'
 import { patchModuleCache } from './simulated-modules.ts'
 import { openServers, patchNetwork } from './simulated-network.ts'
 
 type Main = (runtime: Runtime) => Promise<void>
 
 const patchedRuntimes = new WeakSet<Runtime>()
-let inside: (() => Runtime | undefined) | undefined
+let currentRuntime: (() => Runtime | undefined) | undefined
 
 /**
  * The program of a process, with globals that belong to its machine. Pass it to `machine.process`. As on Node, the
@@ -39,7 +39,7 @@ export function patched(main: Main): Main {
     if (isAwaited(runtime)) return
     do {
       await Promise.all(openServers(runtime))
-      await pendingWorkEnded(runtime, Number.POSITIVE_INFINITY)
+      await waitForPendingWork(runtime, Number.POSITIVE_INFINITY)
     } while (openServers(runtime).length > 0)
   }
 }
@@ -49,19 +49,19 @@ export function isPatched(runtime: Runtime): boolean {
 }
 
 /** Sets the getter for the running process's runtime. Returns a function that restores the old one. */
-export function goInside(current: () => Runtime | undefined): () => void {
-  const before = inside
-  inside = current
+export function setCurrentRuntime(current: () => Runtime | undefined): () => void {
+  const previous = currentRuntime
+  currentRuntime = current
   return () => {
-    inside = before
+    currentRuntime = previous
   }
 }
 
 /** Returns the simulated global for `label`, or `undefined` if the running program is not patched. */
-export function ownGlobal(label: string): Callable | undefined {
-  const runtime = inside?.()
+export function getSimulatedGlobal(label: string): Callable | undefined {
+  const runtime = currentRuntime?.()
   if (runtime === undefined || !patchedRuntimes.has(runtime)) return undefined
-  return ownAnswers(runtime)[label]
+  return getSimulatedGlobals(runtime)[label]
 }
 
 let modulesPatched = false
@@ -70,7 +70,7 @@ let modulesPatched = false
 function patchModules(): void {
   if (modulesPatched) return
   modulesPatched = true
-  const places: readonly (readonly [object, string, string])[] = [
+  const targets: readonly (readonly [object, string, string])[] = [
     [crypto, 'randomUUID', 'crypto.randomUUID()'],
     [crypto, 'randomBytes', 'crypto.randomBytes()'],
     [crypto, 'randomInt', 'crypto.randomInt()'],
@@ -99,18 +99,18 @@ function patchModules(): void {
     [timersPromises, 'setImmediate', 'timersPromises.setImmediate()'],
     [process.hrtime, 'bigint', 'process.hrtime.bigint()'],
   ]
-  for (const [owner, name, label] of places) {
+  for (const [owner, name, label] of targets) {
     const real = Reflect.get(owner, name) as Callable
     const routed = function (this: unknown, ...parameters: unknown[]): unknown {
-      const own = ownGlobal(label)
-      return own === undefined ? Reflect.apply(real, this, parameters) : own(...parameters)
+      const fake = getSimulatedGlobal(label)
+      return fake === undefined ? Reflect.apply(real, this, parameters) : fake(...parameters)
     }
     // Preserves the function's properties, such as `util.promisify.custom`.
     Object.defineProperties(routed, Object.getOwnPropertyDescriptors(real))
     Reflect.set(owner, name, routed)
   }
   const current = (): Runtime | undefined => {
-    const runtime = inside?.()
+    const runtime = currentRuntime?.()
     return runtime !== undefined && patchedRuntimes.has(runtime) ? runtime : undefined
   }
   patchNetwork(current)

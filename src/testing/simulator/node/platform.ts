@@ -5,7 +5,7 @@
 import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Platform } from '../core.ts'
-import { enterWorld } from './nondeterminism-guard.ts'
+import { enterSimulation } from './nondeterminism-guard.ts'
 
 /** How long events run, in real time, before the simulator yields to the event loop. */
 const sliceMs = 25
@@ -26,42 +26,42 @@ export interface NodePlatformOptions {
 export function nodePlatform(options: NodePlatformOptions = {}): Platform {
   const byTurns = options.byTurns ?? false
   // A missing SQLite library is not a simulated fault, so it rejects the whole run.
-  let missing: unknown
+  let sqliteError: unknown
   return {
     elapsedMs: realNow,
     cryptography: nodeCryptography,
     openDatabase() {
       try {
-        return library().open(':memory:')
+        return getSqlite().open(':memory:')
       } catch (error) {
-        missing ??= error
+        sqliteError ??= error
         throw error
       }
     },
     drive: (step, unhandled, current = () => undefined) =>
       new Promise((resolve, reject) => {
         let leave: (() => void) | undefined
-        const leaveWorld = (): void => {
+        const leaveSimulation = (): void => {
           leave?.()
           leave = undefined
         }
         const turn = (): void => {
           try {
-            leave = enterWorld(unhandled, current)
-            const more = !byTurns && drainsInPlace() ? sliceInPlace(step, unhandled) : step()
-            if (!more || missing !== undefined) leaveWorld()
-            if (missing !== undefined) reject(missing)
-            else if (more) scheduleTurn()
+            leave = enterSimulation(unhandled, current)
+            const hasMore = !byTurns && canDrainSync() ? runSlice(step, unhandled) : step()
+            if (!hasMore || sqliteError !== undefined) leaveSimulation()
+            if (sqliteError !== undefined) reject(sqliteError)
+            else if (hasMore) scheduleTurn()
             else resolve()
           } catch (error) {
-            leaveWorld()
+            leaveSimulation()
             reject(error)
           }
         }
         // Node settles all promises between two immediates, and runs no timer or I/O of the host there.
         const scheduleTurn = (): void => {
           realImmediate(turn)
-          realImmediate(leaveWorld)
+          realImmediate(leaveSimulation)
         }
         scheduleTurn()
       }),
@@ -69,13 +69,13 @@ export function nodePlatform(options: NodePlatformOptions = {}): Platform {
 }
 
 let loaded: ReturnType<typeof loadSqlite> | undefined
-function library(): ReturnType<typeof loadSqlite> {
+function getSqlite(): ReturnType<typeof loadSqlite> {
   loaded ??= loadSqlite()
   return loaded
 }
 
 /** Runs many events in one turn. Call it from a macrotask, because a microtask cannot drain others. */
-function sliceInPlace(step: () => boolean, unhandled: (error: unknown) => void): boolean {
+function runSlice(step: () => boolean, unhandled: (error: unknown) => void): boolean {
   const untilMs = realNow() + sliceMs
   for (let events = 0; ; events++) {
     if (!step()) return false
@@ -92,15 +92,15 @@ const tickCallback: (() => void) | undefined = (
   process as unknown as { readonly _tickCallback?: () => void }
 )._tickCallback?.bind(process)
 
-let inPlace: boolean | undefined
+let canDrain: boolean | undefined
 
 /**
  * Checks once, from a macrotask, whether the undocumented `process._tickCallback` drains ticks and microtasks synchronously.
  * If not, each event takes a turn of the event loop, with the same results at half the speed.
  */
-function drainsInPlace(): boolean {
-  if (inPlace !== undefined) return inPlace
-  inPlace = false
+function canDrainSync(): boolean {
+  if (canDrain !== undefined) return canDrain
+  canDrain = false
   if (tickCallback === undefined) return false
   let reached = 0
   process.nextTick(() => {
@@ -110,6 +110,6 @@ function drainsInPlace(): boolean {
   })
   Promise.resolve().then(() => reached++)
   tickCallback()
-  inPlace = reached === 3
-  return inPlace
+  canDrain = reached === 3
+  return canDrain
 }

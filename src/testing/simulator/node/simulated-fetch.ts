@@ -11,12 +11,12 @@ import http from 'node:http'
 const redirectsMax = 20
 const emptyStatuses: ReadonlySet<number> = new Set([101, 204, 205, 304])
 
-interface Stop {
+interface SignalHolder {
   readonly signal: AbortSignal
 }
 
 /** The parts of a request that a redirect can change. */
-interface Ask {
+interface FetchRequest {
   readonly url: URL
   readonly method: string
   readonly headers: Headers
@@ -24,31 +24,37 @@ interface Ask {
 }
 
 /** @throws {TypeError} `fetch failed`, with the underlying error as its cause, as in Node. */
-export async function ownFetch(
+export async function simulatedFetch(
   input: string | URL | Request,
   init?: RequestInit,
 ): Promise<Response> {
   const request = new Request(input, init)
   // A `Request` forwards its caller's abort only until it is garbage collected. Therefore this holds either the caller's
   // signal or the whole request.
-  const stop: Stop = init?.signal ? { signal: init.signal } : request
+  const stop: SignalHolder = init?.signal ? { signal: init.signal } : request
   stop.signal.throwIfAborted()
   const sent = request.body === null ? undefined : new Uint8Array(await request.arrayBuffer())
   const { url, method, headers, redirect } = request
-  let ask: Ask = { url: new URL(url), method, headers, body: sent }
+  let current: FetchRequest = { url: new URL(url), method, headers, body: sent }
   for (let redirects = 0; ; redirects++) {
-    const answer = await once(ask, stop)
-    const place = answer.headers.location
-    const redirected = place !== undefined && [301, 302, 303, 307, 308].includes(statusOf(answer))
-    if (!redirected || redirect === 'manual') return responseOf(answer, ask.url, redirects, stop)
-    answer.resume()
-    if (redirect === 'error') throw failed(new Error('unexpected redirect'))
-    if (redirects === redirectsMax) throw failed(new Error('redirect count exceeded'))
-    ask = next(ask, statusOf(answer), new URL(place, ask.url))
+    const incoming = await sendRequest(current, stop)
+    const location = incoming.headers.location
+    const redirected =
+      location !== undefined && [301, 302, 303, 307, 308].includes(statusOf(incoming))
+    if (!redirected || redirect === 'manual')
+      return toResponse(incoming, current.url, redirects, stop)
+    incoming.resume()
+    if (redirect === 'error') throw fetchError(new Error('unexpected redirect'))
+    if (redirects === redirectsMax) throw fetchError(new Error('redirect count exceeded'))
+    current = followRedirect(current, statusOf(incoming), new URL(location, current.url))
   }
 }
 
-function next({ method, headers, body }: Ask, status: number, url: URL): Ask {
+function followRedirect(
+  { method, headers, body }: FetchRequest,
+  status: number,
+  url: URL,
+): FetchRequest {
   const becomesGet =
     (status === 303 && method !== 'HEAD') ||
     ((status === 301 || status === 302) && method === 'POST')
@@ -58,58 +64,58 @@ function next({ method, headers, body }: Ask, status: number, url: URL): Ask {
   return { url, method: 'GET', headers: kept, body: undefined }
 }
 
-function once(ask: Ask, stop: Stop): Promise<http.IncomingMessage> {
-  const { url, method, body } = ask
+function sendRequest(current: FetchRequest, stop: SignalHolder): Promise<http.IncomingMessage> {
+  const { url, method, body } = current
   if (url.protocol !== 'http:') {
-    throw failed(new Error(`a simulated world has no ${url.protocol} for fetch, only http:`))
+    throw fetchError(new Error(`a simulated world has no ${url.protocol} for fetch, only http:`))
   }
-  const headers = new Headers(ask.headers)
+  const headers = new Headers(current.headers)
   if (!headers.has('accept')) headers.set('accept', '*/*')
   if (!headers.has('user-agent')) headers.set('user-agent', 'node')
   if (body !== undefined || ['POST', 'PUT', 'PATCH'].includes(method)) {
     headers.set('content-length', String(body?.length ?? 0))
   }
   return new Promise((resolve, reject) => {
-    const asked = http.request(url, { method, headers: Object.fromEntries(headers) })
-    const aborted = (): void => {
+    const outgoing = http.request(url, { method, headers: Object.fromEntries(headers) })
+    const onAbort = (): void => {
       reject(stop.signal.reason)
-      asked.destroy()
+      outgoing.destroy()
     }
-    stop.signal.addEventListener('abort', aborted, { once: true })
-    asked.on('response', (answer) => {
-      stop.signal.removeEventListener('abort', aborted)
-      resolve(answer)
+    stop.signal.addEventListener('abort', onAbort, { once: true })
+    outgoing.on('response', (incoming) => {
+      stop.signal.removeEventListener('abort', onAbort)
+      resolve(incoming)
     })
-    asked.on('error', (error) => {
-      stop.signal.removeEventListener('abort', aborted)
-      reject(failed(error))
+    outgoing.on('error', (error) => {
+      stop.signal.removeEventListener('abort', onAbort)
+      reject(fetchError(error))
     })
-    asked.end(body)
+    outgoing.end(body)
   })
 }
 
-function responseOf(
-  answer: http.IncomingMessage,
+function toResponse(
+  incoming: http.IncomingMessage,
   url: URL,
   redirects: number,
-  stop: Stop,
+  stop: SignalHolder,
 ): Response {
   const headers = new Headers()
-  const { rawHeaders } = answer
+  const { rawHeaders } = incoming
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
     headers.append(rawHeaders[at] ?? '', rawHeaders[at + 1] ?? '')
   }
   const coding = headers.get('content-encoding') ?? 'identity'
   if (coding !== 'identity') {
-    answer.destroy()
-    throw failed(new Error(`a simulated world decodes no answers in ${coding}`))
+    incoming.destroy()
+    throw fetchError(new Error(`a simulated world decodes no answers in ${coding}`))
   }
-  const status = statusOf(answer)
+  const status = statusOf(incoming)
   const empty = emptyStatuses.has(status)
-  if (empty) answer.resume()
-  const response = new Response(empty ? null : streamOf(answer, stop), {
+  if (empty) incoming.resume()
+  const response = new Response(empty ? null : toWebStream(incoming, stop), {
     status,
-    statusText: answer.statusMessage ?? '',
+    statusText: incoming.statusMessage ?? '',
     headers,
   })
   Object.defineProperty(response, 'url', { value: url.href })
@@ -117,41 +123,44 @@ function responseOf(
   return response
 }
 
-function streamOf(answer: http.IncomingMessage, stop: Stop): ReadableStream<Uint8Array> {
+function toWebStream(
+  incoming: http.IncomingMessage,
+  stop: SignalHolder,
+): ReadableStream<Uint8Array> {
   return new ReadableStream({
     start(controller) {
-      let over = false
-      const end = (how: () => void): void => {
-        if (over) return
-        over = true
-        stop.signal.removeEventListener('abort', aborted)
-        how()
+      let isEnded = false
+      const end = (finish: () => void): void => {
+        if (isEnded) return
+        isEnded = true
+        stop.signal.removeEventListener('abort', onAbort)
+        finish()
       }
-      const aborted = (): void => {
+      const onAbort = (): void => {
         end(() => controller.error(stop.signal.reason))
-        answer.destroy()
+        incoming.destroy()
       }
-      stop.signal.addEventListener('abort', aborted, { once: true })
-      answer.on('data', (chunk: Buffer) => {
-        if (over) return
+      stop.signal.addEventListener('abort', onAbort, { once: true })
+      incoming.on('data', (chunk: Buffer) => {
+        if (isEnded) return
         controller.enqueue(new Uint8Array(chunk))
-        if ((controller.desiredSize ?? 0) <= 0) answer.pause()
+        if ((controller.desiredSize ?? 0) <= 0) incoming.pause()
       })
-      answer.on('end', () => end(() => controller.close()))
-      const broken = (cause?: unknown): void =>
+      incoming.on('end', () => end(() => controller.close()))
+      const onError = (cause?: unknown): void =>
         end(() => controller.error(new TypeError('terminated', { cause })))
-      answer.on('error', broken)
-      answer.on('close', () => broken())
+      incoming.on('error', onError)
+      incoming.on('close', () => onError())
     },
-    pull: () => void answer.resume(),
-    cancel: () => void answer.destroy(),
+    pull: () => void incoming.resume(),
+    cancel: () => void incoming.destroy(),
   })
 }
 
-function statusOf(answer: http.IncomingMessage): number {
-  return answer.statusCode ?? 0
+function statusOf(incoming: http.IncomingMessage): number {
+  return incoming.statusCode ?? 0
 }
 
-function failed(cause: unknown): TypeError {
+function fetchError(cause: unknown): TypeError {
   return new TypeError('fetch failed', { cause })
 }

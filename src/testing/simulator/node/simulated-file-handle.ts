@@ -11,7 +11,7 @@ export type Encoding =
 export type Data = string | Uint8Array
 
 /** Implements only the commonly used methods. */
-export class OwnFile {
+export class FileHandle {
   readonly #file: DiskFile
   readonly #path: string
   readonly #appends: boolean
@@ -29,9 +29,7 @@ export class OwnFile {
     length: number = buffer.length - offset,
     at?: number | null,
   ): Promise<{ readonly bytesRead: number; readonly buffer: Uint8Array }> {
-    const bytes = await this.#file
-      .readAt(at ?? this.#position, length)
-      .catch(translated(this.#path))
+    const bytes = await this.#file.readAt(at ?? this.#position, length).catch(rethrowFs(this.#path))
     buffer.set(bytes, offset)
     if (typeof at !== 'number') this.#position += bytes.length
     return { bytesRead: bytes.length, buffer }
@@ -45,21 +43,21 @@ export class OwnFile {
     third?: number | null,
   ): Promise<{ readonly bytesWritten: number; readonly buffer: Data }> {
     const isText = typeof data === 'string'
-    const whole = isText ? Buffer.from(data, second as BufferEncoding) : data
+    const source = isText ? Buffer.from(data, second as BufferEncoding) : data
     const offset = isText ? 0 : (first ?? 0)
-    const length = isText || typeof second !== 'number' ? whole.length - offset : second
+    const length = isText || typeof second !== 'number' ? source.length - offset : second
     const at = isText ? first : third
-    const bytes = whole.subarray(offset, offset + length)
+    const bytes = source.subarray(offset, offset + length)
     const end = this.#appends ? await this.#file.sizeBytes() : (at ?? this.#position)
-    await this.#file.writeAt(end, bytes).catch(translated(this.#path))
+    await this.#file.writeAt(end, bytes).catch(rethrowFs(this.#path))
     if (typeof at !== 'number') this.#position = end + bytes.length
     return { bytesWritten: bytes.length, buffer: data }
   }
 
   async readFile(encoding?: Encoding): Promise<string | Buffer> {
     const sizeBytes = await this.#file.sizeBytes()
-    const bytes = await this.#file.readAt(this.#position, sizeBytes).catch(translated(this.#path))
-    return encoded(bytes, encoding)
+    const bytes = await this.#file.readAt(this.#position, sizeBytes).catch(rethrowFs(this.#path))
+    return applyEncoding(bytes, encoding)
   }
 
   async appendFile(data: Data, encoding?: Encoding): Promise<void> {
@@ -71,16 +69,16 @@ export class OwnFile {
     return this.appendFile(data, encoding)
   }
   sync(): Promise<void> {
-    return this.#file.sync().catch(translated(this.#path))
+    return this.#file.sync().catch(rethrowFs(this.#path))
   }
   datasync(): Promise<void> {
     return this.sync()
   }
   truncate(sizeBytes = 0): Promise<void> {
-    return this.#file.truncate(sizeBytes).catch(translated(this.#path))
+    return this.#file.truncate(sizeBytes).catch(rethrowFs(this.#path))
   }
-  async stat(): Promise<OwnStats> {
-    return statsOf(await this.#file.sizeBytes(), false)
+  async stat(): Promise<FileStats> {
+    return createStats(await this.#file.sizeBytes(), false)
   }
   close(): Promise<void> {
     return this.#file.close()
@@ -90,14 +88,14 @@ export class OwnFile {
   }
 }
 
-export interface OwnStats {
+export interface FileStats {
   readonly size: number
   isFile(): boolean
   isDirectory(): boolean
   isSymbolicLink(): boolean
 }
 
-export function statsOf(size: number, folder: boolean): OwnStats {
+export function createStats(size: number, folder: boolean): FileStats {
   return {
     size,
     isFile: () => !folder,
@@ -106,22 +104,22 @@ export function statsOf(size: number, folder: boolean): OwnStats {
   }
 }
 
-export function encoded(bytes: Uint8Array, encoding: Encoding): string | Buffer {
+export function applyEncoding(bytes: Uint8Array, encoding: Encoding): string | Buffer {
   const name = typeof encoding === 'object' ? encoding?.encoding : encoding
   const buffer = Buffer.from(bytes)
   return name === undefined || name === null ? buffer : buffer.toString(name)
 }
 
 /** Returns a rejection handler that converts a disk error to Node's equivalent. */
-export function translated(path: string): (cause: unknown) => never {
+export function rethrowFs(path: string): (cause: unknown) => never {
   return (cause) => {
     const { message } = cause as Error
-    if (/no such/.test(message)) throw errorOf('ENOENT', 'no such file or directory', path)
-    if (/no space/.test(message)) throw errorOf('ENOSPC', 'no space left on device', path)
-    throw errorOf(/closed/.test(message) ? 'EBADF' : 'EIO', message, path)
+    if (/no such/.test(message)) throw fsError('ENOENT', 'no such file or directory', path)
+    if (/no space/.test(message)) throw fsError('ENOSPC', 'no space left on device', path)
+    throw fsError(/closed/.test(message) ? 'EBADF' : 'EIO', message, path)
   }
 }
 
-export function errorOf(code: string, message: string, path: string): Error {
+export function fsError(code: string, message: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${message}, '${path}'`), { code, path })
 }

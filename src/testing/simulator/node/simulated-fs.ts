@@ -7,14 +7,14 @@ import fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import {
+  applyEncoding,
+  createStats,
   type Data,
   type Encoding,
-  encoded,
-  errorOf,
-  OwnFile,
-  type OwnStats,
-  statsOf,
-  translated,
+  FileHandle,
+  type FileStats,
+  fsError,
+  rethrowFs,
 } from './simulated-file-handle.ts'
 
 type Path = string | URL | Uint8Array
@@ -23,21 +23,21 @@ const realReadFile: typeof fs.readFileSync = fs.readFileSync
 const realStat: typeof fs.statSync = fs.statSync
 const realList: typeof fs.readdirSync = fs.readdirSync
 
-export function isOfProgram(path: unknown): boolean {
-  const text = resolve(textOf(path as Path))
+export function isProgramFile(path: unknown): boolean {
+  const text = resolve(toPath(path as Path))
   return text.includes('/node_modules/') || text.startsWith(join(process.cwd(), '/'))
 }
 
 /** Returns functions named as in `node:fs/promises`. */
-export function ownFiles({ disk }: Runtime): Readonly<Record<string, unknown>> {
-  async function open(given: Path, flags: string | number = 'r'): Promise<OwnFile> {
-    const path = textOf(given)
+export function createSimulatedFs({ disk }: Runtime): Readonly<Record<string, unknown>> {
+  async function open(input: Path, flags: string | number = 'r'): Promise<FileHandle> {
+    const path = toPath(input)
     const mode = modes.get(flags)
     if (mode === undefined) throw new Error(`a simulated world opens no file with flags ${flags}`)
-    if (mode.isNew && (await exists(path))) throw errorOf('EEXIST', 'file already exists', path)
-    const file = await disk.open(path, mode.how).catch(translated(path))
-    if (mode.truncates) await file.truncate(0).catch(translated(path))
-    return new OwnFile(file, path, mode.appends)
+    if (mode.isNew && (await exists(path))) throw fsError('EEXIST', 'file already exists', path)
+    const file = await disk.open(path, mode.how).catch(rethrowFs(path))
+    if (mode.truncates) await file.truncate(0).catch(rethrowFs(path))
+    return new FileHandle(file, path, mode.appends)
   }
 
   const exists = (path: string): Promise<boolean> =>
@@ -46,10 +46,10 @@ export function ownFiles({ disk }: Runtime): Readonly<Record<string, unknown>> {
       () => false,
     )
 
-  async function within<Value>(
+  async function withFile<Value>(
     path: Path,
     flags: string,
-    work: (file: OwnFile) => Promise<Value>,
+    work: (file: FileHandle) => Promise<Value>,
   ): Promise<Value> {
     const file = await open(path, flags)
     try {
@@ -59,56 +59,57 @@ export function ownFiles({ disk }: Runtime): Readonly<Record<string, unknown>> {
     }
   }
 
-  async function readFile(path: Path | OwnFile, encoding?: Encoding): Promise<string | Buffer> {
-    if (path instanceof OwnFile) return path.readFile(encoding)
+  async function readFile(path: Path | FileHandle, encoding?: Encoding): Promise<string | Buffer> {
+    if (path instanceof FileHandle) return path.readFile(encoding)
     try {
-      return await within(path, 'r', (file) => file.readFile(encoding))
+      return await withFile(path, 'r', (file) => file.readFile(encoding))
     } catch (error) {
-      return fromProgram(path, error, () => encoded(realReadFile(textOf(path)), encoding))
+      return fallBackToReal(path, error, () => applyEncoding(realReadFile(toPath(path)), encoding))
     }
   }
 
-  async function stat(given: Path): Promise<OwnStats> {
-    const path = textOf(given)
+  async function stat(input: Path): Promise<FileStats> {
+    const path = toPath(input)
     try {
-      return await within(path, 'r', (file) => file.stat())
+      return await withFile(path, 'r', (file) => file.stat())
     } catch (error) {
-      if ((await disk.list(path)).length > 0) return statsOf(0, true)
-      return fromProgram(path, error, () => {
+      if ((await disk.list(path)).length > 0) return createStats(0, true)
+      return fallBackToReal(path, error, () => {
         const real = realStat(path)
-        return statsOf(real.size, real.isDirectory())
+        return createStats(real.size, real.isDirectory())
       })
     }
   }
 
-  async function remove(given: Path, options?: { readonly force?: boolean }): Promise<void> {
-    const path = textOf(given)
-    const removed = await disk.remove(path).catch(translated(path))
-    if (!removed && options?.force !== true) throw errorOf('ENOENT', 'no such file', path)
+  async function remove(input: Path, options?: { readonly force?: boolean }): Promise<void> {
+    const path = toPath(input)
+    const removed = await disk.remove(path).catch(rethrowFs(path))
+    if (!removed && options?.force !== true) throw fsError('ENOENT', 'no such file', path)
   }
 
   return {
     open,
     readFile,
     writeFile: (path: Path, data: Data, options?: Encoding & { readonly flag?: string }) =>
-      within(path, options?.flag ?? 'w', (file) => file.appendFile(data, options)),
+      withFile(path, options?.flag ?? 'w', (file) => file.appendFile(data, options)),
     appendFile: (path: Path, data: Data, options?: Encoding) =>
-      within(path, 'a', (file) => file.appendFile(data, options)),
+      withFile(path, 'a', (file) => file.appendFile(data, options)),
     stat,
     lstat: stat,
     access: async (path: Path) => void (await stat(path)),
-    async readdir(given: Path) {
-      const path = textOf(given)
+    async readdir(input: Path) {
+      const path = toPath(input)
       const names = await disk.list(path)
       if (names.length > 0) return names
-      return isOfProgram(path) && isRealFolder(path) ? realList(path) : names
+      return isProgramFile(path) && isRealFolder(path) ? realList(path) : names
     },
-    mkdir: (path: Path) => disk.makeDirectory(textOf(path)).catch(translated(textOf(path))),
+    mkdir: (path: Path) => disk.makeDirectory(toPath(path)).catch(rethrowFs(toPath(path))),
     rename: (source: Path, target: Path) =>
-      disk.rename(textOf(source), textOf(target)).catch(translated(textOf(source))),
+      disk.rename(toPath(source), toPath(target)).catch(rethrowFs(toPath(source))),
     unlink: (path: Path) => remove(path),
     rm: remove,
-    truncate: (path: Path, sizeBytes = 0) => within(path, 'r+', (file) => file.truncate(sizeBytes)),
+    truncate: (path: Path, sizeBytes = 0) =>
+      withFile(path, 'r+', (file) => file.truncate(sizeBytes)),
   }
 }
 
@@ -129,8 +130,8 @@ interface Mode {
 }
 
 /** Reads one of the program's real files if the simulated disk has no file at that path. */
-function fromProgram<Value>(path: Path, error: unknown, real: () => Value): Value {
-  if ((error as { readonly code?: unknown }).code !== 'ENOENT' || !isOfProgram(path)) throw error
+function fallBackToReal<Value>(path: Path, error: unknown, real: () => Value): Value {
+  if ((error as { readonly code?: unknown }).code !== 'ENOENT' || !isProgramFile(path)) throw error
   return real()
 }
 
@@ -138,7 +139,7 @@ function isRealFolder(path: string): boolean {
   return realStat(path, { throwIfNoEntry: false })?.isDirectory() ?? false
 }
 
-function textOf(path: Path): string {
+function toPath(path: Path): string {
   if (path instanceof URL) return decodeURIComponent(path.pathname)
   return typeof path === 'string' ? path : Buffer.from(path).toString()
 }

@@ -3,38 +3,42 @@
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { ownFetch } from './simulated-fetch.ts'
+import { simulatedFetch } from './simulated-fetch.ts'
 
 export type Callable = (...parameters: unknown[]) => unknown
 
-const answers = new WeakMap<Runtime, Readonly<Record<string, Callable>>>()
+const cache = new WeakMap<Runtime, Readonly<Record<string, Callable>>>()
 
 /** The keys are the labels that the nondeterminism guard uses. */
-export function ownAnswers(runtime: Runtime): Readonly<Record<string, Callable>> {
-  let own = answers.get(runtime)
-  if (own === undefined) {
-    own = { ...chanceOf(runtime), ...timeOf(runtime), 'fetch()': ownFetch as Callable }
-    answers.set(runtime, own)
+export function getSimulatedGlobals(runtime: Runtime): Readonly<Record<string, Callable>> {
+  let globals = cache.get(runtime)
+  if (globals === undefined) {
+    globals = {
+      ...randomGlobals(runtime),
+      ...timeGlobals(runtime),
+      'fetch()': simulatedFetch as Callable,
+    }
+    cache.set(runtime, globals)
   }
-  return own
+  return globals
 }
 
 /** The commonly used part of Node's `Timeout`. */
-interface OwnTimeout {
-  ref(): OwnTimeout
-  unref(): OwnTimeout
+interface Timeout {
+  ref(): Timeout
+  unref(): Timeout
   hasRef(): boolean
-  refresh(): OwnTimeout
-  close(): OwnTimeout
+  refresh(): Timeout
+  close(): Timeout
   [Symbol.toPrimitive](): number
 }
 
-function timeOf(runtime: Runtime): Readonly<Record<string, Callable>> {
+function timeGlobals(runtime: Runtime): Readonly<Record<string, Callable>> {
   const { clock } = runtime
-  const byNumber = new Map<number, OwnTimeout>()
+  const byNumber = new Map<number, Timeout>()
   let count = 0
 
-  function timeout(callback: () => void, delayMs: unknown, repeats: boolean): OwnTimeout {
+  function timeout(callback: () => void, delayMs: unknown, repeats: boolean): Timeout {
     const number = ++count
     const ms = Math.max(1, Number(delayMs) || 1)
     let timer: Timer
@@ -45,7 +49,7 @@ function timeOf(runtime: Runtime): Readonly<Record<string, Callable>> {
         callback()
       })
     }
-    const self: OwnTimeout = {
+    const self: Timeout = {
       ref: () => self,
       unref: () => self,
       hasRef: () => true,
@@ -70,7 +74,7 @@ function timeOf(runtime: Runtime): Readonly<Record<string, Callable>> {
     return (callback, delayMs, ...parameters) =>
       timeout(() => (callback as Callable)(...parameters), delayMs, repeats)
   }
-  const soon: Callable = (callback, ...parameters) =>
+  const immediate: Callable = (callback, ...parameters) =>
     timeout(() => (callback as Callable)(...parameters), 0, false)
   return {
     'Date.now()': () => clock.wallMs(),
@@ -78,11 +82,11 @@ function timeOf(runtime: Runtime): Readonly<Record<string, Callable>> {
     'process.hrtime.bigint()': () => BigInt(Math.round(clock.monotonicMs() * 1_000_000)),
     'setTimeout()': after(false),
     'setInterval()': after(true),
-    'setImmediate()': soon,
-    'clearTimeout()'(given) {
-      const known = typeof given === 'number' || typeof given === 'string'
-      const found = known ? byNumber.get(Number(given)) : given
-      ;(found as OwnTimeout | null | undefined)?.close?.()
+    'setImmediate()': immediate,
+    'clearTimeout()'(handle) {
+      const isId = typeof handle === 'number' || typeof handle === 'string'
+      const target = isId ? byNumber.get(Number(handle)) : handle
+      ;(target as Timeout | null | undefined)?.close?.()
     },
     'AbortSignal.timeout()'(delayMs) {
       const stop = new AbortController()
@@ -91,38 +95,38 @@ function timeOf(runtime: Runtime): Readonly<Record<string, Callable>> {
       return stop.signal
     },
     'timersPromises.setTimeout()': (delayMs, value, options) =>
-      promised(timeout, delayMs, value, options),
-    'timersPromises.setImmediate()': (value, options) => promised(timeout, 0, value, options),
+      promiseTimeout(timeout, delayMs, value, options),
+    'timersPromises.setImmediate()': (value, options) => promiseTimeout(timeout, 0, value, options),
   }
 }
 
-function promised(
-  timeout: (callback: () => void, delayMs: unknown, repeats: boolean) => OwnTimeout,
+function promiseTimeout(
+  timeout: (callback: () => void, delayMs: unknown, repeats: boolean) => Timeout,
   delayMs: unknown,
   value: unknown,
   options: unknown,
 ): Promise<unknown> {
   const signal = (options as { readonly signal?: AbortSignal } | undefined)?.signal
   return new Promise((resolve, reject) => {
-    const aborted = (): void => {
+    const onAbort = (): void => {
       timer.close()
       const error = new Error('The operation was aborted', { cause: signal?.reason })
       reject(Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' }))
     }
     const timer = timeout(
       () => {
-        signal?.removeEventListener('abort', aborted)
+        signal?.removeEventListener('abort', onAbort)
         resolve(value)
       },
       delayMs,
       false,
     )
-    if (signal?.aborted) aborted()
-    else signal?.addEventListener('abort', aborted, { once: true })
+    if (signal?.aborted) onAbort()
+    else signal?.addEventListener('abort', onAbort, { once: true })
   })
 }
 
-function chanceOf({ random }: Runtime): Readonly<Record<string, Callable>> {
+function randomGlobals({ random }: Runtime): Readonly<Record<string, Callable>> {
   const fill: Callable = (view) => {
     const { buffer, byteOffset, byteLength } = view as Uint8Array
     new Uint8Array(buffer, byteOffset, byteLength).set(random.bytes('crypto', byteLength))

@@ -13,22 +13,22 @@ type Cache = Record<string, unknown>
 export function patchModuleCache(current: () => Runtime | undefined): void {
   const loader = module as unknown as { _cache: Cache }
   let shared = loader._cache
-  const lives = new WeakMap<Runtime, Cache>()
+  const caches = new WeakMap<Runtime, Cache>()
   Object.defineProperty(loader, '_cache', {
     configurable: true,
     enumerable: true,
     get() {
       const runtime = current()
       if (runtime === undefined) return shared
-      let own = lives.get(runtime)
-      if (own === undefined) {
-        own = Object.create(null) as Cache
-        lives.set(runtime, own)
+      let cache = caches.get(runtime)
+      if (cache === undefined) {
+        cache = Object.create(null) as Cache
+        caches.set(runtime, cache)
       }
-      return own
+      return cache
     },
-    set(given: Cache) {
-      shared = given
+    set(cache: Cache) {
+      shared = cache
     },
   })
 }

@@ -9,9 +9,9 @@ import net from 'node:net'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
-import { OwnDatagramSocket } from './simulated-datagrams.ts'
+import { SimulatedUdpSocket } from './simulated-datagrams.ts'
 import type { Callable } from './simulated-globals.ts'
-import { OwnSocket } from './simulated-socket.ts'
+import { SimulatedSocket } from './simulated-socket.ts'
 
 const servers = new WeakMap<Runtime, Set<Promise<unknown>>>()
 
@@ -47,11 +47,11 @@ function listen(runtime: Runtime, server: net.Server, parameters: readonly unkno
   }
   const accept = (stream: ByteStream): void => {
     const { allowHalfOpen } = server as unknown as { readonly allowHalfOpen: boolean }
-    const socket = new OwnSocket(runtime, allowHalfOpen)
+    const socket = new SimulatedSocket(runtime, allowHalfOpen)
     socket.attach(stream)
     server.emit('connection', socket)
   }
-  const failed = (error: unknown): void => void server.emit('error', error)
+  const onError = (error: unknown): void => void server.emit('error', error)
   runtime.network.listen(`${runtime.identity.machine}:${port}`, accept).then((listener) => {
     const at = Number(listener.address.slice(listener.address.lastIndexOf(':') + 1))
     server.address = () => ({ address: runtime.identity.machine, family: 'IPv4', port: at })
@@ -64,14 +64,14 @@ function listen(runtime: Runtime, server: net.Server, parameters: readonly unkno
       return server
     }
     server.emit('listening')
-  }, failed)
+  }, onError)
   return server
 }
 
 const agents = new WeakMap<Runtime, http.Agent>()
 
 /** Each process has its own agent, so that its keep-alive connections die with it. */
-function agentOf(runtime: Runtime): http.Agent {
+function getAgent(runtime: Runtime): http.Agent {
   let agent = agents.get(runtime)
   if (agent === undefined) {
     agent = new http.Agent({ keepAlive: true })
@@ -85,14 +85,14 @@ export function patchNetwork(current: () => Runtime | undefined): void {
   function route(
     owner: object,
     name: string,
-    own: (runtime: Runtime, self: unknown, parameters: unknown[], real: Callable) => unknown,
+    fake: (runtime: Runtime, self: unknown, parameters: unknown[], real: Callable) => unknown,
   ): void {
     const real = Reflect.get(owner, name) as Callable
     Reflect.set(owner, name, function (this: unknown, ...parameters: unknown[]): unknown {
       const runtime = current()
       return runtime === undefined
         ? Reflect.apply(real, this, parameters)
-        : own(runtime, this, parameters, real)
+        : fake(runtime, this, parameters, real)
     })
   }
   for (const [owner, name] of [
@@ -101,15 +101,15 @@ export function patchNetwork(current: () => Runtime | undefined): void {
     [http.Agent.prototype, 'createConnection'],
   ] as const) {
     route(owner, name, (runtime, _self, parameters) =>
-      new OwnSocket(runtime).connect(...parameters),
+      new SimulatedSocket(runtime).connect(...parameters),
     )
   }
   route(net.Server.prototype, 'listen', (runtime, self, parameters) =>
     listen(runtime, self as net.Server, parameters),
   )
   route(dgram, 'createSocket', (runtime, _self, parameters) => {
-    const heard = parameters.find((parameter) => typeof parameter === 'function')
-    const socket = new OwnDatagramSocket(runtime, heard as (() => void) | undefined)
+    const onMessage = parameters.find((parameter) => typeof parameter === 'function')
+    const socket = new SimulatedUdpSocket(runtime, onMessage as (() => void) | undefined)
     holdUntilClosed(runtime, socket)
     return socket
   })
@@ -117,7 +117,7 @@ export function patchNetwork(current: () => Runtime | undefined): void {
     construct(real, parameters, target): object {
       const runtime = current()
       return runtime !== undefined && target === Socket
-        ? new OwnSocket(runtime)
+        ? new SimulatedSocket(runtime)
         : Reflect.construct(real, parameters, target)
     },
   })
@@ -125,23 +125,23 @@ export function patchNetwork(current: () => Runtime | undefined): void {
   // Catches code that captured a socket class before it was patched, or that extends one.
   for (const owner of [net.Socket.prototype, dgram.Socket.prototype]) {
     for (const name of ['connect', 'bind', 'send']) {
-      if (name in owner) route(owner, name, () => refuse(name))
+      if (name in owner) route(owner, name, () => throwBypassed(name))
     }
   }
   for (const name of ['request', 'get']) {
     route(http, name, (runtime, self, [target, ...rest], real) => {
       const isUrl = typeof target === 'string' || target instanceof URL
-      const place = isUrl ? [target] : []
+      const urlArgs = isUrl ? [target] : []
       const [options, callback] = isUrl ? rest : [target, ...rest]
       const hasOptions = typeof options === 'object' && options !== null
-      const agent = { agent: agentOf(runtime), ...(hasOptions ? options : {}) }
-      const answered = typeof options === 'function' ? options : callback
-      return Reflect.apply(real, self, [...place, agent, answered])
+      const agent = { agent: getAgent(runtime), ...(hasOptions ? options : {}) }
+      const onResponse = typeof options === 'function' ? options : callback
+      return Reflect.apply(real, self, [...urlArgs, agent, onResponse])
     })
   }
 }
 
-function refuse(name: string): never {
+function throwBypassed(name: string): never {
   throw new RuntimeBypassedError(
     `${name}() of a real socket was called in a simulated world: call patched() before its library is loaded`,
   )

@@ -8,12 +8,12 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 
 const connectTimeoutMs = 75_000
 
-interface ConnectTo {
+interface ConnectTarget {
   readonly port?: unknown
   readonly host?: unknown
 }
 
-export class OwnSocket extends Duplex {
+export class SimulatedSocket extends Duplex {
   connecting = true
   timeout = 0
   bytesRead = 0
@@ -41,13 +41,13 @@ export class OwnSocket extends Duplex {
   connect(...parameters: readonly unknown[]): this {
     const [first, second] = parameters
     const isOptions = typeof first === 'object' && first !== null
-    const options = (isOptions ? first : { port: first, host: second }) as ConnectTo
+    const options = (isOptions ? first : { port: first, host: second }) as ConnectTarget
     // Tests the port, not `path`, because `node:http` passes the request path in these options.
     if (Number.isNaN(Number(options.port ?? Number.NaN))) {
       throw new Error('a simulated world has no pipes: connect to a host and a port')
     }
-    const connected = parameters.find((parameter) => typeof parameter === 'function')
-    if (connected !== undefined) this.once('connect', connected as () => void)
+    const callback = parameters.find((parameter) => typeof parameter === 'function')
+    if (callback !== undefined) this.once('connect', callback as () => void)
     const host = typeof options.host === 'string' ? options.host : 'localhost'
     const address = `${host}:${Number(options.port)}`
     this.#runtime.network.connect(address, { timeoutMs: connectTimeoutMs }).then(
@@ -70,7 +70,7 @@ export class OwnSocket extends Duplex {
     this.remotePort = Number(stream.remote.slice(colon + 1))
     stream.receive({
       data: (bytes) => {
-        this.#alive()
+        this.#resetIdleTimer()
         this.bytesRead += bytes.length
         if (!this.push(Buffer.from(bytes))) stream.pause(true)
       },
@@ -92,7 +92,7 @@ export class OwnSocket extends Duplex {
       this.once('connect', () => this._write(chunk, _encoding, done))
       return
     }
-    this.#alive()
+    this.#resetIdleTimer()
     this.bytesWritten += chunk.length
     if (stream.write(new Uint8Array(chunk))) done()
     else stream.drained().then(() => done())
@@ -114,7 +114,7 @@ export class OwnSocket extends Duplex {
     this.timeout = ms
     if (callback !== undefined && ms > 0) this.once('timeout', callback)
     else if (callback !== undefined) this.removeListener('timeout', callback)
-    this.#alive()
+    this.#resetIdleTimer()
     return this
   }
 
@@ -145,7 +145,7 @@ export class OwnSocket extends Duplex {
     return this
   }
 
-  #alive(): void {
+  #resetIdleTimer(): void {
     this.#idle?.cancel()
     if (this.timeout <= 0) return
     this.#idle = this.#runtime.timers.schedule(this.timeout, () => void this.emit('timeout'))

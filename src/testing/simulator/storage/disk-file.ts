@@ -39,60 +39,64 @@ interface Content {
 
 export const sectorBytes = 512
 
-export function fileNode(): FileNode {
-  const seen: Content = { bytes: new Uint8Array(0), size: 0 }
-  const safe: Content = { bytes: new Uint8Array(0), size: 0 }
+export function createFileNode(): FileNode {
+  const cached: Content = { bytes: new Uint8Array(0), size: 0 }
+  const durable: Content = { bytes: new Uint8Array(0), size: 0 }
   let unsynced: Change[] = []
   let changes = 0
 
   function change(entry: Change): void {
-    apply(seen, entry)
+    apply(cached, entry)
     unsynced.push(entry)
     changes += 1
   }
 
   return {
     read: (position, length) =>
-      seen.bytes.slice(position, Math.max(position, Math.min(seen.size, position + length))),
+      cached.bytes.slice(position, Math.max(position, Math.min(cached.size, position + length))),
     write: (position, bytes) => change({ position, bytes }),
     truncate: (sizeBytes) => change({ sizeBytes }),
-    sizeBytes: () => seen.size,
+    sizeBytes: () => cached.size,
     changes: () => changes,
     sync() {
-      const some = unsynced.length > 0
-      for (const entry of unsynced) apply(safe, entry)
+      const wasDirty = unsynced.length > 0
+      for (const entry of unsynced) apply(durable, entry)
       unsynced = []
-      return some
+      return wasDirty
     },
     failSync(draws) {
-      for (const entry of survivors(unsynced, draws, false)) apply(safe, entry)
+      for (const entry of drawSurvivors(unsynced, draws, false)) apply(durable, entry)
       unsynced = []
     },
     flip(sector, draws) {
       const start = sector * sectorBytes
-      const length = Math.min(sectorBytes, safe.size - start)
+      const length = Math.min(sectorBytes, durable.size - start)
       if (unsynced.length > 0 || length <= 0) return false
       const position = start + draws.below(length)
       const bit = 1 << draws.below(8)
-      for (const { bytes } of [safe, seen]) bytes[position] = (bytes[position] ?? 0) ^ bit
+      for (const { bytes } of [durable, cached]) bytes[position] = (bytes[position] ?? 0) ^ bit
       return true
     },
     crash(draws, torn) {
-      for (const entry of survivors(unsynced, draws, torn)) apply(safe, entry)
+      for (const entry of drawSurvivors(unsynced, draws, torn)) apply(durable, entry)
       unsynced = []
-      seen.bytes = safe.bytes.slice()
-      seen.size = safe.size
+      cached.bytes = durable.bytes.slice()
+      cached.size = durable.size
     },
   }
 }
 
 /** Chooses the unsynced writes that reached the disk: a prefix, or a random set of sectors. */
-function survivors(unsynced: readonly Change[], draws: Draws, torn: boolean): readonly Change[] {
+function drawSurvivors(
+  unsynced: readonly Change[],
+  draws: Draws,
+  torn: boolean,
+): readonly Change[] {
   if (unsynced.length === 0) return []
   if (!torn && draws.happens(0.5)) return unsynced.slice(0, draws.below(unsynced.length + 1))
   return unsynced.flatMap((entry): readonly Change[] => {
     if (!('bytes' in entry)) return draws.happens(0.5) ? [entry] : []
-    const kept = sectors(entry.position, entry.bytes).filter(() => draws.happens(0.5))
+    const kept = splitIntoSectors(entry.position, entry.bytes).filter(() => draws.happens(0.5))
     return torn ? kept.map((piece) => tear(piece, draws)) : kept
   })
 }
@@ -104,7 +108,7 @@ function tear({ position, bytes }: Write, draws: Draws): Write {
   return { position, bytes: bytes.subarray(0, draws.below(bytes.length + 1)) }
 }
 
-function sectors(position: number, bytes: Uint8Array): Write[] {
+function splitIntoSectors(position: number, bytes: Uint8Array): Write[] {
   const pieces: Write[] = []
   for (let start = 0; start < bytes.length; ) {
     const length = Math.min(sectorBytes - ((position + start) % sectorBytes), bytes.length - start)

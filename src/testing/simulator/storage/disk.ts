@@ -5,11 +5,11 @@
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Disk, DiskFile, FileStatus, OpenMode } from '../../../runtime/disk.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
-import { streamOf } from '../network/network-conditions.ts'
+import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'
-import { type FileNode, fileNode, sectorBytes } from './disk-file.ts'
+import { createFileNode, type FileNode, sectorBytes } from './disk-file.ts'
 
 export interface MachineDisk {
   disk(owner: Incarnation): Disk
@@ -35,15 +35,15 @@ interface NameChange {
 const roots = ['', '/', '.'] as const
 const times = { quick: 30, sync: 2_000 } as const
 
-export function machineDisk(core: Core, machine: string): MachineDisk {
+export function createDisk(core: SimulationContext, machine: string): MachineDisk {
   const { scheduler, weather } = core
   let names = new Map<string, FileNode>()
   let durableNames = new Map<string, FileNode>()
   let changes: NameChange[] = []
   const folders = new Set<string>(roots)
   const statusOf = fileStatuses()
-  const trouble = weather.diskOf(machine)
-  const crashDraws = streamOf(core.key, `disk crash of ${machine}`)
+  const faults = weather.diskOf(machine)
+  const crashDraws = randomStream(core.key, `disk crash of ${machine}`)
 
   function change(folderPaths: readonly string[], apply: NameChange['apply']): void {
     apply(names)
@@ -51,28 +51,28 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
   }
 
   function openNode(path: string, mode: OpenMode): FileNode {
-    const known = names.get(path)
-    if (known !== undefined) return known
+    const existing = names.get(path)
+    if (existing !== undefined) return existing
     if (mode !== 'create') throw new UnavailableError(`${path}: no such file`)
     if (!folders.has(folderOf(path))) throw new UnavailableError(`${path}: no such folder`)
-    const made = fileNode()
-    change([folderOf(path)], (target) => target.set(path, made))
-    return made
+    const created = createFileNode()
+    change([folderOf(path)], (target) => target.set(path, created))
+    return created
   }
 
   function rename(source: string, target: string): void {
     const moved = names.get(source)
     if (moved === undefined) throw new UnavailableError(`${source}: no such file`)
     if (!folders.has(folderOf(target))) throw new UnavailableError(`${target}: no such folder`)
-    change([folderOf(source), folderOf(target)], (all) => {
-      if (all.get(source) === moved) all.delete(source)
-      all.set(target, moved)
+    change([folderOf(source), folderOf(target)], (entries) => {
+      if (entries.get(source) === moved) entries.delete(source)
+      entries.set(target, moved)
     })
   }
 
   function remove(path: string): boolean {
     if (!names.has(path)) return false
-    change([folderOf(path)], (all) => all.delete(path))
+    change([folderOf(path)], (entries) => entries.delete(path))
     return true
   }
 
@@ -91,7 +91,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
   }
 
   function disk(owner: Incarnation): Disk {
-    const draws = streamOf(owner.key, 'disk')
+    const draws = randomStream(owner.key, 'disk')
 
     /** Runs `work` after the disk's latency. For a dead process, the promise never settles. */
     function operation<Value>(baseUs: number, kind: string, work: () => Value): Promise<Value> {
@@ -116,12 +116,12 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
         use().write(position, bytes)
       }
       const sync = (): void => {
-        if (trouble.syncFailureShare > 0 && draws.happens(trouble.syncFailureShare)) {
+        if (faults.syncFailureShare > 0 && draws.happens(faults.syncFailureShare)) {
           use().failSync(draws)
           throw new OutcomeUnknownError(`${path}: sync failed`)
         }
         if (!use().sync()) return
-        core.progress.committed()
+        core.progress.recordCommit()
         core.recorder?.mark('sync', owner.name, path)
       }
       const use = (): FileNode => {
@@ -160,7 +160,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
       makeDirectory: (path) => operation(times.quick, 'disk mkdir', () => makeDirectory(path)),
       syncDirectory: (path) =>
         operation(times.sync, 'disk sync', () => {
-          if (trouble.syncFailureShare > 0 && draws.happens(trouble.syncFailureShare)) {
+          if (faults.syncFailureShare > 0 && draws.happens(faults.syncFailureShare)) {
             throw new OutcomeUnknownError(`${path}: sync failed`)
           }
           syncDirectory(path)
@@ -169,7 +169,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
   }
 
   function requireSpace(draws: Draws, path: string): void {
-    if (trouble.fullShare === 0 || !draws.happens(trouble.fullShare)) return
+    if (faults.fullShare === 0 || !draws.happens(faults.fullShare)) return
     throw new UnavailableError(`${path}: no space left on the disk`)
   }
 

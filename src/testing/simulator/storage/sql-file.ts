@@ -36,18 +36,18 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
   /** The batches of a failed commit that recovery may still apply. */
   let inDoubt: readonly SqlBatch[] = []
 
-  function harden(): void {
+  function commitRelaxed(): void {
     if (relaxed > 0) database.exec('COMMIT')
     relaxed = 0
   }
 
   function writeFull(batches: readonly SqlBatch[]): readonly BatchResult[] {
-    harden()
+    commitRelaxed()
     database.exec('BEGIN IMMEDIATE')
-    const verdicts = runAll(batches)
+    const results = runAll(batches)
     try {
       database.exec('COMMIT')
-      return verdicts
+      return results
     } catch (cause) {
       database.exec('ROLLBACK')
       const error = toCommitError(cause)
@@ -56,7 +56,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
   }
 
   function writeRelaxed(batches: readonly SqlBatch[]): readonly BatchResult[] {
-    if (relaxed >= relaxedMax) harden()
+    if (relaxed >= relaxedMax) commitRelaxed()
     if (relaxed === 0) database.exec('BEGIN IMMEDIATE')
     database.exec(`SAVEPOINT relaxed_${relaxed++}`)
     return runAll(batches)
@@ -67,18 +67,18 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
     batches: readonly SqlBatch[],
     broken: ReadonlyMap<SqlBatch, BatchResult> = new Map(),
   ): readonly BatchResult[] {
-    const verdicts: BatchResult[] = []
+    const results: BatchResult[] = []
     for (const batch of batches) {
-      const verdict = broken.get(batch) ?? runner.run(batch)
-      if (verdict.kind === 'failed' && verdict.transactionLost && !broken.has(batch)) {
+      const result = broken.get(batch) ?? runner.run(batch)
+      if (result.kind === 'failed' && result.transactionLost && !broken.has(batch)) {
         if (relaxed > 1) throw new Error('not modelled: RAISE(ROLLBACK) behind relaxed commits')
         database.exec('BEGIN IMMEDIATE')
         if (relaxed === 1) database.exec('SAVEPOINT relaxed_0')
-        return runAll(batches, new Map([...broken, [batch, verdict]]))
+        return runAll(batches, new Map([...broken, [batch, result]]))
       }
-      verdicts.push(verdict)
+      results.push(result)
     }
-    return verdicts
+    return results
   }
 
   return {
@@ -90,7 +90,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
         )
       }
       if (version === migrations.length) return
-      harden()
+      commitRelaxed()
       try {
         database.exec('BEGIN IMMEDIATE')
         for (const script of migrations.slice(version)) database.exec(script)
@@ -109,19 +109,19 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
     },
     writeInDoubt(batches) {
       database.exec('SAVEPOINT in_doubt')
-      const verdicts = runAll(batches)
+      const results = runAll(batches)
       database.exec('ROLLBACK TO in_doubt')
       database.exec('RELEASE in_doubt')
       inDoubt = batches
-      return verdicts
+      return results
     },
     crash(draws) {
       const kept = draws.below(relaxed + 1)
       // Log frames are valid only if all earlier frames survived.
-      const back = kept === relaxed && inDoubt.length > 0 && draws.happens(0.5)
+      const isRecovered = kept === relaxed && inDoubt.length > 0 && draws.happens(0.5)
       if (kept < relaxed) database.exec(`ROLLBACK TO relaxed_${kept}`)
-      harden()
-      if (back) writeFull(inDoubt)
+      commitRelaxed()
+      if (isRecovered) writeFull(inDoubt)
       inDoubt = []
     },
     close: () => database.close(),

@@ -11,7 +11,7 @@ import {
 } from '../../../errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../../runtime/sql.ts'
 import type { BatchResult } from '../../../runtime/sqlite/sql-batch.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { DatabaseFile } from './sql-file.ts'
@@ -21,7 +21,7 @@ export interface Connection {
   readonly owner: Incarnation
   readonly draws: Draws
   readonly busyMs: number
-  readonly queue: Pending[]
+  readonly queue: PendingBatch[]
   queuedBytes: number
   busy: boolean
   closed: boolean
@@ -31,7 +31,7 @@ export interface Connection {
   readonly leave: () => void
 }
 
-export interface Pending {
+export interface PendingBatch {
   readonly batch: SqlBatch
   readonly sizeBytes: number
   readonly sinceUs: number
@@ -40,7 +40,7 @@ export interface Pending {
 }
 
 /** The file as the processes of a machine share it. */
-export interface Shared {
+export interface SharedFile {
   readonly file: DatabaseFile
   readonly path: string
   readonly connections: Set<Connection>
@@ -50,7 +50,7 @@ export interface Shared {
 
 export interface SqlQueue {
   /** Starts the next queued batch, unless the connection is busy. */
-  pump(shared: Shared, connection: Connection): void
+  pump(shared: SharedFile, connection: Connection): void
 }
 
 /** Median times, in microseconds. */
@@ -65,7 +65,7 @@ export const sqlTimes = {
 /** The longest interval between two attempts to take the lock. */
 export const lockPollUs: number = 5_000
 
-export function sqlQueue(core: Core, machine: string): SqlQueue {
+export function createSqlQueue(core: SimulationContext, machine: string): SqlQueue {
   const { scheduler, weather } = core
 
   function after(
@@ -79,7 +79,7 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
     scheduler.after(connection.owner, delayUs, kind, run, digest)
   }
 
-  function pump(shared: Shared, connection: Connection): void {
+  function pump(shared: SharedFile, connection: Connection): void {
     if (connection.busy) return
     const head = connection.queue[0]
     if (head === undefined) {
@@ -96,36 +96,36 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
     } else after(connection, sqlTimes.lock, 'sql begin', () => begin(shared, connection))
   }
 
-  function take(connection: Connection, pending: Pending): void {
+  function dequeue(connection: Connection, pending: PendingBatch): void {
     connection.queue.splice(connection.queue.indexOf(pending), 1)
     connection.queuedBytes -= pending.sizeBytes
   }
 
-  function readOne(shared: Shared, connection: Connection, pending: Pending): void {
-    take(connection, pending)
-    const verdict = shared.file.read(pending.batch)
-    if (verdict.kind === 'failed') pending.reject(verdict.error)
-    else pending.resolve(verdict.outcome)
+  function readOne(shared: SharedFile, connection: Connection, pending: PendingBatch): void {
+    dequeue(connection, pending)
+    const result = shared.file.read(pending.batch)
+    if (result.kind === 'failed') pending.reject(result.error)
+    else pending.resolve(result.outcome)
   }
 
-  function begin(shared: Shared, connection: Connection): void {
+  function begin(shared: SharedFile, connection: Connection): void {
     if (shared.writer === undefined) enterWindow(shared, connection)
     else waitForLock(shared, connection, shared.writer)
   }
 
-  function enterWindow(shared: Shared, connection: Connection): void {
+  function enterWindow(shared: SharedFile, connection: Connection): void {
     shared.writer = connection
     const groupMax = weather.rough ? 1 + connection.draws.below(8) : 256
     const read = connection.queue.findIndex(({ batch }) => batch.mode === 'read')
     const writes = read < 0 ? connection.queue.length : read
     const group = connection.queue.slice(0, Math.min(groupMax, writes))
-    for (const pending of group) take(connection, pending)
+    for (const pending of group) dequeue(connection, pending)
     const full = group.some(({ batch }) => batch.durability !== 'relaxed')
     const baseUs = full ? sqlTimes.commit : sqlTimes.relaxedCommit
     after(connection, baseUs, 'sql commit', () => commit(shared, connection, group, full))
   }
 
-  function waitForLock(shared: Shared, connection: Connection, holder: Connection): void {
+  function waitForLock(shared: SharedFile, connection: Connection, holder: Connection): void {
     const nowUs = scheduler.nowUs()
     // Reads do not wait for a writer: those behind us go first.
     for (const pending of connection.queue.filter(({ batch }) => batch.mode === 'read')) {
@@ -133,7 +133,7 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
     }
     for (const pending of [...connection.queue]) {
       if (pending.sinceUs + connection.busyMs * 1_000 > nowUs) continue
-      take(connection, pending)
+      dequeue(connection, pending)
       pending.reject(busyError(shared.path, holder, connection.busyMs))
     }
     if (connection.queue.length === 0) {
@@ -146,50 +146,50 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
   }
 
   function commit(
-    shared: Shared,
+    shared: SharedFile,
     connection: Connection,
-    group: readonly Pending[],
+    group: readonly PendingBatch[],
     full: boolean,
   ): void {
     const batches = group.map(({ batch }) => batch)
-    const trouble = weather.diskOf(machine)
+    const faults = weather.diskOf(machine)
     const { draws } = connection
     const hits = (share: number): boolean => share > 0 && draws.happens(share)
-    const verdicts = hits(trouble.fullShare)
+    const results = hits(faults.fullShare)
       ? batches.map(() => failedWith(new UnavailableError(`${shared.path}: no space left`)))
-      : full && hits(trouble.syncFailureShare)
+      : full && hits(faults.syncFailureShare)
         ? commitInDoubt(shared, batches)
         : shared.file.write(batches, full)
     shared.writer = undefined
-    if (verdicts.some(({ kind }) => kind === 'applied')) {
-      core.progress.committed()
+    if (results.some(({ kind }) => kind === 'applied')) {
+      core.progress.recordCommit()
       core.recorder?.mark('commit', connection.owner.name, shared.path)
     }
-    verdicts.forEach((verdict, index) => {
+    results.forEach((result, index) => {
       const hints = group[index]?.batch.hints ?? []
-      if (verdict.kind === 'applied' && hints.length > 0) hint(shared, hints)
+      if (result.kind === 'applied' && hints.length > 0) notify(shared, hints)
     })
     after(connection, sqlTimes.answer, 'sql answered', () => {
-      verdicts.forEach((verdict, index) => {
-        if (verdict.kind === 'failed') group[index]?.reject(verdict.error)
-        else group[index]?.resolve(verdict.outcome)
+      results.forEach((result, index) => {
+        if (result.kind === 'failed') group[index]?.reject(result.error)
+        else group[index]?.resolve(result.outcome)
       })
       connection.busy = false
       pump(shared, connection)
     })
   }
 
-  function hint(shared: Shared, topics: readonly string[]): void {
+  function notify(shared: SharedFile, topics: readonly string[]): void {
     for (const connection of shared.connections) {
       for (const topic of topics) {
         for (const wake of connection.topics.get(topic) ?? []) {
           if (connection.draws.happens(weather.hintLoss)) continue
-          const once = (): void => {
+          const deliver = (): void => {
             if (connection.topics.get(topic)?.has(wake)) wake()
           }
-          after(connection, sqlTimes.hint, 'hint', once)
+          after(connection, sqlTimes.hint, 'hint', deliver)
           if (weather.rough && connection.draws.happens(1 / 32)) {
-            after(connection, sqlTimes.hint * 10, 'hint', once)
+            after(connection, sqlTimes.hint * 10, 'hint', deliver)
           }
         }
       }
@@ -201,15 +201,15 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
 
 /** Models a commit whose sync failed. See `DatabaseFile.writeInDoubt`. */
 function commitInDoubt(
-  { file, path }: Shared,
+  { file, path }: SharedFile,
   batches: readonly SqlBatch[],
 ): readonly BatchResult[] {
   return file
     .writeInDoubt(batches)
-    .map((verdict) =>
-      verdict.kind === 'applied'
+    .map((result) =>
+      result.kind === 'applied'
         ? failedWith(new OutcomeUnknownError(`${path}: the sync of the commit failed`))
-        : verdict,
+        : result,
     )
 }
 

@@ -12,17 +12,17 @@ import type {
   SqlOutcome,
 } from '../../../runtime/sql.ts'
 import { requireBatch, requireTopic } from '../../../runtime/sqlite/sql-limits.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
-import { streamOf } from '../network/network-conditions.ts'
+import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'
 import { databaseFile } from './sql-file.ts'
 import {
   busyError,
   type Connection,
+  createSqlQueue,
   lockPollUs,
-  type Shared,
-  sqlQueue,
+  type SharedFile,
   sqlTimes,
 } from './sql-queue.ts'
 
@@ -36,13 +36,13 @@ export interface SqlDisk {
 
 const batchesMax = 10_000
 const bytesMax = 67_108_864
-export function sqlDisk(core: Core, machine: string): SqlDisk {
+export function createSqlDisk(core: SimulationContext, machine: string): SqlDisk {
   const { scheduler, weather } = core
-  const files = new Map<string, Shared>()
-  const { pump } = sqlQueue(core, machine)
-  const crashDraws = streamOf(core.key, `sql crash of ${machine}`)
+  const files = new Map<string, SharedFile>()
+  const { pump } = createSqlQueue(core, machine)
+  const crashDraws = randomStream(core.key, `sql crash of ${machine}`)
 
-  function run(shared: Shared, connection: Connection, batch: SqlBatch): Promise<SqlOutcome> {
+  function run(shared: SharedFile, connection: Connection, batch: SqlBatch): Promise<SqlOutcome> {
     if (!connection.owner.alive) return never()
     if (connection.closed) throw new ClosedError(`${shared.path} was closed`)
     const sizeBytes = requireBatch(batch)
@@ -54,12 +54,12 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
     connection.queuedBytes += sizeBytes
     return new Promise((resolve, reject) => {
       const sinceUs = scheduler.nowUs()
-      connection.queue.push({ batch: copied(batch), sizeBytes, sinceUs, resolve, reject })
+      connection.queue.push({ batch: copyBatch(batch), sizeBytes, sinceUs, resolve, reject })
       pump(shared, connection)
     })
   }
 
-  function fileOf(shared: Shared, connection: Connection): SqlFile {
+  function toSqlFile(shared: SharedFile, connection: Connection): SqlFile {
     return {
       run: async (batch) => run(shared, connection, batch),
       listen(topic, wake) {
@@ -90,7 +90,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
     }
   }
 
-  function sharedFile(path: string): Shared {
+  function getSharedFile(path: string): SharedFile {
     let shared = files.get(path)
     if (shared === undefined) {
       const file = databaseFile(core.platform.openDatabase(), path)
@@ -105,7 +105,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
     const untilUs = scheduler.nowUs() + busyMs * 1_000
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
-        const shared = sharedFile(path)
+        const shared = getSharedFile(path)
         const { writer } = shared
         if (writer !== undefined && scheduler.nowUs() < untilUs) {
           scheduler.after(owner, lockPollUs, 'sql waited', attempt)
@@ -114,7 +114,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
         try {
           if (writer !== undefined) throw busyError(path, writer, busyMs)
           shared.file.migrate(migrations)
-          resolve(fileOf(shared, connect(shared, owner, busyMs, draws)))
+          resolve(toSqlFile(shared, connect(shared, owner, busyMs, draws)))
         } catch (error) {
           reject(error)
         }
@@ -124,7 +124,12 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
     })
   }
 
-  function connect(shared: Shared, owner: Incarnation, busyMs: number, draws: Draws): Connection {
+  function connect(
+    shared: SharedFile,
+    owner: Incarnation,
+    busyMs: number,
+    draws: Draws,
+  ): Connection {
     const connection: Connection = {
       owner,
       draws,
@@ -152,7 +157,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
       return {
         async open(options) {
           if (!owner.alive) return never()
-          return open(owner, options, streamOf(owner.key, `sql ${options.path} ${opened++}`))
+          return open(owner, options, randomStream(owner.key, `sql ${options.path} ${opened++}`))
         },
       }
     },
@@ -167,7 +172,7 @@ export function sqlDisk(core: Core, machine: string): SqlDisk {
 }
 
 /** Copies byte parameters, because the caller may modify them after sending the batch. */
-function copied(batch: SqlBatch): SqlBatch {
+function copyBatch(batch: SqlBatch): SqlBatch {
   return {
     ...batch,
     statements: batch.statements.map((statement) =>

@@ -4,8 +4,8 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
-import type { Core } from '../core.ts'
-import { type HistoryOperation, type KeptHistory, keptHistory } from './history.ts'
+import type { SimulationContext } from '../core.ts'
+import { createHistory, type HistoryOperation, type RecordedHistory } from './history.ts'
 import { shortText } from './history-text.ts'
 
 /** A checker of `holdfast/verification`, or your own. */
@@ -28,10 +28,10 @@ export interface Judgement {
 }
 
 export interface Histories {
-  history(name: string): KeptHistory
+  history(name: string): RecordedHistory
   check(judge: HistoryJudge, historyName: string): void
   /** Runs the checkers, and calls `fail` with the first violation. */
-  judge(fail: (name: string, message: string, kind: string | undefined) => void): void
+  runCheckers(fail: (name: string, message: string, kind: string | undefined) => void): void
   /** Checkers that could not decide, with the reason. */
   undecided(): readonly string[]
   /** Has anything been recorded? */
@@ -41,19 +41,19 @@ export interface Histories {
 
 const blamedMax = 12
 
-export function histories(core: Core): Histories {
-  const kept = new Map<string, KeptHistory>()
+export function createHistories(core: SimulationContext): Histories {
+  const byName = new Map<string, RecordedHistory>()
   const checks: { readonly judge: HistoryJudge; readonly historyName: string }[] = []
   const undecided: string[] = []
   let emptyName: string | undefined
 
-  function history(name: string): KeptHistory {
-    let known = kept.get(name)
-    if (known === undefined) {
-      known = keptHistory(core)
-      kept.set(name, known)
+  function history(name: string): RecordedHistory {
+    let recorded = byName.get(name)
+    if (recorded === undefined) {
+      recorded = createHistory(core)
+      byName.set(name, recorded)
     }
-    return known
+    return recorded
   }
 
   return {
@@ -64,38 +64,42 @@ export function histories(core: Core): Histories {
           'check() got no checker; expected one of holdfast/verification. Use afterHealing() for a plain function',
         )
       }
-      if (checks.some((one) => one.judge.name === judge.name && one.historyName === historyName)) {
+      if (
+        checks.some((check) => check.judge.name === judge.name && check.historyName === historyName)
+      ) {
         throw new ConfigurationError(`"${historyName}" is checked by "${judge.name}" already`)
       }
       checks.push({ judge, historyName })
     },
-    judge(fail) {
+    runCheckers(fail) {
       for (const { judge, historyName } of checks) {
-        const book = history(historyName)
-        const operations = book.operations()
-        const { verdict, kind, words = '', places = [] } = judgementOf(judge, operations)
+        const recorded = history(historyName)
+        const operations = recorded.operations()
+        const { verdict, kind, words = '', places = [] } = runChecker(judge, operations)
         if (operations.length === 0) emptyName ??= historyName
         if (verdict === 'unknown') undecided.push(`${judge.name}: ${words || 'unknown'}`)
         if (verdict !== 'violation') continue
-        book.blame(places)
-        const reason = [words, ...told(operations, places)].filter((text) => text !== '')
+        recorded.blame(places)
+        const reason = [words, ...formatOperations(operations, places)].filter(
+          (text) => text !== '',
+        )
         return fail(judge.name, reason.join('\n'), kind)
       }
     },
     undecided: () => undecided,
-    isUsed: () => [...kept.values()].some((book) => book.operations().length > 0),
+    isUsed: () => [...byName.values()].some((recorded) => recorded.operations().length > 0),
     reasonNotToCount() {
-      const [unsure] = undecided
-      if (unsure !== undefined) return `a checker could not decide: ${unsure}`
+      const [first] = undecided
+      if (first !== undefined) return `a checker could not decide: ${first}`
       return emptyName && `the checked history "${emptyName}" is empty`
     },
   }
 }
 
 /** A checker that throws, or gives no verdict, has not passed the history. */
-function judgementOf(judge: HistoryJudge, operations: readonly HistoryOperation[]): Judgement {
+function runChecker(checker: HistoryJudge, operations: readonly HistoryOperation[]): Judgement {
   try {
-    const judgement = judge.judge(operations)
+    const judgement = checker.judge(operations)
     if (['ok', 'violation', 'unknown'].includes(judgement?.verdict)) return judgement
     Promise.resolve(judgement).catch(() => {})
     const words =
@@ -106,18 +110,27 @@ function judgementOf(judge: HistoryJudge, operations: readonly HistoryOperation[
   }
 }
 
-function told(operations: readonly HistoryOperation[], places: readonly number[]): string[] {
-  const lines = places.slice(0, blamedMax).flatMap((place) => {
-    const operation = operations[place]
-    return operation === undefined ? [] : [`  ${lineOf(operation)}`]
+function formatOperations(
+  operations: readonly HistoryOperation[],
+  places: readonly number[],
+): string[] {
+  const lines = places.slice(0, blamedMax).flatMap((index) => {
+    const operation = operations[index]
+    return operation === undefined ? [] : [`  ${formatOperation(operation)}`]
   })
   const more = places.length - blamedMax
   return more > 0 ? [...lines, `  and ${more} more`] : lines
 }
 
-function lineOf({ process, input, output, calledAt, returnedAt }: HistoryOperation): string {
+function formatOperation({
+  process,
+  input,
+  output,
+  calledAt,
+  returnedAt,
+}: HistoryOperation): string {
   const open = returnedAt === Number.POSITIVE_INFINITY
   const end = open ? 'never' : `${returnedAt.toFixed(3)} ms`
-  const answer = open ? 'no answer' : shortText(output)
-  return `${process}  ${shortText(input)} → ${answer}  (${calledAt.toFixed(3)} ms to ${end})`
+  const result = open ? 'no answer' : shortText(output)
+  return `${process}  ${shortText(input)} → ${result}  (${calledAt.toFixed(3)} ms to ${end})`
 }

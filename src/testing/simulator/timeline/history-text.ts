@@ -5,17 +5,17 @@
 const lengthMax = 160
 
 export function shortText(value: unknown): string {
-  const text = typeof value === 'string' ? value : (json(value) ?? String(value))
+  const text = typeof value === 'string' ? value : (tryStringify(value) ?? String(value))
   return text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text
 }
 
-function json(value: unknown): string | undefined {
+function tryStringify(value: unknown): string | undefined {
   try {
-    return JSON.stringify(value, plain)
+    return JSON.stringify(value, bigintReplacer)
   } catch {
     return Object.prototype.toString.call(value)
   }
 }
 
-const plain = (_key: string, value: unknown): unknown =>
+const bigintReplacer = (_key: string, value: unknown): unknown =>
   typeof value === 'bigint' ? `${value}n` : value

@@ -5,10 +5,10 @@
  * Each entry takes its process name from the scheduler, so callers need not pass it.
  */
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
-import type { Core } from '../core.ts'
+import type { SimulationContext } from '../core.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import { shortText } from './history-text.ts'
-import type { DrawnOperation } from './recorder.ts'
+import type { TimelineOperation } from './recorder.ts'
 
 /** The fields that checkers of `holdfast/verification` read, and what became of the call. */
 export interface HistoryOperation<Input = unknown, Output = unknown> {
@@ -50,19 +50,19 @@ export interface History<Input = unknown, Output = unknown> {
 /** Bounds the memory that a history uses. */
 export const operationsMax = 1_000_000
 
-export interface KeptHistory extends History {
+export interface RecordedHistory extends History {
   /** Highlights conflicting operations in the timeline, by their indexes in `operations()`. */
-  blame(places: readonly number[]): void
+  blame(indexes: readonly number[]): void
 }
 
 interface Entry {
   readonly operation: {
     -readonly [Field in keyof HistoryOperation]: HistoryOperation[Field]
   }
-  readonly drawn: DrawnOperation | undefined
+  readonly drawn: TimelineOperation | undefined
 }
 
-export function keptHistory(core: Core): KeptHistory {
+export function createHistory(core: SimulationContext): RecordedHistory {
   const entries: Entry[] = []
   const names = processNames()
 
@@ -71,8 +71,8 @@ export function keptHistory(core: Core): KeptHistory {
       throw new ConfigurationError(`a history holds at most ${operationsMax} operations`)
     }
     const owner = core.scheduler.current() ?? core.nature
-    const name = names.take(owner)
-    const words = shortText(input)
+    const name = names.acquire(owner)
+    const inputText = shortText(input)
     const operation: Entry['operation'] = {
       process: name,
       input,
@@ -80,19 +80,19 @@ export function keptHistory(core: Core): KeptHistory {
       returnedAt: Number.POSITIVE_INFINITY,
       failed: false,
     }
-    const drawn = core.recorder?.operation(owner.name, words)
+    const drawn = core.recorder?.operation(owner.name, inputText)
     entries.push({ operation, drawn })
-    core.trace.note(core.scheduler.nowUs(), owner.name, 'called', words)
+    core.trace.note(core.scheduler.nowUs(), owner.name, 'called', inputText)
     let open = true
 
-    function end(how: 'returned' | 'failed', text: string): boolean {
+    function end(outcome: 'returned' | 'failed', text: string): boolean {
       // A dead process cannot complete its calls.
       if (!open || !owner.alive) return false
       open = false
-      names.giveBack(owner, name)
+      names.release(owner, name)
       operation.returnedAt = core.scheduler.nowUs() / 1_000
       core.recorder?.operationEnded(drawn, text)
-      core.trace.note(core.scheduler.nowUs(), owner.name, how, `${words}: ${text}`)
+      core.trace.note(core.scheduler.nowUs(), owner.name, outcome, `${inputText}: ${text}`)
       return true
     }
     return {
@@ -119,30 +119,30 @@ export function keptHistory(core: Core): KeptHistory {
       }
     },
     operations: () => entries.map(({ operation }) => operation),
-    blame(places) {
-      for (const place of places) core.recorder?.blame(entries[place]?.drawn)
+    blame(indexes) {
+      for (const index of indexes) core.recorder?.blame(entries[index]?.drawn)
     },
   }
 }
 
 interface ProcessNames {
-  take(owner: Incarnation): string
-  giveBack(owner: Incarnation, name: string): void
+  acquire(owner: Incarnation): string
+  release(owner: Incarnation, name: string): void
 }
 
 /** The name of an open call is never reused, because that call may still take effect. */
 function processNames(): ProcessNames {
   const free = new Map<Incarnation, string[]>()
-  const given = new Map<string, number>()
+  const counts = new Map<string, number>()
   return {
-    take(owner) {
+    acquire(owner) {
       const name = free.get(owner)?.pop()
       if (name !== undefined) return name
-      const count = (given.get(owner.name) ?? 0) + 1
-      given.set(owner.name, count)
+      const count = (counts.get(owner.name) ?? 0) + 1
+      counts.set(owner.name, count)
       return count === 1 ? owner.name : `${owner.name}#${count}`
     },
-    giveBack(owner, name) {
+    release(owner, name) {
       const names = free.get(owner)
       if (names === undefined) free.set(owner, [name])
       else names.push(name)

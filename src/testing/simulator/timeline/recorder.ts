@@ -49,7 +49,7 @@ export interface Band {
 }
 
 /** A recorded call of a history. */
-export interface DrawnOperation {
+export interface TimelineOperation {
   /** `machine/process` */
   readonly lane: string
   /** The call's input. */
@@ -75,7 +75,7 @@ export interface RoleSpan {
 
 export interface Recording {
   readonly messages: readonly Message[]
-  readonly operations: readonly DrawnOperation[]
+  readonly operations: readonly TimelineOperation[]
   readonly marks: readonly Mark[]
   readonly bands: readonly Band[]
   readonly roles: readonly RoleSpan[]
@@ -93,21 +93,21 @@ export interface Recorder {
   band(kind: string, text: string): Band
   end(band: Band): void
   role(lane: string, term: number, role: string): void
-  operation(lane: string, text: string): DrawnOperation
-  operationEnded(operation: DrawnOperation | undefined, answer: string): void
-  blame(operation: DrawnOperation | undefined): void
+  operation(lane: string, text: string): TimelineOperation
+  operationEnded(operation: TimelineOperation | undefined, answer: string): void
+  blame(operation: TimelineOperation | undefined): void
   recording(): Recording
 }
 
-const deaths: ReadonlySet<MarkKind> = new Set(['exit', 'kill', 'power-cut'])
+const exitKinds: ReadonlySet<MarkKind> = new Set(['exit', 'kill', 'power-cut'])
 
 /** How many of the newest entries of each kind survive trimming. The end of a run matters most. */
 const keptMax = 5_000
 
-export function recorder(nowUs: () => number): Recorder {
+export function createRecorder(nowUs: () => number): Recorder {
   let messages: Message[] = []
   let marks: Mark[] = []
-  let operations: DrawnOperation[] = []
+  let operations: TimelineOperation[] = []
   const bands: Band[] = []
   let roles: RoleSpan[] = []
   /** The current role of each process. */
@@ -115,7 +115,7 @@ export function recorder(nowUs: () => number): Recorder {
   const lanes = new Set<string>()
   let forgotten = 0
 
-  function bounded<Entry>(entries: Entry[]): Entry[] {
+  function trim<Entry>(entries: Entry[]): Entry[] {
     if (entries.length < 2 * keptMax) return entries
     forgotten += keptMax
     return entries.slice(keptMax)
@@ -128,10 +128,10 @@ export function recorder(nowUs: () => number): Recorder {
   }
 
   return {
-    message(said) {
-      const message = { ...said, sentUs: nowUs(), arrivedUs: undefined, dropped: undefined }
+    message(info) {
+      const message = { ...info, sentUs: nowUs(), arrivedUs: undefined, dropped: undefined }
       messages.push(message)
-      messages = bounded(messages)
+      messages = trim(messages)
       return message
     },
     arrived(message, target) {
@@ -141,9 +141,9 @@ export function recorder(nowUs: () => number): Recorder {
     },
     mark(kind, lane, text, untilUs) {
       if (lane !== undefined) lanes.add(lane)
-      if (lane !== undefined && deaths.has(kind)) endRole(lane)
+      if (lane !== undefined && exitKinds.has(kind)) endRole(lane)
       marks.push({ kind, lane, atUs: nowUs(), text, ...(untilUs === undefined ? {} : { untilUs }) })
-      marks = bounded(marks)
+      marks = trim(marks)
     },
     role(lane, term, role) {
       const last = current.get(lane)
@@ -152,7 +152,7 @@ export function recorder(nowUs: () => number): Recorder {
       const span = { lane, term, role, fromUs: nowUs(), untilUs: undefined }
       current.set(lane, span)
       roles.push(span)
-      roles = bounded(roles)
+      roles = trim(roles)
     },
     band(kind, text) {
       const band: Band = { kind, text, fromUs: nowUs(), untilUs: undefined }
@@ -164,7 +164,7 @@ export function recorder(nowUs: () => number): Recorder {
     },
     operation(lane, text) {
       lanes.add(lane)
-      const operation: DrawnOperation = {
+      const operation: TimelineOperation = {
         lane,
         text,
         fromUs: nowUs(),
@@ -173,7 +173,7 @@ export function recorder(nowUs: () => number): Recorder {
         blamed: false,
       }
       operations.push(operation)
-      operations = bounded(operations)
+      operations = trim(operations)
       return operation
     },
     operationEnded(operation, answer) {

@@ -5,15 +5,15 @@
 import type { Recording } from './recorder.ts'
 import { timelineScript } from './timeline-script.ts'
 
-export function timelinePage(recording: Recording, title: string): string {
+export function renderTimelinePage(recording: Recording, title: string): string {
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>${escaped(title)}</title>
+<title>${escapeHtml(title)}</title>
 <style>${style}</style>
 <header>
-  <h1>${escaped(title)}</h1>
+  <h1>${escapeHtml(title)}</h1>
   <p id="facts"></p>
   <nav>
     <button id="earlier">Earlier</button><button id="later">Later</button>
@@ -32,18 +32,18 @@ export function timelinePage(recording: Recording, title: string): string {
 </header>
 <main><svg id="picture" role="img" aria-label="Space-time diagram of the run"></svg></main>
 <p id="told" role="status">Point at something to read about it. Wheel: move. Ctrl and wheel: zoom.</p>
-<script type="application/json" id="recording">${embedded(recording)}</script>
+<script type="application/json" id="recording">${toScriptJson(recording)}</script>
 <script>${timelineScript}</script>
 </html>
 `
 }
 
-function escaped(text: string): string {
+function escapeHtml(text: string): string {
   return text.replace(/&/g, '&amp;').replace(/</g, '&lt;').replace(/>/g, '&gt;')
 }
 
 /** JSON that cannot end its own script element. */
-function embedded(recording: Recording): string {
+function toScriptJson(recording: Recording): string {
   return JSON.stringify(recording).replace(/</g, '\\u003c')
 }
 

@@ -2,7 +2,7 @@
  * The end of a run for a terminal: one line per happening, one column per process. An arrow runs from the
  * sender's column to the receiver's in the line of its arrival; what never came is dotted.
  */
-import type { DrawnOperation, Mark, MarkKind, Message, Recording, RoleSpan } from './recorder.ts'
+import type { Mark, MarkKind, Message, Recording, RoleSpan, TimelineOperation } from './recorder.ts'
 
 interface Line {
   readonly atUs: number
@@ -122,7 +122,7 @@ function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): L
 }
 
 /** A call and its answer; what the judge blames is said to be part of the violation. */
-function operationLines(operation: DrawnOperation, lanes: readonly string[]): readonly Line[] {
+function operationLines(operation: TimelineOperation, lanes: readonly string[]): readonly Line[] {
   const { lane, text, fromUs, untilUs, answer, blamed } = operation
   const at = laneOf(lane, lanes)
   const line = (atUs: number, sign: string, said: string): Line => {

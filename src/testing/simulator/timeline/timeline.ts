@@ -4,7 +4,7 @@
 
 import type { Timeline } from '../world.ts'
 import type { Recording } from './recorder.ts'
-import { timelinePage } from './timeline-page.ts'
+import { renderTimelinePage } from './timeline-page.ts'
 import { timelineText } from './timeline-text.ts'
 
 const linesShown = 40
@@ -12,6 +12,6 @@ const linesShown = 40
 export function timelineOf(recording: Recording, title: string): Timeline {
   return {
     text: (lines = linesShown) => timelineText(recording, title, lines),
-    html: () => timelinePage(recording, title),
+    html: () => renderTimelinePage(recording, title),
   }
 }
