@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { sqlite } from '../drivers/sqlite/index.ts'
-import { eventRecorder } from '../testing/listening.ts'
+import { eventRecorder } from '../testing/event-recorder.ts'
 import { withNode } from '../testing/with-node.ts'
 
 describe('an unknown option', () => {

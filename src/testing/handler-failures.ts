@@ -7,7 +7,7 @@ import { levelOf } from '../observability/event-catalogue.ts'
 import type { Fields, Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
-import type { RunState } from './simulator/stage.ts'
+import type { RunState } from './simulator/run-state.ts'
 
 interface HandlerState {
   hasSucceeded: boolean

@@ -7,7 +7,7 @@ import { postgres } from '../../src/drivers/postgres/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import { engineSuiteWith, mariadbServer, postgresServer } from '../../src/testing/engines/index.ts'
-import { eventRecorder } from '../../src/testing/listening.ts'
+import { eventRecorder } from '../../src/testing/event-recorder.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const counting = 'select count(*) as ids from holdfast_queue_seen'

@@ -25,7 +25,7 @@ import {
 import { topic } from '../../src/messaging/index.ts'
 import { alert } from '../../src/observability/index.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
-import { eventRecorder } from '../../src/testing/listening.ts'
+import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const nothing = () => {}

@@ -6,8 +6,8 @@
 import { writeFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { env } from 'node:process'
-import type { Platform } from '../../src/testing/simulator/core.ts'
 import { type Scenario, simulateOn as simulated } from '../../src/testing/simulator/simulate.ts'
+import type { Platform } from '../../src/testing/simulator/simulation-context.ts'
 import type {
   Fault,
   SimulateOptions,

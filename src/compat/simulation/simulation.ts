@@ -2,9 +2,9 @@
  * `holdfast/simulation` of 0.1: the current simulator, whose worlds also have `node`.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Platform } from '../../testing/simulator/core.ts'
 import { inVirtualTimeOn as currentInVirtualTimeOn } from '../../testing/simulator/in-virtual-time.ts'
 import { simulateOn as currentSimulateOn } from '../../testing/simulator/simulate.ts'
+import type { Platform } from '../../testing/simulator/simulation-context.ts'
 import type {
   World as CurrentWorld,
   SimulateOptions,

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { schedule } from './schedule.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { job } from './job.ts'
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { schedule } from '../../compute/schedule/schedule.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { getTarget } from '../core/targets.ts'
 import { job } from '../job/job.ts'

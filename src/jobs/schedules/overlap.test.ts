@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { sleep } from '../../runtime/sleep.ts'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { job } from '../job/job.ts'
 import { workflow } from '../workflow/workflow.ts'

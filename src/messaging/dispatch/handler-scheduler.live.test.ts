@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { type HoldfastNode, holdfast } from '../../index.ts'
-import { eventRecorder, type RecordedEvent } from '../../testing/listening.ts'
+import { eventRecorder, type RecordedEvent } from '../../testing/event-recorder.ts'
 import { queue } from '../queue/queue.ts'
 import { topic } from '../topic/topic.ts'
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/index.ts'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { queue } from './queue.ts'
 

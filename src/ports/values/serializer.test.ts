@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { lossless } from '../../codecs/index.ts'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { createSerializer } from './serializer.ts'
 
 const strict = { ...eventRecorder(), strict: true }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { eventRecorder } from '../../testing/listening.ts'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { requireVersioned, versionedValues } from '../versioned.ts'
 
 const toTwo = ({ euros }) => ({ amount: euros })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
+import { eventRecorder } from '../../testing/event-recorder.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { eventRecorder } from '../../testing/listening.ts'
 import { notifier } from '../notifier.ts'
 import { sleep } from '../sleep.ts'
 import { trackOutage } from './outage.ts'

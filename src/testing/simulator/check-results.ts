@@ -5,7 +5,7 @@
 import { errorText } from '../../errors/describe-error.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { waitForPendingWork } from './machines/pending-work.ts'
-import type { FinalCheck, RunState } from './stage.ts'
+import type { FinalCheck, RunState } from './run-state.ts'
 import { shortText } from './timeline/history-text.ts'
 
 export function checkInvariants({ invariants, fail }: RunState): void {

@@ -1,5 +1,4 @@
 export { type BrowserPlatformOptions, browserPlatform } from './browser/platform.ts'
-export type { Platform } from './core.ts'
 export { type CleanOptions, expectClean, SimulationError } from './expect-clean.ts'
 export {
   type Action,
@@ -15,6 +14,7 @@ export { faultKinds, optionalFaultKinds } from './faults/fault-plan.ts'
 export type { HttpReceiver, HttpReply } from './http/http-client.ts'
 export { inVirtualTimeOn } from './in-virtual-time.ts'
 export { type Scenario, simulateOn } from './simulate.ts'
+export type { Platform } from './simulation-context.ts'
 export type { HistoryJudge, Judgement } from './timeline/histories.ts'
 export type { History, HistoryOperation, OpenCall } from './timeline/history.ts'
 export { type SimulatedCertificateOptions, simulatedCertificate } from './tls/handshake.ts'

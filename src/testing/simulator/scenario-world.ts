@@ -2,8 +2,8 @@
  * Implements the `World` interface that a scenario receives, on top of the state of a run.
  */
 import { ConfigurationError } from '../../errors.ts'
-import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
-import type { RunState } from './stage.ts'
+import type { SimulatedMachine, SimulatedProcess } from './machines/types.ts'
+import type { RunState } from './run-state.ts'
 import type { History } from './timeline/history.ts'
 import type { FaultControl, Machine, Process, ProcessOptions, World } from './world.ts'
 

@@ -4,12 +4,12 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { loadLazyModules } from '../../runtime/lazy-module.ts'
-import type { Platform } from './core.ts'
 import type { FaultKind } from './faults/fault-kind.ts'
 import { faultKinds, planFaults } from './faults/fault-plan.ts'
 import { type Candidate, shrinkCase } from './faults/shrink.ts'
 import { type RunOptions, type RunResult, runOnce } from './run.ts'
 import { hashText, mix } from './seeded-random.ts'
+import type { Platform } from './simulation-context.ts'
 import { timelineOf } from './timeline/timeline.ts'
 import type {
   Fault,

@@ -5,7 +5,7 @@ import { type AgentOptions, agent } from '../../../compute/index.ts'
 import type { Fields } from '../../../observability/index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { sleep } from '../../../runtime/index.ts'
-import { eventRecorder } from '../../listening.ts'
+import { eventRecorder } from '../../event-recorder.ts'
 import { withNode } from '../../with-node.ts'
 import {
   type Behaviour,

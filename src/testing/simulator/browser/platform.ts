@@ -7,7 +7,7 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
-import type { Platform } from '../core.ts'
+import type { Platform } from '../simulation-context.ts'
 
 export interface BrowserPlatformOptions {
   /** Opens an empty in-memory database. Without it, simulations that use SQL fail with an error. */

@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest'
 import { type Exploration, explore } from './explore.ts'
-import { createStateSet } from './explore-set.ts'
 import { leastKey, permutations } from './explore-symmetry.ts'
+import { createStateSet } from './state-set.ts'
 
 interface Door {
   /** Where each process stands: 0 outside, 1 wants (flag up), 2 has given way, 3 inside. */

@@ -11,7 +11,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
-import { createStateSet } from './explore-set.ts'
+import { createStateSet } from './state-set.ts'
 
 export interface Exploration<State> {
   readonly initial: State

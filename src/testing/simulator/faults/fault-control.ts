@@ -3,7 +3,7 @@
  * fault whose target is missing or dead has no effect and is not counted.
  */
 
-import type { RunState } from '../stage.ts'
+import type { RunState } from '../run-state.ts'
 import type { Fault, FaultControl } from '../world.ts'
 import { type Injection, injectors } from './fault-injectors.ts'
 import type { FaultKind } from './fault-kind.ts'

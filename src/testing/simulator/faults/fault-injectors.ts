@@ -2,9 +2,9 @@
  * The fault injectors: what each kind of fault does to its target, and how it is undone.
  */
 
-import type { SimulatedMachine } from '../machines/contract.ts'
+import type { SimulatedMachine } from '../machines/types.ts'
+import type { RunState } from '../run-state.ts'
 import { createDraws, hashText, mix } from '../seeded-random.ts'
-import type { RunState } from '../stage.ts'
 import type { Fault } from '../world.ts'
 import type { FaultKind } from './fault-kind.ts'
 import { chooseLinks, chooseMachine, chooseProcess, mayCrash } from './fault-targets.ts'

@@ -1,9 +1,9 @@
 /**
  * Chooses the target of a fault.
  */
-import type { SimulatedMachine, SimulatedProcess } from '../machines/contract.ts'
+import type { SimulatedMachine, SimulatedProcess } from '../machines/types.ts'
+import type { RunState } from '../run-state.ts'
 import { hashText, mix } from '../seeded-random.ts'
-import type { RunState } from '../stage.ts'
 import type { Fault } from '../world.ts'
 
 /**

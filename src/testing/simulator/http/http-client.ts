@@ -4,8 +4,8 @@
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpAnswer, HttpRequest, Network } from '../../../runtime/network.ts'
-import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 
 /** Handles a simulated HTTP request. Return `undefined` to leave it without a response. */
 export type HttpReceiver = (request: HttpRequest) => HttpReply | undefined

@@ -3,9 +3,9 @@
  * starts out correct, and faults make it jump or drift.
  */
 import type { Clock } from '../../../runtime/clock.ts'
-import type { SimulationContext } from '../core.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import { drawId } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 
 export interface MachineClock {
   readonly clock: Clock

@@ -3,12 +3,12 @@
  * cut ends all of its processes and can lose unsynced writes.
  */
 
-import type { SimulationContext } from '../core.ts'
 import type { SimulatedNetwork } from '../network/network.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { createDisk } from '../storage/disk.ts'
 import { createSqlDisk } from '../storage/sql.ts'
-import type { SimulatedMachine, SimulatedProcess } from './contract.ts'
 import { createMachineClock } from './machine-clock.ts'
+import type { SimulatedMachine, SimulatedProcess } from './types.ts'
 
 export function createMachine(
   core: SimulationContext,

@@ -8,13 +8,13 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { RandomSource } from '../../../runtime/random.ts'
 import type { Probe, Runtime } from '../../../runtime/runtime.ts'
 import type { Tasks } from '../../../runtime/tasks.ts'
-import type { SimulationContext } from '../core.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import { createDraws, type Draws, drawId, hashText, mix } from '../seeded-random.ts'
-import type { SimulatedMachine } from './contract.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { MachineClock } from './machine-clock.ts'
 import { lingerMsMax } from './pending-work.ts'
+import type { SimulatedMachine } from './types.ts'
 
 const centuryMs = 100 * 366 * 86_400_000
 

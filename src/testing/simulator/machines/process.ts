@@ -4,12 +4,12 @@
  */
 
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SimulationContext } from '../core.ts'
 import { hashText, mix } from '../seeded-random.ts'
-import type { ProcessRole, SimulatedMachine, SimulatedProcess } from './contract.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { createIncarnation, type Incarnation } from './incarnation.ts'
 import { registerRuntime } from './pending-work.ts'
 import { createRuntime } from './process-runtime.ts'
+import type { ProcessRole, SimulatedMachine, SimulatedProcess } from './types.ts'
 
 export interface ProcessEvents {
   /** A new incarnation has started. */

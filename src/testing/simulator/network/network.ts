@@ -19,10 +19,10 @@ import type {
   RecordsByType,
   StreamOptions,
 } from '../../../runtime/network.ts'
-import type { SimulationContext } from '../core.ts'
 import { type HttpReceiver, httpClient } from '../http/http-client.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { createDraws, type Draws, hashBytes } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { handshake, type Presented, present, type Side, type Verdict } from '../tls/handshake.ts'
 import { randomStream } from './network-conditions.ts'
 import { createStreams, type Streams } from './stream.ts'

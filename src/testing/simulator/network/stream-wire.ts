@@ -3,8 +3,8 @@
  * sender times out if it stalls for too long, and receives a reset if its peer is dead.
  */
 import { UnavailableError } from '../../../errors.ts'
-import type { SimulationContext } from '../core.ts'
 import { hashBytes } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import type { Delivery } from './stream-delivery.ts'
 import type { Segment, StreamEnd } from './stream-end.ts'
 

@@ -5,8 +5,8 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import { type ByteStream, streamHighWaterBytes } from '../../../runtime/network.ts'
-import type { SimulationContext } from '../core.ts'
 import type { ExitKind } from '../machines/incarnation.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { createDelivery } from './stream-delivery.ts'
 import type { StreamEnd } from './stream-end.ts'
 import { createWire } from './stream-wire.ts'

@@ -4,7 +4,7 @@
  */
 import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import type { Platform } from '../core.ts'
+import type { Platform } from '../simulation-context.ts'
 import { enterSimulation } from './nondeterminism-guard.ts'
 
 /** How long events run, in real time, before the simulator yields to the event loop. */

@@ -5,10 +5,10 @@
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Disk, DiskFile, FileStatus, OpenMode } from '../../../runtime/disk.ts'
-import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { createFileNode, type FileNode, sectorBytes } from './disk-file.ts'
 
 export interface MachineDisk {

@@ -11,9 +11,9 @@ import {
 } from '../../../errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../../runtime/sql.ts'
 import type { BatchResult } from '../../../runtime/sqlite/sql-batch.ts'
-import type { SimulationContext } from '../core.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import type { DatabaseFile } from './sql-file.ts'
 
 /** One process's connection to one file. */

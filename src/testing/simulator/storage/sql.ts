@@ -12,10 +12,10 @@ import type {
   SqlOutcome,
 } from '../../../runtime/sql.ts'
 import { requireBatch, requireTopic } from '../../../runtime/sqlite/sql-limits.ts'
-import type { SimulationContext } from '../core.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { databaseFile } from './sql-file.ts'
 import {
   busyError,

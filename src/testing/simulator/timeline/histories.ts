@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
-import type { SimulationContext } from '../core.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { createHistory, type HistoryOperation, type RecordedHistory } from './history.ts'
 import { shortText } from './history-text.ts'
 

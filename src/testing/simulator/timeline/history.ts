@@ -5,8 +5,8 @@
  * Each entry takes its process name from the scheduler, so callers need not pass it.
  */
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
-import type { SimulationContext } from '../core.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
+import type { SimulationContext } from '../simulation-context.ts'
 import { shortText } from './history-text.ts'
 import type { TimelineOperation } from './recorder.ts'
 

@@ -3,11 +3,11 @@
  */
 
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { SimulationContext } from './core.ts'
-import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
 import type { Incarnation } from './machines/incarnation.ts'
+import type { SimulatedMachine, SimulatedProcess } from './machines/types.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { Draws } from './seeded-random.ts'
+import type { SimulationContext } from './simulation-context.ts'
 import type { Histories } from './timeline/histories.ts'
 
 export interface RunState {

@@ -3,7 +3,7 @@
  * it. A file that exists on one machine is never corrupted.
  */
 
-import type { SimulatedMachine } from '../machines/contract.ts'
+import type { SimulatedMachine } from '../machines/types.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { MayRot } from '../storage/disk.ts'
 import { sectorBytes } from '../storage/disk-file.ts'
