@@ -1,9 +1,9 @@
 /**
- * `inspectable(node)`: lets the other processes of the namespace read this one's snapshots and run its commands, and lets it
- * run theirs. It listens on a port of its own, always with TLS by a pre-shared key, and registers that port.
+ * `inspectable(node)` lets the processes of a namespace read each other's snapshots and run each other's commands. Each
+ * listens on a separate port, with TLS and a pre-shared key, and registers that port.
  *
- * Promised: without `secret` it listens on loopback only, and admits only callers that can read the registry. With `secret`
- * it admits only callers that also have it. Not promised: different rights for different processes.
+ * Without `secret`, it listens only on loopback and accepts callers that can read the registry. With `secret`, callers must
+ * also know the secret. All accepted callers have the same permissions.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -46,7 +46,7 @@ export interface InspectableOptions {
 }
 
 export interface InspectablePart extends CommandTransport {
-  /** Opened by the first who asks. */
+  /** Opens the directory on first use. */
   directory(): Promise<PeerDirectory>
 }
 
@@ -71,13 +71,13 @@ export function inspectable(node: HoldfastNode, options: InspectableOptions = {}
   return node.part('inspectable', process, settings, () => inspectablePart(node, settings))
 }
 
-/** The node's part, with default options unless it has one. */
+/** Returns the node's part, and creates it with default options if necessary. */
 export function inspectableOf(node: HoldfastNode): InspectablePart {
   const known = node.findPart('inspectable', node.runtime.identity.process)
   return (known ?? inspectable(node)) as InspectablePart
 }
 
-/** For a node that only asks the others. It is never started, so nothing of it waits for a start. */
+/** Returns the part for a node that only queries others. Such a node is never started, so the part must not wait for a start. */
 export function inspectorOf(node: HoldfastNode, options: InspectableOptions): InspectablePart {
   const settings = settingsOf(node, options)
   const create = (): InspectablePart => ({ ...inspectablePart(node, settings), role: 'tool' })
@@ -135,7 +135,7 @@ function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePar
   }
 
   return {
-    // It stays while consumers and services drain, and leaves before its session in the registry ends.
+    // This role stops after consumers and services have drained, and before the registry session ends.
     role: 'worker',
     ...lifecycle.running,
     directory,
@@ -150,7 +150,7 @@ function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePar
   }
 }
 
-/** @returns leaves the registry and closes the port. */
+/** @returns a function that deregisters the process and closes the port. */
 async function servePeers(
   node: HoldfastNode,
   { secret, listen, advertise }: Settings,
@@ -160,7 +160,7 @@ async function servePeers(
   const session = nodeSession(node, ttlMs)
   const salt = runtime.random.id('inspectable')
   const tls = peerKeys(node, secret, salt)
-  // Without the node's observer: looking must not show among the calls.
+  // The server has no observer, so that inspection does not appear in the RPC metrics.
   const server = await rpcServer(runtime, { address: listen, tls, limits: peerLimits })
   try {
     server.serve(peerService, {

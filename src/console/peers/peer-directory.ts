@@ -1,6 +1,6 @@
 /**
- * The directory of inspectable processes: follows their entries in the registry, and keeps one RPC client for each that is
- * asked. While the registry is away, the list stays as it was.
+ * Watches the registry for inspectable processes, and creates an RPC client for each on first use. During a registry outage it
+ * keeps the last list.
  */
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -22,7 +22,7 @@ import {
 
 export interface PeerDirectory {
   present(): readonly PeerEntry[]
-  /** Those whose registration expired in the last five minutes. One that stopped in order is not among them. */
+  /** The processes whose registration expired in the last five minutes, without those that stopped gracefully. */
   vanished(): readonly PeerEntry[]
   /** @throws {UnavailableError} it is not registered. */
   client(instance: string): RpcClient<PeerProcedures>
@@ -39,7 +39,7 @@ export async function peerDirectory(
 ): Promise<PeerDirectory> {
   const { runtime } = node
   const known = membershipList({ prefix: peerPrefix, read: readPeerEntry })
-  /** By salt. */
+  /** Keyed by salt, so that a restarted process gets a new client. */
   const clients = new Map<string, RpcClient<PeerProcedures>>()
   const heard = notifier(runtime.timers)
   let present = new Map<string, PeerEntry>()

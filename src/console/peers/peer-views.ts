@@ -1,6 +1,6 @@
 /**
- * The registered processes as a source of views. Each has at most one question outstanding, and a slow one delays no view:
- * its answer counts for the next.
+ * Builds views from the registered processes. Each has at most one request in flight. A slow process does not hold up the
+ * view, and its response is used for the next one.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import type { Sections } from '../../observability/publications.ts'

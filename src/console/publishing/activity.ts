@@ -1,6 +1,6 @@
 /**
- * Sliding windows over what a process counts and measures: calls served and made, and messages per second. The window
- * moves when it is read, so a call costs no clock and an idle process no timer.
+ * Sliding-window statistics of a process's incoming and outgoing calls and messages. The window advances only when it is read,
+ * so calls need no clock reading and an idle process needs no timer.
  */
 import type { Observer } from '../../observability/observer.ts'
 import {

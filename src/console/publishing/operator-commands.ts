@@ -21,7 +21,7 @@ interface LetterPage {
 const lettersMax = 50
 const transactions = () => import('../../transactions/find-transactions/stored-transactions.ts')
 
-/** They show the user's data. */
+/** These return user data, so they also need `act` access. */
 const reading: Commands = {
   'transactions/input': async (node, input) => (await transactions()).readStoredInput(node, input),
   async 'dead-letters/body'(node, input: LetterPage & { readonly position: string }) {
@@ -51,7 +51,10 @@ const changing: Commands = {
     if (!defined<Candidate>(node, 'candidate', name).resign(token))
       throw refuse('that term has ended already')
   },
-  /** The token keeps an old page from evicting a later holder. One who comes between the look and the eviction is hit. */
+  /**
+   * The token keeps a stale page from evicting a later holder, unless that holder acquires the lease between the check and the
+   * eviction.
+   */
   async 'leases/evict'(node, { name, token }: { name: string; token: string }) {
     requireText('name of the lease', name, 1_000)
     const store = await node.port('leases')
@@ -97,7 +100,7 @@ const changing: Commands = {
     }),
 }
 
-/** @returns what withdraws each offer. */
+/** @returns functions that unregister the commands and the snapshot. */
 export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
   const { observer, runtime, release } = node
   return [
@@ -129,7 +132,7 @@ function pageOf(node: HoldfastNode, { name, after }: LetterPage) {
   return lettersOf(node, name).deadLetters({ limit: lettersMax, ...(after ? { after } : {}) })
 }
 
-/** A topic's group keeps its letters in a queue, but only the group can put them back. */
+/** A consumer group stores its dead letters in a queue, but only the group can redrive them. */
 function lettersOf(
   node: HoldfastNode,
   name: string,

@@ -1,12 +1,12 @@
 /**
- * Publishes what is derived from counters, measurements and events. A process without a console derives nothing.
+ * Publishes statistics derived from counters, measurements and events. A process without a console computes none.
  */
 import type { Publications } from '../../observability/publications.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import { activity } from './activity.ts'
 import { recentEvents } from './recent-events.ts'
 
-/** @returns what withdraws each piece. */
+/** @returns functions that unregister the listener and the snapshots. */
 export function publishActivity(
   published: Publications,
   clock: Pick<Clock, 'wallMs' | 'monotonicMs'>,

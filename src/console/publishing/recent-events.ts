@@ -14,7 +14,7 @@ export interface RecentEvents extends Pick<Observer, 'event'> {
 type Kept = Omit<RecentEvent, 'sentence'> & { readonly fields: Fields }
 
 const shownMax = 10
-/** For each name of the catalogue, so a storm of one event displaces no other. */
+/** The limits apply to each event name, so a flood of one event cannot displace the others. */
 const perName = { keptMax: 50, shownMax: 3 } as const
 const keyFields = ['name', 'queue', 'service', 'policy', 'error', 'reason', 'message'] as const
 

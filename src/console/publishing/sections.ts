@@ -6,7 +6,7 @@
 export interface Activity {
   readonly served: readonly CallFigures[]
   readonly made: readonly CallFigures[]
-  /** Answers of backends by gateway route, whose path is in `service`. Absent in 0.2, and without a gateway. */
+  /** Backend responses by gateway route, whose path is in `service`. Absent in 0.2, and without a gateway. */
   readonly routed?: readonly CallFigures[]
   readonly sent: readonly (readonly [queue: string, perSecond: number])[]
   readonly handled: readonly (readonly [queueOrGroup: string, perSecond: number])[]
@@ -15,7 +15,7 @@ export interface Activity {
 export interface CallFigures {
   readonly service: string
   readonly calls: number
-  /** Of calls served: the handler threw. Of calls made: any error, refusals included. */
+  /** For incoming calls, how often the handler threw. For outgoing calls, all errors including refusals. */
   readonly errors: number
   readonly perSecond: number
   readonly totalMs: number
@@ -24,13 +24,13 @@ export interface CallFigures {
   readonly p99Ms: number
 }
 
-/** The section `events` lists the latest warnings and errors. Those with the same name, subject and error are one. */
+/** The section `events` lists the latest warnings and errors, grouped by name, subject and error. */
 export interface RecentEvent {
   readonly name: string
   readonly level: string
   readonly sentence: string
   readonly atMs: number
-  /** Tells it from the others. Absent up to 0.3, where all of one name are counted together. */
+  /** Identifies the group. It is absent up to 0.3, which groups only by name. */
   readonly key?: string
   readonly count: number
 }

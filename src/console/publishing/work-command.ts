@@ -1,5 +1,5 @@
 /**
- * Lends a node's view of the store to a console that has no node of its own, as that of `holdfast up`.
+ * Exposes a node's stored work as a command, for a console without a node, such as that of `holdfast up`.
  */
 import { requireOneOf } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -24,7 +24,7 @@ export interface WorkCall {
   readonly args: readonly unknown[]
 }
 
-/** @returns withdraws the offer. */
+/** @returns a function that unregisters the command. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
   const { names, list, find, show, history, workers, act, form, submit, log } = storedWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>

@@ -1,10 +1,8 @@
 /**
- * Access control of a local web server that can kill processes: which host names it answers to, which pages
- * may send it requests, and who is an operator.
+ * Access control for the standalone console, which can kill processes. It checks the host name, the origin and the token.
  *
- * Guaranteed: no page of another site reaches it through the browser of somebody who may. A foreign name that
- * was made to point here (DNS rebinding) is refused on every request, another site's request by its origin.
- * Not guaranteed: anything against programs of this machine, unless a token is set. On loopback none is needed.
+ * Another site cannot reach the console through an operator's browser: unknown host names (DNS rebinding) and cross-origin
+ * requests are rejected. Local programs are kept out only by a token, which is optional on loopback.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -24,9 +22,9 @@ type Request = Pick<IncomingMessage, 'method' | 'headers'>
 
 export interface Access {
   readonly guard: 'loopback' | 'token'
-  /** Is the request free of foreign names and origins? Answers with 403 if it is not. */
+  /** Checks the host and the origin, and responds with 403 if either is not allowed. */
   admits(request: Request, response: ServerResponse): boolean
-  /** The same, and does it come from an operator? Answers with 403 or 401 if it does not. */
+  /** Like `admits`, but also checks the token, and responds with 401 if it is missing or wrong. */
   admitsOperator(request: Request, response: ServerResponse): boolean
   /** The cookie that an operator's browser gets in exchange for the token. */
   cookie(): string
@@ -50,7 +48,7 @@ export function consoleAccess({ listensOn, names = [], token }: AccessOptions): 
   const known = new Set([listensOn, ...names].map((name) => name.toLowerCase()))
   const cookie = token === undefined ? undefined : cookieOf(token)
 
-  /** An address cannot be rebound; a name can, so only those that we know are ours. */
+  /** DNS rebinding works only on names, so names must be on the allowlist and IP addresses need not. */
   function isOurs(host: string): boolean {
     const [, name = ''] = /^\[?([a-z0-9.:-]+?)\]?(?::\d+)?$/.exec(host) ?? []
     return isLoopback(name) || known.has(name) || (!local && isIP(name) !== 0)
@@ -105,7 +103,7 @@ function cookieOf(token: string): string {
   return `holdfast-${digest.slice(0, 8)}=${digest.slice(8)}`
 }
 
-/** In a time that does not tell how much of it was right. */
+/** Compares in constant time. */
 function isSame(left: string, right: string): boolean {
   const [one, other] = [left, right].map((text) =>
     createHmac('sha256', 'same').update(text).digest(),

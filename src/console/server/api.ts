@@ -60,7 +60,7 @@ export function jsonResponse(body: unknown, status = 200): Response {
   return new Response(JSON.stringify(body), { status, headers: headersOf('application/json') })
 }
 
-/** `undefined` if it is too long or no JSON. No form of another site can send this content type. */
+/** Returns `undefined` if the body is too large or not JSON. A cross-site form cannot send this content type. */
 async function bodyOf({ headers, body }: Request): Promise<unknown> {
   if (!headers.get('content-type')?.startsWith('application/json')) return undefined
   let leftBytes: number = commandLimits.inputBytesMax
@@ -71,7 +71,7 @@ async function bodyOf({ headers, body }: Request): Promise<unknown> {
       else controller.enqueue(chunk)
     },
   })
-  // To cancel the body would break the connection before the answer.
+  // Cancelling the body would close the connection before the response is sent.
   return new Response(body?.pipeThrough(bounded, { preventCancel: true }))
     .json()
     .catch(() => undefined)

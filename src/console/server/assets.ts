@@ -1,6 +1,6 @@
 /**
- * Static files of the console's page, under a strict Content-Security-Policy: it runs only its own code, talks
- * only to its own server, and stands in nobody's frame.
+ * Serves the console's static files. The Content-Security-Policy allows only same-origin resources and requests, and forbids
+ * framing.
  */
 
 import { readFile } from 'node:fs/promises'
@@ -24,7 +24,6 @@ const policy = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-/** For every answer of the console. */
 export const safeHeaders: Readonly<Record<string, string>> = {
   'content-security-policy': policy,
   'x-frame-options': 'DENY',
@@ -45,7 +44,7 @@ async function textOf(file: string): Promise<string | undefined> {
   return (await import('./embedded-page.ts')).embeddedPage[file]
 }
 
-/** @param base what the page puts before the names of its other files. */
+/** @param base the URL prefix of the files that the page references. */
 export async function assetResponse(file = '', base = '/console/'): Promise<Response> {
   const text = await textOf(file)
   if (text === undefined) {

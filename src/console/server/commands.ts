@@ -1,5 +1,5 @@
 /**
- * Commands over HTTP: checks what the page asks, and passes it to one process. The answer is `{ output }` or `{ error }`.
+ * Validates a command from the page and forwards it to one process. The response is `{ output }` or `{ error }`.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { CommandAccess } from '../../observability/observer.ts'
@@ -15,10 +15,12 @@ import type { Session } from './view.ts'
 
 export type Ask = (instance: string, request: CommandRequest) => Promise<CommandResult>
 
-/** The commands with which pages only read. */
 const reading = /\/(list|find|read|body|input|capabilities|state|status)$/
 
-/** Logs an operator's other commands. Of the input it keeps only what names the target, because the rest can be user data. */
+/**
+ * Logs an operator's commands unless they are read-only. Only the fields that identify the target are logged, because the rest
+ * can be user data.
+ */
 export function logged(ask: Ask, log: ActionLog, { access, user }: Session): Ask {
   const short = (text: unknown) => (typeof text === 'string' ? text.slice(0, 200) : undefined)
   return async (instance, request) => {
@@ -56,7 +58,7 @@ async function checked(ask: Ask, body: unknown, access: CommandAccess): Promise<
       `the body is no command; expected { instance, name, input } in at most ${inputBytesMax} bytes of JSON`,
     )
   }
-  // Its caller names the user, and can write any entry of the action log.
+  // Calling this command directly would let the caller forge entries in the action log.
   if (name === workCommand)
     throw new InvalidArgumentError(`the command is ${name}; expected a route under work/`)
   if (!Number.isInteger(timeoutMs) || timeoutMs < 1 || timeoutMs > timeoutMsMax) {

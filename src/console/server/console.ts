@@ -1,6 +1,6 @@
 /**
- * The console on a server of `node:http`, as `holdfast up` has it: the page at `/`, its API under `/api/console/`, and a
- * token beyond loopback.
+ * The standalone console on `node:http`. It serves the page at `/` and the API under `/api/console/`, and requires a token
+ * except on loopback.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { commandFailure } from '../../observability/publications.ts'
@@ -14,14 +14,14 @@ import { requestOf, sendResponse } from './node-handler.ts'
 import { lentWork } from './work/lent-work.ts'
 
 export interface Console extends Pick<LiveViews, 'refresh' | 'close'> {
-  /** Answers if the request is the console's own. @returns whether it was. */
+  /** Handles the request and returns `true` if its path belongs to the console. */
   answer(request: IncomingMessage, response: ServerResponse): boolean
 }
 
 export interface ConsoleOptions extends LiveViewOptions {
   readonly access: Access
   readonly ask: Ask
-  /** Of all who are admitted. Default `act`. */
+  /** The role of every authorized user. The default is `act`. */
   readonly role?: 'act' | 'view'
   /** Serves the pages that read the store. Default: a process that offers it. */
   readonly work?: StoredWork | undefined
@@ -42,7 +42,7 @@ export function consoleOf(options: ConsoleOptions): Console {
       const [path = '/'] = (request.url ?? '/').split('?')
       const asset = request.method === 'GET' ? assetOf(path) : undefined
       if (asset !== undefined) {
-        // The page itself tells nothing, so it needs no token.
+        // The static files contain no data, so they need no token.
         if (access.admits(request, response)) void send(response, () => assetResponse(asset))
         return true
       }

@@ -39,7 +39,7 @@ export interface DashboardOptions<Native = unknown> {
   readonly allow: (request: Request, native: Native) => DashboardAccess | Promise<DashboardAccess>
 }
 
-/** Processes are asked for the charts until so long after the last reader has left. */
+/** Sampling for the charts continues this long after the last client disconnects. */
 const idleMs = 3_600_000
 const names = optionNames<DashboardOptions>({ allow: true })
 

@@ -1,5 +1,5 @@
 /**
- * An event log of processes and leaders, derived from how one view differs from the next.
+ * Derives process and leader events from the differences between consecutive views.
  */
 import type { ConsoleEvent, ProcessView, Snapshots } from './view.ts'
 
@@ -15,7 +15,7 @@ export interface EventLog {
 export function eventLog(): EventLog {
   const events: ConsoleEvent[] = []
   let known = new Map<string, ProcessView>()
-  /** When it ended or was paused. */
+  /** The time at which each process exited or was paused. */
   const since = new Map<string, number>()
   /** The largest token of each election. */
   const tokens = new Map<string, bigint>()
@@ -75,7 +75,7 @@ export function eventLog(): EventLog {
           const { id, role, term } = part as { id?: string; role?: string; term?: number }
           if (role !== 'leader' || id === undefined || term === undefined) continue
           if (term <= leader.term) continue
-          // The first one seen was elected before anybody looked.
+          // The first leader was elected before the console started watching.
           if (leader.term > 0) add({ atMs: nowMs, kind: 'elected', instance: id, term })
           leader = { id, term }
         }

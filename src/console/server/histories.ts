@@ -8,17 +8,17 @@ import type { ConsoleView } from './view.ts'
 export const pointsKept = 60
 /** 60 points of these are 5 minutes, 30 minutes, 3 hours and 24 hours. */
 export const historySteps = [5_000, 30_000, 180_000, 1_440_000] as const
-/** More series than this are not kept: each takes about 1 KB. */
+/** Each series takes about 1 KB. */
 const seriesMax = 10_000
 
-/** Numbers worth a history, by the section that publishes them. */
+/** The fields to record, by the section that publishes them. */
 const kept: readonly (readonly [section: RegExp, fields: readonly string[]])[] = [
   [/^queues\//, ['oldestMs', 'ready', 'inFlight', 'dead']],
   [/^process$/, ['cpuPercent', 'memoryBytes', 'loopBusyPercent']],
 ]
 
 export interface Histories {
-  /** Keeps the numbers of a view. */
+  /** Records the metrics of a view. */
   add(view: Pick<ConsoleView, 'nowMs' | 'snapshots'>): void
   /** @returns 60 points that end now; `null` where there was nothing to measure. */
   read(name: string, stepMs: number, nowMs: number): readonly (number | null)[]
@@ -50,7 +50,7 @@ export function histories(): Histories {
     }
   }
 
-  /** Processes with ever new names would otherwise leave no room for their successors. */
+  /** If process names change with each start, old series would otherwise fill the limit. */
   function forgetStale(nowMs: number): void {
     const oldest = nowMs / historySteps[0] - pointsKept
     for (const [name, [finest]] of series) if ((finest?.newest ?? 0) < oldest) series.delete(name)
@@ -78,7 +78,7 @@ export function histories(): Histories {
   }
 }
 
-/** `queues/orders/ready`; numbers of one process have its name: `process/order-1/cpuPercent`. */
+/** Series have names such as `queues/orders/ready`, or `process/order-1/cpuPercent` for one process. */
 function readings(
   instance: string,
   sections: Readonly<Record<string, unknown>>,

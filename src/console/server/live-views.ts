@@ -1,6 +1,6 @@
 /**
- * The stream of views that keeps pages live (server-sent events), and the histories behind their charts. All readers share one
- * view; while nobody looks, one is taken every 2.5 s.
+ * Streams views to the page as server-sent events, and records the time series for its charts. All clients share one view.
+ * Without clients, a view is sampled every 2.5 s.
  */
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { eventLog } from './events.ts'
@@ -13,27 +13,27 @@ export interface LiveViews {
   stream(isStillAllowed: () => Promise<boolean>): ReadableStream<Uint8Array> | undefined
   /** `?step=5000&of=queues/orders/ready&of=…` */
   histories(query: URLSearchParams): object
-  /** A process changed: note it, and send a view soon instead of at the next beat. */
+  /** Records a change of a process, and sends a view without waiting for the next tick. */
   refresh(): void
   close(): void
 }
 
 export interface LiveViewOptions extends ViewSource {
-  /** Between two views while somebody looks. Default 500. */
+  /** The interval between views while a client is connected. The default is 500. */
   readonly beatMs?: number
-  /** So long after the last reader has left, no more views are taken. Default: never. */
+  /** Sampling stops this long after the last client disconnects. By default it never stops. */
   readonly idleMs?: number
-  /** Hears of views that cannot be taken. */
+  /** Reports failures to build a view. */
   readonly outage?: Outage
 }
 
 type Reader = ReadableStreamDefaultController<Uint8Array>
 
-/** Each holds a connection. */
+/** Each reader holds a connection. */
 const readersMax = 50
-/** Views of a large system come less often: a reader gets about so much. */
+/** The bandwidth budget of each reader. Larger views are sent less often. */
 const bytesPerMs = 1_000
-/** Charts that one request may ask for. */
+/** The maximum number of series in one request. */
 const seriesMax = 300
 const recheckMs = 10_000
 
@@ -50,7 +50,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
 
   async function take(): Promise<ConsoleView> {
     const published = await snapshots()
-    // Looked at last: nothing that is shown has begun after it.
+    // The clock is read after the snapshots, so that nothing in them starts in the future.
     const nowMs = Date.now()
     const running = processes()
     events.seeProcesses(running, nowMs)
@@ -72,7 +72,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
   async function beat(): Promise<void> {
     const nowMs = Date.now()
     if (readers.size > 0) readAtMs = nowMs
-    // Twice in each interval of the histories, or some would stay empty.
+    // Two samples per history interval ensure that none stays empty.
     const pauseMs = readers.size === 0 ? historySteps[0] / 2 : latestBytes / bytesPerMs
     if (busy || nowMs - latestMs < pauseMs || nowMs - readAtMs > idleMs) return
     busy = true
@@ -82,7 +82,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     if (view === undefined || readers.size === 0) return
     const bytes = Buffer.from(`data: ${JSON.stringify(view)}\n\n`)
     latestBytes = bytes.length
-    // A slow reader is skipped: views replace each other, none is worth a queue.
+    // A slow reader skips this view, because the next one replaces it.
     for (const reader of readers.keys()) if ((reader.desiredSize ?? 0) > 0) reader.enqueue(bytes)
   }
 

@@ -1,12 +1,12 @@
 /**
- * Between `node:http` and the `Request` and `Response` of the console, also under Express, Fastify and NestJS.
+ * Converts between `node:http` and the Fetch API, also under Express, Fastify and NestJS.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { ReadableStream } from 'node:stream/web'
 
-/** The request of `node:http` or Express, or that of Fastify around it. */
+/** A request of `node:http` or Express, or Fastify's wrapper of one. */
 export type NodeRequest = (IncomingMessage | { readonly raw: IncomingMessage }) & {
   readonly body?: unknown
 }
@@ -43,6 +43,6 @@ export async function sendResponse(target: NodeResponse, answer: Response): Prom
     if (body === null) response.end()
     else await pipeline(Readable.fromWeb(body as ReadableStream), response)
   } catch {
-    response.destroy() // the client has gone
+    response.destroy() // The client has disconnected.
   }
 }

@@ -1,6 +1,5 @@
 /**
- * Resource usage of this process: CPU, memory, and how busy its event loop is. It is measured from one reading to
- * the next, and no timer runs for it while nobody reads.
+ * Measures the CPU, memory and event-loop utilization of this process between readings. It runs no timer while it is unused.
  */
 import {
   type EventLoopUtilization,
@@ -11,24 +10,24 @@ import {
 import process from 'node:process'
 
 export interface ProcessUsage {
-  /** Of one core; threads can make it more than 100. */
+  /** A percentage of one core, so threads can take it above 100. */
   readonly cpuPercent: number
-  /** Resident. */
+  /** The resident set size. */
   readonly memoryBytes: number
-  /** The share of time in which the event loop did not wait. At 100 every caller waits. */
+  /** The event-loop utilization. At 100, every request has to wait. */
   readonly loopBusyPercent: number
-  /** The most that a timer was late, of ten a second. */
+  /** The maximum event-loop delay, sampled ten times a second. */
   readonly loopDelayMs: number
 }
 
 export const pid: number = process.pid
 
-/** Shorter than this says little: readings in between get the last answer. */
+/** A shorter window is too noisy, so more frequent readings return the previous result. */
 const windowMs = 1_000
 const sampleMs = 100
 const idleMs = 30_000
 
-/** @returns reads the usage since the last reading. */
+/** @returns a function that reports the usage since its previous call. */
 export function processUsage(): () => ProcessUsage {
   // Nothing is measured before the first reading, which counts from the start of the process.
   let atMs = 0

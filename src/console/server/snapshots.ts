@@ -1,11 +1,11 @@
 /**
- * Sorts what processes published last: by whether they still answer, and what all see alike only once.
+ * Splits snapshots into fresh and stale ones, and deduplicates the sections that all processes share.
  */
 import { isFailure, type ProcessView, type Snapshots } from './view.ts'
 
-/** Longer without an answer, and a process counts as silent; it may be busy for a moment. */
+/** A process counts as unresponsive after this time, which tolerates a brief stall. */
 const silentMs = 3_000
-/** Every process that has opened a queue publishes the same numbers of it. */
+/** Every process that uses a queue publishes the same statistics for it. */
 const shared = 'queues/'
 
 export function sortSnapshots(

@@ -1,9 +1,8 @@
 /**
- * The console's view as data: what runs, what each process publishes, and what happened. It is sent whole,
- * some times a second.
+ * The data of the console's page: the processes, their snapshots and recent events. Each update sends the complete view.
  */
 export interface ConsoleView {
-  /** The name of the whole. */
+  /** The name of the namespace or plan. */
   readonly name: string
   /** The path of the application's own page. */
   readonly page?: string | undefined
@@ -12,9 +11,9 @@ export interface ConsoleView {
   /** Wall time since which histories are kept. */
   readonly sinceMs: number
   readonly processes: readonly ProcessView[]
-  /** What each process that answers publishes, by instance, then by section. */
+  /** The snapshots of responsive processes, by instance and section. */
   readonly snapshots: Snapshots
-  /** What the others published last: dead or paused, they say nothing now. */
+  /** The last snapshots of dead, paused or unresponsive processes. */
   readonly silentSnapshots: Snapshots
   /** The newest first. */
   readonly events: readonly ConsoleEvent[]
@@ -27,18 +26,18 @@ export const isFailure = (part: unknown): part is { readonly error: string } =>
   typeof part === 'object' && part !== null && 'error' in part && Object.keys(part).length === 1
 
 export interface ViewSource {
-  /** The name of the whole. */
+  /** The name of the namespace or plan. */
   readonly name: string
   readonly page?: ConsoleView['page']
   processes(): readonly ProcessView[]
-  /** What each process published last. A failure shows nothing new until the next beat. */
+  /** Returns each process's latest snapshots. If it rejects, that update is skipped. */
   snapshots(): Promise<Snapshots>
 }
 
-/** What the reader of a page may do, and what decided it. */
+/** The user's permissions, and the mechanism that granted them. */
 export interface Session {
   readonly access: 'view' | 'act'
-  /** Who it is, if `allow` tells. */
+  /** The user's name, if `allow` returns one. */
   readonly user?: string | undefined
   /** `allow`: the function of `dashboard()`. The others belong to `holdfast up`, which alone can send signals. */
   readonly guard: 'loopback' | 'token' | 'allow'
@@ -56,11 +55,11 @@ export interface ProcessView {
   readonly restarts: number
   readonly startedAtMs: number
   readonly lastExit: string | undefined
-  /** Was it told to pause? */
+  /** Whether the supervisor has paused it. */
   readonly paused: boolean
-  /** Wall time at which it last said what it publishes; `undefined` if it has not yet. */
+  /** The wall time of its last snapshot, if there was one. */
   readonly answeredAtMs: number | undefined
-  /** Why the last question that failed did so. */
+  /** The error of the last failed snapshot request. */
   readonly failure?: string | undefined
 }
 
@@ -69,12 +68,12 @@ export interface ConsoleEvent {
   readonly kind: 'ended' | 'returned' | 'quarantined' | 'paused' | 'resumed' | 'elected'
   /** The process, or the member of a cluster. */
   readonly instance: string
-  /** `ended`: how. */
+  /** The exit reason, for `ended`. */
   readonly how?: string
-  /** `returned`: how long it was away. `resumed`: how long it stood still. */
+  /** The downtime for `returned`, or the length of the pause for `resumed`. */
   readonly afterMs?: number
-  /** `elected`: in which term. */
+  /** The Raft term, for `elected`. */
   readonly term?: number
-  /** `elected`: the name of the election. Absent: the cluster's. */
+  /** The election's name, for `elected`. It is absent for the Raft cluster. */
   readonly election?: string
 }

@@ -16,7 +16,7 @@ export interface ActionIntent {
   readonly action: string
   readonly kind?: WorkKind | undefined
   readonly name?: string | undefined
-  /** The first of `idCount`. */
+  /** The first 20 ids. `idCount` has the total. */
   readonly ids?: readonly string[] | undefined
   readonly idCount?: number | undefined
   readonly filter?: WorkFilter | undefined
@@ -44,7 +44,10 @@ export interface ActionPage {
 }
 
 export interface ActionLog {
-  /** Neither function rejects: an operator can act while the log's engine is down, and an event says so. */
+  /**
+   * Logs the intent, and returns a function that logs the result. Neither rejects, so an operator can act while the log's
+   * engine is down. An event reports the failure.
+   */
   begin(intent: ActionIntent): Promise<(result: ActionResult) => Promise<void>>
   list(page: { readonly after?: string | undefined; readonly limit: number }): Promise<ActionPage>
 }
@@ -56,7 +59,7 @@ const lastMs = 9_999_999_999_999
 
 export function actionLog(node: HoldfastNode): ActionLog {
   const { observer, runtime } = node
-  // A node with secrets takes a plain record for a forgery, so nodes without them have a log of their own.
+  // A node with secrets rejects unencrypted records, so nodes without secrets use a separate log.
   const space = node.encryption.isOn ? 'console-actions/encrypted' : 'console-actions'
 
   async function write(entry: LoggedAction, expected: bigint | 'absent') {

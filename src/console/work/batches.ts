@@ -15,7 +15,7 @@ export interface Batching {
 }
 
 const batchSize = 200
-/** One call ends after so many batches, so that it answers before a proxy's timeout. */
+/** Limits one call, so that it responds before a proxy times out. */
 const batchesMax = 10
 
 /** Counts what was applied, also if a later batch fails. Throws only if the target names no entries. */
@@ -68,8 +68,8 @@ class BatchFailure extends Error {
 }
 
 /**
- * An `apply` that changes each entry by itself, all at once. If some fail, `inBatches` still counts the others.
- * @param apply gives whether it changed the entry.
+ * Changes the entries individually and concurrently. If some fail, `applyInBatches` still counts the others.
+ * @param apply returns whether it changed the entry.
  */
 export async function applyEach<Item>(
   items: readonly Item[],

@@ -1,8 +1,8 @@
 /**
- * The operator's view of one kind of stored work. A source needs only a node on the application's engines and namespace:
- * no definition and no running process. All results are plain JSON, and reading never changes or creates anything.
+ * The operator's view of one kind of stored work. A source needs only a node with the application's engines and namespace, and
+ * neither definitions nor running workers. All results are plain JSON, and reads have no side effects.
  *
- * The user's data stands only in a `WorkValue` or in `logs`, which is how viewers are kept from it.
+ * User data appears only in a `WorkValue` or in `logs`, so that it can be redacted for viewers.
  */
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
@@ -31,7 +31,7 @@ export type WorkAction =
 export interface WorkSource {
   /** In the order of the page's tabs. */
   readonly statuses: readonly WorkStatus[]
-  /** Its `list` applies every field of a filter, and takes `anyStatus`. Otherwise `storedWork` applies `text` and `error`. */
+  /** Its `list` applies every field of a filter, and accepts `anyStatus`. Otherwise `searchPage` applies `text` and `error`. */
   readonly isSearchable?: true
   /** Empty if the store has none, or if the node has no engine for this kind. */
   names(): Promise<readonly WorkName[]>
@@ -39,9 +39,9 @@ export interface WorkSource {
   /** The entries of every name that have exactly this id. */
   find(id: string): Promise<readonly WorkEntry[]>
   show(name: string, id: string): Promise<WorkDetail | undefined>
-  /** Only of jobs and workflows. */
+  /** Only jobs and workflows have this. */
   history?(query: HistoryQuery): Promise<readonly WorkHistory[]>
-  /** Throws only if nothing was changed. A failure half-way is in the result: see `inBatches`. */
+  /** Throws only if nothing was changed. A partial failure is reported in the result. */
   act(name: string, action: WorkAction, target: WorkTarget): Promise<WorkActed>
 }
 
@@ -49,7 +49,7 @@ export interface WorkStatus {
   readonly status: string
   /** `bad` needs an operator: the overview links to it, and a name's page opens on it. */
   readonly tone: 'good' | 'busy' | 'idle' | 'warn' | 'bad'
-  /** What can be done to many entries of this status at once. */
+  /** The bulk actions for entries with this status. */
   readonly actions: readonly WorkAction[]
 }
 
@@ -60,10 +60,10 @@ export interface WorkName {
   /** Counting stopped at a bound, so there may be more. */
   readonly isPartial?: boolean | undefined
   readonly isPaused?: boolean | undefined
-  /** What can be done to the name as a whole, with a target of neither ids nor a filter. */
+  /** The actions on the whole name, which take neither ids nor a filter. */
   readonly actions: readonly WorkAction[]
   readonly facts?: readonly WorkFact[] | undefined
-  /** Only of jobs and workflows. */
+  /** Only jobs and workflows have this. */
   readonly health?: WorkHealth | undefined
 }
 
@@ -89,7 +89,7 @@ export interface WorkQuery extends WorkFilter {
   readonly hasPreviews?: boolean | undefined
   /** Counts the entries in place of returning them, and with `errors` groups them. `limit` does not apply. */
   readonly tally?: 'count' | 'errors' | undefined
-  /** `next` of the page before. It stays valid when entries of that page are changed or deleted. */
+  /** The `next` cursor of the previous page. It stays valid when that page's entries are changed or deleted. */
   readonly after?: string | undefined
   /** 1 to 1_000. */
   readonly limit: number
@@ -109,7 +109,7 @@ export interface WorkEntry {
   readonly status: string
   /** When it got its status, or the nearest time that the store keeps. */
   readonly atMs?: number | undefined
-  /** It is `running` for the store, but no worker holds it. */
+  /** Set if the stored status is `running` but the lease has expired. */
   readonly leaseExpiredAtMs?: number | undefined
   /** When it runs next. */
   readonly dueAtMs?: number | undefined
@@ -146,7 +146,7 @@ export interface WorkDetail extends WorkEntry {
 export interface WorkRef {
   readonly kind: WorkKind
   readonly name: string
-  /** Absent: the name's list. */
+  /** Without an id, it refers to the name's list. */
   readonly id?: string | undefined
 }
 
@@ -169,7 +169,7 @@ export interface LabelledValue {
 }
 
 export interface WorkAttempt {
-  /** From 1. Absent if the store does not tell. */
+  /** The attempt number, starting at 1, if the store records it. */
   readonly attempt?: number | undefined
   readonly status: string
   /** The process that ran it. */
@@ -178,7 +178,7 @@ export interface WorkAttempt {
   readonly endedAtMs?: number | undefined
   /** One line. */
   readonly error?: string | undefined
-  /** As an uncaught error prints, with its message and causes. */
+  /** The stack trace, with the message and causes. */
   readonly stack?: string | undefined
 }
 
@@ -190,10 +190,10 @@ export interface WorkStep {
   readonly startedAtMs?: number | undefined
   readonly endedAtMs?: number | undefined
   readonly dueAtMs?: number | undefined
-  /** It has not ended. Absent: its status tells. */
+  /** Set if the step has not ended. If it is absent, the status decides. */
   readonly isOpen?: true | undefined
   readonly fork?: ForkPoint | undefined
-  /** Of a request. */
+  /** The reply, if the step is a request. */
   readonly reply?: WorkValue | undefined
   readonly value?: WorkValue | undefined
   readonly attemptList?: readonly WorkAttempt[] | undefined
@@ -211,9 +211,9 @@ export interface WorkTarget {
   /** 1 to 1_000. */
   readonly ids?: readonly string[] | undefined
   readonly filter?: WorkFilter | undefined
-  /** With `filter`: `next` of the call before. */
+  /** With `filter`, the `next` cursor of the previous call. */
   readonly after?: string | undefined
-  /** With `filter`: the call ends after so many entries, applied or skipped. */
+  /** With `filter`, the maximum number of entries to apply or skip. */
   readonly countMax?: number | undefined
   /** For `roll-back` and `force`: 1 to 500 characters. */
   readonly reason?: string | undefined
@@ -234,6 +234,6 @@ export interface WorkActed {
   readonly unsearched?: number | undefined
   /** More entries match the filter: call again with this as `after`. */
   readonly next?: string | undefined
-  /** It stopped here. The counts are of what went before, and `outcome` speaks of the batch that failed. */
+  /** The failure that stopped the action. The counts cover the work before it, and its `outcome` refers to the failed batch. */
   readonly failure?: CommandFailure | undefined
 }

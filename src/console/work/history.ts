@@ -1,5 +1,5 @@
 /**
- * The stored history of jobs and workflows, as one array for each measure: many names fit in a small answer.
+ * The stored history of jobs and workflows. One array for each measure keeps the response small.
  */
 import type { HistoryPeriod, HistoryPoint } from '../../jobs/core/history/types.ts'
 
@@ -37,7 +37,7 @@ export function workHistory(name: string, points: readonly HistoryPoint[]): Work
   return { name, fromMs, stepMs: secondMs - fromMs, series }
 }
 
-/** Of one name in two stores. They may have been read in different intervals; those of the first count. */
+/** Merges the histories of one name in two stores. If their time ranges differ, the result has that of the first. */
 export function addedHistory(first: WorkHistory, second: WorkHistory): WorkHistory {
   const shift = (first.fromMs - second.fromMs) / first.stepMs
   function added(measure: Measure, own: number, at: number): number {

@@ -1,6 +1,6 @@
 /**
- * All kinds of stored work behind one object, for the console's routes and the command line. It checks arguments, which
- * may come from a request as they are, and logs every action.
+ * The facade over all kinds of stored work, for the console's routes and the command line. It validates its arguments, which
+ * may be untrusted, and logs every action.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { historyPeriods } from '../../jobs/core/history/reader.ts'
@@ -64,9 +64,9 @@ export interface StoredWork extends WorkForms {
   /** Searches every kind for exactly this id. */
   find(id: string): Promise<Found>
   show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
-  /** Of one job or workflow name, or of all. */
+  /** Lists the workers of one job or workflow name, or of all names. */
   workers(name?: string): Promise<readonly WorkWorker[]>
-  /** @param user who acts, for the log. */
+  /** @param user the operator's name, for the action log. */
   act(request: ActRequest, user?: string): Promise<WorkActed>
 }
 
@@ -225,7 +225,7 @@ function requireFilter(kind: WorkKind, source: WorkSource, filter: WorkFilter): 
   requireOneOf('status', status, source.isSearchable ? [...statuses, anyStatus] : statuses)
   if (fromMs !== undefined) requireInteger('fromMs', fromMs, 0, Number.MAX_SAFE_INTEGER)
   if (toMs !== undefined) requireInteger('toMs', toMs, 0, Number.MAX_SAFE_INTEGER)
-  // With a `*` at each end.
+  // The limit allows for a `*` at each end.
   if (text !== undefined) requireKey('text', text, textLengthMax + 2)
   if (error !== undefined) requireKey('error', error, patternLengthMax)
   if (group !== undefined) requireKey('group', group)

@@ -23,7 +23,7 @@ export function shownValueOf(read: () => unknown): WorkValue {
   }
 }
 
-/** What JSON lacks is written as an object with one `$` field, such as `{ "$date": "…" }`. */
+/** Encodes each value that JSON cannot represent as an object with one `$` field, such as `{ "$date": "…" }`. */
 export function plainJson(whole: unknown): unknown {
   const ancestors = new Set<object>()
   let parts = 0

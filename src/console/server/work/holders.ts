@@ -46,7 +46,7 @@ export function holders(lenders: () => readonly Lender[]): Holders {
       (lender, at, all) => !all.slice(0, at).some((other) => verdictOf(kind, lender, other)),
     )
 
-  /** In doubt they are the same, so that no action is applied twice. */
+  /** If the comparison is inconclusive, the stores count as the same, so that no action is applied twice. */
   async function isSame(kind: KindNames, one: Held, other: Held): Promise<boolean> {
     const kept = verdictOf(kind.kind, one.lender, other.lender)
     if (kept !== undefined) return kept
@@ -88,7 +88,7 @@ export function holders(lenders: () => readonly Lender[]): Holders {
   return { distinct, names, of }
 }
 
-/** Leaves out a service whose last process ends during the call, like one that had ended before it. */
+/** Queries all services, and ignores one whose last process exits during the call. */
 export async function askAll<Answer>(
   lenders: readonly Lender[],
   ask: (lender: Lender) => Promise<Answer>,
@@ -104,7 +104,10 @@ export async function askAll<Answer>(
 const stateOf = (entry: WorkEntry | undefined): string | undefined =>
   entry && JSON.stringify([entry.status, entry.atMs, entry.dueAtMs, entry.attempts])
 
-/** @returns `undefined` if `from` has no entry that stays unchanged while it is compared. */
+/**
+ * Checks whether two services share a store. Returns `undefined` if the first has no entry that stays unchanged during the
+ * comparison.
+ */
 async function compare(
   { kind, statuses }: KindNames,
   { lender, one: { name, counts } }: Held,

@@ -1,5 +1,5 @@
 /**
- * Stored work for a console without a node: each service lends its own view of the store, through a ready process.
+ * Gives a console without a node access to stored work, by forwarding calls to a ready process of each service.
  */
 import { HoldfastError, UnavailableError } from '../../../errors.ts'
 import { type WorkCall, workCommand } from '../../publishing/work-command.ts'
@@ -15,7 +15,7 @@ const timeoutMs = 30_000
 const offersKeptMs = 5_000
 const writes: readonly WorkCall['method'][] = ['act', 'submit', 'record']
 
-/** @returns gives `undefined` until a process has offered the command. */
+/** @returns a getter that resolves with `undefined` until a process offers the command. */
 export function lentWork(source: ViewSource, ask: Ask): () => Promise<StoredWork | undefined> {
   const offering = new Set<string>()
   let readAtMs = 0
@@ -44,7 +44,7 @@ export function lentWork(source: ViewSource, ask: Ask): () => Promise<StoredWork
   }
   const work = mergedWork(() => {
     const services = new Set(ready().map(({ service }) => service))
-    // Without any, each call fails and says so.
+    // With no ready service, a placeholder makes each call fail as unavailable.
     return [...(services.size > 0 ? services : [''])].map(lenderOf)
   })
 
@@ -64,7 +64,7 @@ function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork 
       timeoutMs,
     } as const
     let failure: Error = new UnavailableError('no process that can read the store is ready')
-    // Only a read is repeated, once, in case that its process has just ended.
+    // A read is retried once, in case its process has just exited. Writes are never retried.
     for (const { instance } of ready().slice(0, writes.includes(method) ? 1 : 2)) {
       const result = await ask(instance, request)
       if ('json' in result) return JSON.parse(result.json) ?? undefined

@@ -1,5 +1,5 @@
 /**
- * The stored work of several services as one. Services may share a store or have their own, for each kind of work.
+ * Merges the stored work of several services. For each kind of work, they may share a store or have separate ones.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
@@ -13,7 +13,7 @@ import { readEach } from '../../work/stores.ts'
 import { askAll, holders, type Lender } from './holders.ts'
 import { mergedHistory } from './merged-history.ts'
 
-/** @param lenders the services that are ready, in a fixed order; at least one. */
+/** @param providers returns the ready services in a fixed order, and at least one. */
 export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
   const { distinct, names, of } = holders(lenders)
   const kinds = Object.keys(workSources) as WorkKind[]
@@ -69,7 +69,7 @@ export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
       } satisfies Found
     },
     async show(kind, name, id) {
-      // Not only the holders: a new entry can be read before its name is listed.
+      // All stores are queried, because a new entry can be requested before its name is listed.
       const all = await askAll(distinct(kind), ({ work }) => work.show(kind, name, id))
       return all.find((detail) => detail !== undefined)
     },
@@ -138,7 +138,7 @@ async function actInTurn(turns: readonly Turn[]): Promise<WorkActed> {
 const cursorOf = ({ service }: Lender, after: string): string =>
   `${encodeURIComponent(service)}:${after}`
 
-/** The stores that are left, from a cursor on. */
+/** Returns the remaining stores, starting at the cursor. */
 function stopsOf(all: readonly Lender[], cursor: string | undefined) {
   if (cursor === undefined) return all.map((lender) => ({ lender, after: undefined }))
   const from = all.findIndex((lender) => String(cursor).startsWith(cursorOf(lender, '')))

@@ -1,6 +1,6 @@
 /**
- * The routes under `work/`, and the one place that applies the roles to stored work: a viewer cannot act, and sees no
- * bodies, inputs, results or logs. The answer is `{ output }` or `{ error }`.
+ * The routes under `work/`. Roles for stored work are enforced only here: a viewer cannot act, and sees no bodies, inputs,
+ * results or logs. The response is `{ output }` or `{ error }`.
  */
 import { HoldfastError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
@@ -13,7 +13,7 @@ import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { Session } from '../view.ts'
 
 export interface WorkRequest {
-  /** `GET work/list`. */
+  /** The method and route, such as `GET work/list`. */
   readonly what: string
   readonly query: URLSearchParams
   body(): Promise<unknown>

@@ -35,7 +35,7 @@ export interface DecisionLists {
 
 const namesMax = 1_000
 const countedMax = 100
-/** For one request: reads at a time, reads in all, and entries looked at. */
+/** The limits of one request: concurrent reads, total reads and index entries examined. */
 const budget = { together: 50, reads: 2_000, pointers: 50_000 }
 const outdatedMax = 100_000
 
@@ -63,7 +63,7 @@ export function decisionLists(
     const decision = await read(key)
     const listing = decision && families[indexOf(key)]?.listingOf(decision)
     if (listing?.status === status && Math.floor(listing.atMs) === atMs) return decision
-    // One that is parked now runs again under its old start time after a retry.
+    // A parked decision resumes under its old start time after a retry, so its entry can become valid again.
     if (decision?.status === 'open' && status === 'running') return undefined
     if (outdated.size >= outdatedMax) outdated.clear()
     outdated.add(`${status}/${atMs}/${key}`)
@@ -161,7 +161,7 @@ function startOf({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer 
   throw new InvalidArgumentError('after is not the `next` of a page of this list')
 }
 
-/** One read for each name. */
+/** Skip-scans the keys, with one read for each name. */
 async function namesUnder(records: RecordStore, prefix: string): Promise<readonly string[]> {
   const names: string[] = []
   for (let after = prefix; names.length < namesMax; ) {
@@ -169,7 +169,7 @@ async function namesUnder(records: RecordStore, prefix: string): Promise<readonl
     if (!next?.key.startsWith(prefix)) break
     const { name } = nameAndId(next.key)
     names.push(name)
-    after = `${prefix}${name}0` // the character after "/": behind all ids of this name
+    after = `${prefix}${name}0` // "0" follows "/", so this skips all ids of the name.
   }
   return names
 }
@@ -189,7 +189,7 @@ async function* indexed(
     const page = await records.list(indexSpace, { after, limit })
     const own = page.filter(({ key }) => key.startsWith(series))
     for (const { key, value } of own) {
-      // Several records can be of one second.
+      // One second can have several records.
       if (secondOfKey(key, series) !== second) {
         yield* pointers.sort(inOrder)
         ;[second, pointers] = [secondOfKey(key, series), []]

@@ -1,9 +1,9 @@
 /**
- * A scan of all decisions, for those that the status index lacks: release 0.2 wrote none, a crash loses its last entries,
- * and an operator's decision bypasses it.
+ * Scans all decisions to find those that the status index lacks. Release 0.2 wrote no index, a crash loses the latest entries,
+ * and operator actions bypass it.
  *
- * A store of up to one page is read again for each request, so its lists are exact. A larger one is read in the background,
- * at half pace, and only while requests keep coming.
+ * A store that fits in one page is reread for each request, so its lists are exact. A larger one is scanned in the background,
+ * at a 50% duty cycle, while requests keep arriving.
  */
 import { isHoldfastError } from '../../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
@@ -18,11 +18,11 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { type Family, inOrder, nameAndId, type Pointer } from './entries.ts'
 
 export interface Scan {
-  /** Resolves when a small store has been read, or the scan of a large one is under way or resting. */
+  /** Reads a small store completely. For a large one, it starts a background scan if one is due. */
   advance(): Promise<void>
-  /** In order. */
+  /** Returns the pointers, newest first. */
   pointers(name: string, status: string): readonly Pointer[]
-  /** Only where the last scan was of one page. */
+  /** Returns a count only if the last scan fitted in one page. */
   countOf(name: string, status: string): number | undefined
   /** Adds a decision that was found by other means. */
   add(key: string, listing: Listing): void
@@ -41,7 +41,7 @@ const pageSize = 1_000
 /** The newest of each name and status are kept. */
 const keptMax = 5_000
 const unwatchedMs = 60_000
-/** Between two scans of a large store, as a multiple of the last one's duration. */
+/** The pause between scans of a large store, as a multiple of the last scan's duration. */
 const restFactor = 20
 
 type Found = Map<string, Pointer[]>

@@ -12,7 +12,7 @@ export type FormTiming =
 
 /** In a change, a field that is absent stays as it is, and `null` removes it. */
 export interface FormFields {
-  /** Of what is created. It makes a repeated request harmless. */
+  /** The id of the new entry, which makes the request idempotent. */
   readonly id?: string | undefined
   /** JSON text, with `{ "$date": "…" }` and the like. An empty text is no input. */
   readonly input?: string | undefined
@@ -24,10 +24,10 @@ export interface FormFields {
   readonly attemptsMax?: number | null | undefined
   readonly timeoutMs?: number | null | undefined
   readonly timing?: FormTiming | undefined
-  /** These two name the call of a fork. */
+  /** `before` and `number` identify the call at which a run is forked. */
   readonly before?: string | undefined
   readonly number?: number | undefined
-  /** As the form got it. A change is refused if its subject has been changed since. */
+  /** The revision that the form loaded. The change is rejected if the entry has changed since. */
   readonly revision?: string | undefined
 }
 
@@ -35,12 +35,12 @@ export interface FormRequest {
   readonly form: FormName
   readonly kind: WorkKind
   readonly name: string
-  /** Of what is changed or forked. */
+  /** The id of the entry to change or fork. */
   readonly id?: string | undefined
   readonly fields?: FormFields | undefined
 }
 
-/** Nothing was changed. */
+/** A validation error. Nothing was changed. */
 export interface FormRefusal {
   /** A name of `FormFields`, or one within `timing`. Absent if no field is at fault. */
   readonly field?: string | undefined
@@ -48,7 +48,7 @@ export interface FormRefusal {
 }
 
 export interface FormState {
-  /** To start with. */
+  /** The initial values. */
   readonly values?: FormFields | undefined
   /** By field: what the operator should know about it. A form has the field `version` only if it has a hint. */
   readonly hints?: Readonly<Record<string, string | undefined>> | undefined
@@ -61,14 +61,14 @@ export interface FormState {
 
 export interface Submitted {
   readonly id?: string | undefined
-  /** `false` without a refusal: it was like that already. */
+  /** `false` without a refusal means that the entry already had these values. */
   readonly isApplied: boolean
   readonly refusal?: FormRefusal | undefined
 }
 
 export interface WorkForms {
-  /** Changes nothing. */
+  /** Loads the form's state, without changing anything. */
   form(request: FormRequest): Promise<FormState>
-  /** @param user who acts, for the log. */
+  /** @param user the operator's name, for the action log. */
   submit(request: FormRequest, user?: string): Promise<Submitted>
 }

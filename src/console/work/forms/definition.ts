@@ -1,6 +1,6 @@
 /**
- * What the application's definition of a name would put into a new job, for a console that may lack it. The evidence is, in this
- * order: the definition on this node, what the live workers announce, and the newest stored job.
+ * Infers the settings that the application would give a new job, because the console may lack its definition. The sources are,
+ * in order: this node's definition, the registrations of live workers, and the newest stored job.
  */
 
 import type { AnnouncedDefinition, JobClient } from '../../../jobs/core/internal-types.ts'
@@ -31,11 +31,11 @@ export interface KnownDefinition extends Omit<AnnouncedDefinition, 'versions'> {
   readonly store: JobStore
   readonly source: 'node' | 'workers' | 'stored' | 'none'
   readonly versions: readonly Version[]
-  /** With which the application encrypts now, as far as that can be seen. */
+  /** The ids of the keys with which the application appears to encrypt. */
   readonly keyIds: readonly string[]
 }
 
-/** So many other names are searched for a key id. */
+/** The maximum number of other names to search for a key id. */
 const otherNamesMax = 5
 
 export async function definitionOf(
@@ -136,7 +136,7 @@ export function requireSameEncryption(
 const numbersOf = ({ versions }: KnownDefinition): number[] =>
   [...new Set(versions.map(({ version }) => version))].sort((one, other) => one - other)
 
-/** Only if there is no choice. */
+/** Suggests a version only if there is exactly one. */
 export function suggestedVersion(known: KnownDefinition): number | undefined {
   const numbers = numbersOf(known)
   return numbers.length === 1 ? numbers[0] : undefined
@@ -173,7 +173,7 @@ export function inputHint({ source, versions, name }: KnownDefinition, version?:
     : `Not checked: ${name} has no schema.`
 }
 
-/** @param copy of the input, because a schema may change it. */
+/** @param copy a copy of the input, because a schema may modify it. */
 export async function checkInput(
   { versions }: KnownDefinition,
   version: number | undefined,

@@ -1,5 +1,5 @@
 /**
- * Parses JSON that an operator has typed. `JSON.parse` alone would round a 64-bit id to another one without a word.
+ * Parses JSON that an operator has typed. `JSON.parse` alone would silently round a 64-bit id.
  */
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
@@ -13,7 +13,7 @@ export function exactJson(text: string): unknown {
   return value
 }
 
-/** A large number that the console has shown itself comes back as it is printed. */
+/** A large number is accepted in the form in which the console prints it. */
 function isRounded(digits: string): boolean {
   const number = Number(digits)
   return (

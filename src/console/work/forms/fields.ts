@@ -33,7 +33,7 @@ export function refusalOf(error: unknown): FormRefusal | undefined {
   return { field: typeof field === 'string' ? field : undefined, message: error.message }
 }
 
-/** Blames this field if `check` refuses. */
+/** Runs `check`, and attributes its validation errors to the field. */
 export async function atField<Checked>(
   field: string,
   check: () => Checked | Promise<Checked>,

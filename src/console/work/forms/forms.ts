@@ -1,5 +1,5 @@
 /**
- * All forms behind one object. It checks a request, which may come from a browser as it is, and logs every submission.
+ * Dispatches form requests. It validates them, because they come straight from a browser, and logs every submission.
  */
 
 import { requireKey } from '../../../jobs/core/options.ts'

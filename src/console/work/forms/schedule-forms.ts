@@ -65,7 +65,7 @@ async function setOf(node: HoldfastNode, name: string) {
   return { records, read, plan, to: parseSet(found.value).to }
 }
 
-/** Of what `set` gives, not of what changes each time that the schedule is due. */
+/** Covers the fields that `set` takes, and not those that change with each run. */
 function revisionOfSchedule(node: HoldfastNode, schedule: StoredSchedule): string {
   const { timing, input, version = 1 } = schedule
   const when = 'cron' in timing ? [timing.cron, timing.timeZone] : timing.everyMs

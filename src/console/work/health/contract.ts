@@ -1,13 +1,13 @@
 /**
- * What the store tells about the health of a job or workflow name, and about its workers. It has no user data.
+ * The health and the workers of a job or workflow name, as read from the store. These types contain no user data.
  */
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
 
 export interface WorkHealth {
-  /** Those that need a worker now, and how long the oldest has waited. */
+  /** The number of jobs that are ready to run. `oldestMs` is the longest wait among them. */
   readonly ready: number
   readonly oldestMs: number
-  /** Jobs whose lease has expired, and that no worker has taken over. Of runs this is not known. */
+  /** The number of expired leases that no worker has reclaimed. It is unknown for workflow runs. */
   readonly expired: number
   /** Live workers, and the sum of their concurrency. Absent if the store keeps no list of workers. */
   readonly workers?: { readonly count: number; readonly concurrency: number } | undefined
@@ -15,9 +15,9 @@ export interface WorkHealth {
   readonly hasUnlistedWorker?: boolean | undefined
   /** Leases that have not expired. */
   readonly leased?: number | undefined
-  /** Of the newest live worker that has any. `text` names all of them. */
+  /** The limits of the newest live worker that has any. `text` describes them all. */
   readonly limits?: WorkLimits | undefined
-  /** A job that the live workers keep leaving to each other. Without `version`, they cannot read it. */
+  /** A job that all live workers keep skipping. If `version` is absent, they cannot read it. */
   readonly stranded?: { readonly id: string; readonly version?: number | undefined } | undefined
   /** `ready` as this console saw it in the last two minutes, oldest first. */
   readonly backlog: readonly BacklogSample[]

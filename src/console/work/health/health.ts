@@ -23,7 +23,7 @@ const sampling = { everyMs: 10_000, keptMs: 120_000 } as const
 const unlistedMs = 120_000
 const none: Outcomes = { completed: 0, failed: 0, failedAttempts: 0 }
 
-/** @returns reads what all names share. */
+/** @returns a function that reads the data that all names share, and returns a reader for one name. */
 export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<HealthOf> {
   const { clock } = node.runtime
   const samples = new Map<string, readonly { atMs: number; ready: number }[]>()

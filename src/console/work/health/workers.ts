@@ -13,7 +13,7 @@ const idsMax = 20
 /** Stands for all workers of release 0.3, whose leases do not tell them apart. */
 const unlistedId = 'unlisted'
 
-/** @param name without it, of all names. */
+/** @param name limits the list to one job or workflow name. */
 export async function storedWorkers(node: HoldfastNode, name?: string): Promise<WorkWorker[]> {
   const store = await storeOf(node, 'jobs')
   const admin = store?.admin

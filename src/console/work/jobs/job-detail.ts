@@ -45,7 +45,7 @@ function decoded(reading: Reading, job: StoredJob, journal: readonly JournalEntr
     .map(({ error, ...times }) => ({ ...times, status: 'failed', ...failureOf(error) }))
   const error = finalError(reading.values, job)
   const last = error && failureOf(error)
-  // A journal that is full has not got the last attempt.
+  // A full journal lacks the last attempt.
   if (last !== undefined && last.stack !== list.at(-1)?.stack)
     list.push({ attempt, status, endedAtMs: changedAtMs, ...last })
   if (status === 'running') list.push({ attempt, status, startedAtMs: changedAtMs })

@@ -1,6 +1,6 @@
 /**
- * Begins an ended job or run again under a new id, with its input or an edited one. The new id follows from the old one,
- * so a repeated request begins nothing more.
+ * Reruns a finished job or run with its input or an edited one. The new id is derived from the old one, which makes the
+ * request idempotent.
  */
 
 import type { JobClient } from '../../../jobs/core/internal-types.ts'

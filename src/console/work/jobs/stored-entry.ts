@@ -1,5 +1,5 @@
 /**
- * What jobs and workflow runs show alike: the row of a list, facts and values.
+ * Converts a stored job or workflow run to a list entry, facts and values.
  */
 import { errorMessage, formatErrorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/types.ts'
@@ -13,7 +13,7 @@ import type { LabelledValue, WorkEntry, WorkFact } from '../contract.ts'
 import { expiryOf } from '../health/leases.ts'
 import { shownValueOf } from '../values.ts'
 
-/** One name of the store. */
+/** The context for reading the jobs of one name. */
 export interface Reading {
   readonly store: JobStore
   readonly kind: JobKind

@@ -1,6 +1,6 @@
 /**
- * Dead letters, oldest first, as every engine with an inspection gives them. Bulk actions go in this order, so that
- * letters of one key return in the order in which they were published.
+ * Lists dead letters oldest first, which every engine with `inspection` supports. Bulk actions use this order, so that the
+ * messages of one key are redriven in their original order.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { markRedriven, reasonHeader } from '../../../messaging/topic/dead-letters/dead-queue.ts'
@@ -10,8 +10,8 @@ import type { WorkPage, WorkQuery } from '../contract.ts'
 import { entryOf, shownOf } from './views.ts'
 
 /**
- * @param newestMs gives the time of the newest letter. The cursor keeps it, so that a retried letter that dies again is not
- * met a second time.
+ * @param newestMs returns the time of the newest dead letter. The cursor keeps this bound, so that a retried message that
+ * fails again is not listed twice.
  */
 export async function oldestFirst(
   inspection: QueueInspection,
@@ -39,7 +39,10 @@ export async function oldestFirst(
   }
 }
 
-/** The dead letters of a topic's group lie in the queue `TOPIC.GROUP.dead`, and reach the handler only when released. */
+/**
+ * A consumer group's dead letters are in the queue `TOPIC.GROUP.dead`, and reach the handler only if they are marked as
+ * redriven.
+ */
 export async function redrive(
   node: HoldfastNode,
   inspection: QueueInspection,

@@ -44,7 +44,7 @@ function bodyOf(body: string): WorkValue {
   try {
     return { json: JSON.parse(body) }
   } catch {
-    return { json: body } // another program has written it
+    return { json: body } // Another program wrote this body.
   }
 }
 

@@ -11,7 +11,7 @@ export interface Relays {
 }
 
 const prefix = 'outbox/'
-/** Listing leases costs the engine a look at all its names. */
+/** Listing leases makes the engine scan all lease names. */
 const listEveryMs = 30_000
 const pagesMax = 20
 

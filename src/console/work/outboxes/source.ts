@@ -186,7 +186,7 @@ function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTa
           ? moveRow(`${path}.dead`, path, seq, null)
           : deleteRows(`${path}.dead`, [seq])
       async function apply(ids: readonly string[]): Promise<number> {
-        // In turn, so that the relay never finds a later row of a key before an earlier one.
+        // Rows are moved sequentially, so that the relay sees the rows of a key in order.
         let turn: Promise<unknown> = Promise.resolve()
         const applied = await applyEach(await table.withIds({ name, isDead: true }, ids), (row) => {
           const done = turn.then(async () => (await database.run(statementFor(row))).changed > 0)

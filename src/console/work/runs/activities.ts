@@ -11,9 +11,9 @@ import { readEach } from '../stores.ts'
 import { activityOf, openCalls, type RunPosition, surroundingsOf } from './open-calls.ts'
 
 const rowsMax = 100
-/** The longer one is read only if the shorter one has no open call. */
+/** The longer tail is read only if the shorter one has no open call. */
 const tailLengths = [8, 128]
-/** Of one row. Each open child costs a row of the store. */
+/** The limit for one run, because each open child costs another read. */
 const callsMax = 2
 const kept = { countMax: 2_000, forMs: 30_000 }
 
@@ -28,7 +28,7 @@ export function runActivities({ runtime: { clock } }: HoldfastNode): WithActivit
   async function positionOf(reading: Reading, run: StoredJob): Promise<RunPosition> {
     const { id, createdAtMs, entries, status, state, dueAtMs } = run
     const due = state === 'running' ? 0 : dueAtMs
-    // After `continueAsNew` all of these can be as before, so an answer also expires.
+    // After `continueAsNew` this key can be unchanged, so cache entries also expire.
     const key = JSON.stringify([reading.name, id, createdAtMs, entries, status, due])
     const found = known.get(key)
     if (found !== undefined && clock.monotonicMs() - found.atMs < kept.forMs) return found.position
@@ -64,12 +64,12 @@ async function readPosition(reading: Reading, run: StoredJob): Promise<RunPositi
   for (const length of run.entries === 0 ? [] : tailLengths) {
     const from = Math.max(0, run.entries - length)
     const tail = await store.journal(name, run.id, from, length)
-    // The end of a call follows its start, so what is open in a tail is open.
+    // A call's end follows its start, so a call that is open in the tail is open in the whole journal.
     const history = new History(run.id, values)
     try {
       for (const stored of tail) history.append(stored)
     } catch {
-      return { open: [], isPartial: true } // the page of the run says why it cannot be read
+      return { open: [], isPartial: true } // The run's own page shows the error.
     }
     const open = openCalls(history, run).slice(0, callsMax)
     position = { open, parkedKey: history.parked?.keys[0], isPartial: from > 0 }

@@ -7,7 +7,7 @@ import type { JobKind } from '../../../ports/jobs/job-store.ts'
 export interface RunActivity {
   /** Such as `running`, `sleeping`, `retrying`, `waiting-for-a-signal` or `waiting-for-a-worker`. */
   readonly status: string
-  /** These two are as in `WorkStep`, and absent if it is at no stored call. */
+  /** `type` and `label` are as in `WorkStep`. They are absent if the run has no stored current call. */
   readonly type?: string | undefined
   readonly label?: string | undefined
   readonly sinceMs?: number | undefined
@@ -27,7 +27,7 @@ export interface RunDifference {
 }
 
 export interface RunStreams<Value> {
-  /** Of all streams of the run together. */
+  /** The total number of values in the run's streams. */
   readonly count: number
   /** The last ones, oldest first. */
   readonly items: readonly StreamValue<Value>[]

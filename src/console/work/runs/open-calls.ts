@@ -25,19 +25,19 @@ export type LiveStatus = Pick<RunActivity, 'status' | 'sinceMs' | 'dueAtMs'>
 export interface Surroundings {
   readonly nowMs: number
   readonly names: ReadonlyMap<string, JobName>
-  /** Of the live workers, by name. */
+  /** The versions that live workers support, by name. */
   readonly versions: ReadonlyMap<string, readonly number[]>
-  /** By `childKey`. `undefined`: the store does not have it. Absent: it was not read. */
+  /** Keyed by `childKey`. An `undefined` value means that the store lacks the child, and a missing key that it was not read. */
   readonly children: ReadonlyMap<string, StoredJob | undefined>
 }
 
 export const childrenMax = 250
 export const needsWorker = 'waiting-for-a-worker'
-/** For the difference between clocks, and for the time that a free worker needs. */
+/** Allows for clock skew, and for the time that an idle worker needs to fetch the job. */
 const graceMs = 1_000
 /** A parent stores the id of a child before it adds the child. */
 const startingMs = 10_000
-/** A worker that lacks the version of a run delays it for less than this, again and again. */
+/** A worker that lacks a run's version repeatedly postpones the run by less than this. */
 const passedOnMs = 6_000
 
 const childKey = ({ name, id }: Child): string => JSON.stringify([name, id])
@@ -109,7 +109,7 @@ export function missingVersion(
   return hasEnded(job.status) || versions.length === 0 || isKnown ? undefined : version
 }
 
-/** Of a job or run as a whole. */
+/** Returns the status of the job or run as a whole. */
 function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStatus {
   const { state, status, changedAtMs: sinceMs } = job
   if (hasEnded(status) || status === 'parked') return { status, sinceMs }

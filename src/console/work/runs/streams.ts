@@ -1,5 +1,6 @@
 /**
- * The last values that a run has emitted. The store does not count them, so their end is found by bisection, and remembered.
+ * Reads the latest values that a run has emitted. The store does not count them, so the count is found by binary search and
+ * cached.
  */
 import type { StreamRecord } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
@@ -46,7 +47,7 @@ export async function streamsOf(
   return { count, items: (await read(count - length, length)).map(itemOf) }
 }
 
-/** @param least so many are known to exist. */
+/** @param least a known lower bound of the count. */
 async function countFrom(least: number, has: (at: number) => Promise<boolean>): Promise<number> {
   let [low, high] = [least, least]
   for (let stride = 16; await has(high); stride *= 8) [low, high] = [high + 1, high + stride]

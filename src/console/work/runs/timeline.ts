@@ -17,7 +17,7 @@ import type { ForkPoint } from './contract.ts'
 import { callStatus, linkOf, type Surroundings, titleOf } from './open-calls.ts'
 
 export const stepsMax = 2_000
-/** Of the results of all steps together, in stored characters. The latest steps come first. */
+/** The size limit for all step results together, in stored characters. The latest steps have priority. */
 const valuesLengthMax = 2_000_000
 const tooLarge: WorkValue = { hidden: 'The results of this run are too large to show them all.' }
 

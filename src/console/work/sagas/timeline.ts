@@ -14,7 +14,7 @@ export interface Situation {
   /** No further step will run forward. */
   readonly isOver: boolean
   readonly parkedAt: string | undefined
-  /** Why a saga turned back. A compensation erases the error of its step, so only this still has it. */
+  /** Why the saga rolled back. Compensation erases the step's error, so this is the only copy. */
   readonly cause?: RollbackCause | undefined
 }
 

@@ -34,7 +34,7 @@ type Stored = Decision<never, never>
 interface Particulars {
   readonly way: string
   readonly timeline: readonly WorkStep[]
-  /** Those that its status allows, if it is parked. */
+  /** The actions that are allowed while it is parked. */
   readonly parkedActions: readonly WorkAction[]
   readonly canCancel: boolean
 }

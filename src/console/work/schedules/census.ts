@@ -10,14 +10,14 @@ import { type ScheduleGroup, statuses } from './schedule-group.ts'
 type Counted = Pick<WorkName, 'counts' | 'isPartial'>
 
 export interface Census {
-  /** @param untilMs by the monotonic clock. It reads at least one page. */
+  /** @param untilMs a deadline on the monotonic clock. At least one page is read. */
   count(group: ScheduleGroup, records: RecordStore, untilMs: number): Promise<Counted>
   /** After an action, the next request counts again. */
   forget(name: string): void
 }
 
 interface State {
-  /** Of the last complete pass. */
+  /** The result of the last complete pass. */
   last?: Counted
   restUntilMs: number
   pass?: Pass | undefined
@@ -31,7 +31,7 @@ interface Pass {
 }
 
 const pageSize = 500
-/** Between two passes over a group of more than one page. */
+/** The pause between passes over a group of more than one page. */
 const rest = { minMs: 10_000, factor: 20 } as const
 
 export function census(clock: Clock): Census {

@@ -1,5 +1,5 @@
 /**
- * Which schedules of a set are failing: those whose latest job that has ended failed, or whose run is parked.
+ * Finds the failing schedules of a set: those whose latest finished job failed, or whose run is parked.
  */
 import { formatErrorText } from '../../../errors/describe-error.ts'
 import { createJobValues } from '../../../jobs/core/values.ts'
@@ -17,7 +17,7 @@ const idsMax = 250
 /** @returns the error of a failing schedule, in one line. */
 export type FailureOf = (schedule: Begun) => string | undefined
 
-/** @returns reads the jobs of some schedules. The marks of deleted jobs are read once for all calls. */
+/** @returns a function that reads the jobs of the given schedules. The failure markers of deleted jobs are read only once. */
 export function lastFailures(
   node: HoldfastNode,
   to: StoredSet['to'],

@@ -52,7 +52,10 @@ export function stateOf(
   return { status: dueAtMs !== undefined && dueAtMs < nowMs - lateMs ? 'late' : 'active', dueAtMs }
 }
 
-/** Due times that passed during a pause are not made up for. @returns `undefined` if nothing changes. */
+/**
+ * Applies an operator's action. Runs that were missed during a pause are skipped.
+ * @returns `undefined` if nothing changes.
+ */
 export function controlled<State extends Control>(
   state: State,
   action: WorkAction,

@@ -79,7 +79,7 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
     return { entries, next: after }
   }
 
-  /** Repeats the change until no other process has come between its read and its write. */
+  /** Applies the action with a compare-and-set, and retries on a conflict. */
   async function change(group: Opened, key: string, action: WorkAction): Promise<boolean> {
     const { records, space } = group
     for (let round = 0; round < conflictsMax; round += 1) {

@@ -22,7 +22,7 @@ export interface Counted {
 }
 
 export interface ErrorGroup extends Counted {
-  /** For `error` of a filter. */
+  /** The value for a filter's `error`. */
   readonly pattern: string
   /** The start of one of its errors. */
   readonly example: string

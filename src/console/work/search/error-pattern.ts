@@ -1,5 +1,5 @@
 /**
- * What failures of the same kind have in common: their error with `*` in place of ids, numbers and addresses.
+ * Normalizes an error for grouping, by replacing ids, numbers and addresses with `*`.
  */
 import type { WorkEntry } from '../contract.ts'
 
@@ -19,7 +19,7 @@ const several = /\*(?:[.,:/+ ]{1,2}\*)+/g
 
 export function errorPattern({ error, id, group, tags }: WorkEntry): string | undefined {
   if (error === undefined) return undefined
-  // These can be names, which nothing else tells from the words of the message.
+  // These can be ordinary words, which no pattern would recognize as identifiers.
   const own = [id, group ?? '', ...Object.values(tags ?? {})].filter(({ length }) => length > 2)
   const text = error.slice(0, 2_000).replace(email, '*').replace(queryString, '?*')
   const pattern = text.replace(word, (found, at: number) => {

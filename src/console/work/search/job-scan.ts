@@ -66,7 +66,7 @@ export async function scanJobs(
 
   for (let lane = newest(lanes); ; lane = newest(lanes)) {
     const job = lane?.jobs.shift()
-    // Every lane has been read up to here, also one whose read has found nothing.
+    // Every status has been read up to here, including one whose read returned nothing.
     if (job === undefined) position = lane?.after
     const isSpent = job === undefined && (length >= requestMax.length || read >= requestMax.rows)
     const isOver = position !== start && (entries.length >= limit || isSpent || isLate())
@@ -86,7 +86,7 @@ export async function scanJobs(
   }
 }
 
-/** The lane that can hold the newest row that is left. One that has not been read comes first. */
+/** Picks the cursor that may hold the newest remaining row. An unread cursor comes first. */
 function newest(lanes: readonly Lane[]): Lane | undefined {
   let best: { readonly lane: Lane; readonly at: JobPosition } | undefined
   for (const lane of lanes) {
@@ -112,7 +112,7 @@ function selector(reading: Reading, query: WorkQuery) {
       const { text, isCut } = inputText(reading.values.decodeInput(job), searchedLengthMax)
       return contains(text) || (isCut && 'unsearched')
     } catch {
-      return 'unsearched' // the page says how many, and the job's own page says why
+      return 'unsearched' // The list shows their number, and the job's page shows the error.
     }
   }
 

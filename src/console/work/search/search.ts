@@ -1,5 +1,5 @@
 /**
- * One request of a list, for every kind: the filters that no store applies, and counting in place of listing.
+ * Serves one list request for any kind of work. It applies the filters that stores lack, and counts entries on request.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
@@ -13,7 +13,7 @@ const pagesMax = 10
 const pageSize = 500
 const exampleLengthMax = 300
 
-/** @returns tells whether the time of a request that begins now is over. */
+/** @returns a function that reports whether the request's time budget is spent. */
 export function requestDeadline(clock: Clock): () => boolean {
   const endMs = clock.monotonicMs() + requestMs
   return () => clock.monotonicMs() >= endMs
