@@ -7,7 +7,7 @@ import process from 'node:process'
 import { offerOperatorCommands } from '../console/publishing/operator-commands.ts'
 import { publishActivity } from '../console/publishing/publish-activity.ts'
 import { offerWorkCommand } from '../console/publishing/work-command.ts'
-import { processUsage } from '../console/server/process-usage.ts'
+import { createUsageReader } from '../console/server/process-usage.ts'
 import { errorMessage, errorText } from '../errors/describe-error.ts'
 import { ConfigurationError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
@@ -55,7 +55,7 @@ export async function serviceProcess(
   const closers: (() => Promise<void> | void)[] = []
   const time = { clock: nodeClock(), timers: nodeTimers() }
   const published = publications(() => time)
-  published.snapshot('process', processUsage())
+  published.snapshot('process', createUsageReader())
   publishActivity(published, time.clock)
   const shutdown = createShutdown(closers)
   process.once('SIGTERM', () => shutdown.begin('SIGTERM'))

@@ -9,8 +9,8 @@ import { matches } from '../../src/console/page/parts/rows.tsx'
 import { queuesOf } from '../../src/console/page/queues/queue-list.ts'
 import { servicesOf } from '../../src/console/page/services/service-list.ts'
 import { transactionsOf } from '../../src/console/page/transactions/transaction-list.ts'
-import { activity } from '../../src/console/publishing/activity.ts'
-import { recentEvents } from '../../src/console/publishing/recent-events.ts'
+import { trackActivity } from '../../src/console/publishing/activity.ts'
+import { trackRecentEvents } from '../../src/console/publishing/recent-events.ts'
 
 const nowMs = 1_000_000
 
@@ -193,7 +193,7 @@ function measured(
   readAtMs = 1_000,
 ) {
   let atMs = 0
-  const { measure, read } = activity(() => atMs)
+  const { measure, read } = trackActivity(() => atMs)
   for (const [name, calls] of Object.entries({ rpcServedMs: served, rpcCallMs: made })) {
     for (const [service, ms] of Object.entries(calls)) {
       for (let call = 0; call < 10; call++) measure(name, ms, { service, outcome: 'ok' })
@@ -237,7 +237,7 @@ it('a raised alert is one finding, and so is a breaker until it closes', () => {
   expect(findingTitles({ a: alert('pending'), b: alert('raised'), c: alert('raised') })).toEqual([
     'The alert wait is raised',
   ])
-  const { event, breakers } = recentEvents(() => nowMs)
+  const { event, breakers } = trackRecentEvents(() => nowMs)
   const after = (name: string) => {
     event(name, { policy: 'bank' })
     return findingTitles({

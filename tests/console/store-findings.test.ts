@@ -4,8 +4,8 @@
 import { expect, it } from 'vitest'
 import { healthOf } from '../../src/console/page/overview/health.ts'
 import { storeFindings } from '../../src/console/page/overview/store-findings.ts'
-import { recentEvents } from '../../src/console/publishing/recent-events.ts'
-import { statusesOf } from '../../src/console/work/jobs/actions.ts'
+import { trackRecentEvents } from '../../src/console/publishing/recent-events.ts'
+import { workStatuses } from '../../src/console/work/jobs/actions.ts'
 import { statuses as scheduleStatuses } from '../../src/console/work/schedules/schedule-group.ts'
 
 const none = { completed: 0, failed: 0, failedAttempts: 0 }
@@ -14,7 +14,7 @@ const well = {
   workers: { count: 1, concurrency: 10 },
 }
 const nobody = { count: 0, concurrency: 0 }
-const statuses = { ...statusesOf, schedule: scheduleStatuses, message: [] }
+const statuses = { ...workStatuses, schedule: scheduleStatuses, message: [] }
 
 const answer = (kind, more) => ({
   [kind]: {
@@ -139,7 +139,7 @@ it.each([
 
 it('counts different errors apart, and lets a storm of them displace no other event', () => {
   let nowMs = 0
-  const { event, events } = recentEvents(() => nowMs++)
+  const { event, events } = trackRecentEvents(() => nowMs++)
   const fail = (id, error) => event('jobAttemptFailed', { name: 'mail', id, error })
   event('jobHistoryLost', { error: 'timeout' })
   for (let id = 0; id < 100; id += 1) fail(id, `no such user ${id}`)

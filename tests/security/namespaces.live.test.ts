@@ -1,6 +1,6 @@
 /** Namespaces whose stored names can be equal, on real engines. */
 import { describe, expect, it } from 'vitest'
-import { messageSource } from '../../src/console/work/messages/source.ts'
+import { openMessageSource } from '../../src/console/work/messages/source.ts'
 import { gaplessSequence } from '../../src/coordination/index.ts'
 import { redis } from '../../src/drivers/redis/index.ts'
 import { holdfast, reencrypt } from '../../src/index.ts'
@@ -22,7 +22,7 @@ async function expectMessagesApart(engines: object, ofQueues = ':', ofTopics = '
   await expect(queue(shop, name).send(2)).rejects.toMatchObject(refused)
   await queue(shop, `eu${ofQueues}returns`).send(3)
 
-  const shown = await messageSource(shop)
+  const shown = await openMessageSource(shop)
   expect(await shown.names()).toMatchObject([{ name: `eu${ofQueues}returns` }])
   expect(await shown.act(name, 'cancel', { ids: ['one'] })).toMatchObject({ applied: 0 })
   expect((await reencrypt(shop)).oldSecrets).not.toBe('needed')

@@ -5,10 +5,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import process from 'node:process'
-import { inspectorOf } from '../../console/peers/inspectable.ts'
-import { peerViews } from '../../console/peers/peer-views.ts'
+import { getInspector } from '../../console/peers/inspectable.ts'
+import { createPeerViews } from '../../console/peers/peer-views.ts'
 import { consoleAccess, consoleOf } from '../../console/server/index.ts'
-import { storedWork } from '../../console/work/stored-work.ts'
+import { createStoredWork } from '../../console/work/stored-work.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
@@ -34,17 +34,17 @@ export async function serveConsole(request: ConsoleRequest): Promise<number> {
   const access = consoleAccess({ listensOn: host, names, token: token.value })
   const node = await openNode(request)
   // The node is never started, so it queries other processes without registering itself.
-  const inspector = inspectorOf(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
+  const inspector = getInspector(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
   const views = node.hasEngine('registry')
-    ? peerViews(node, inspector)
+    ? createPeerViews(node, inspector)
     : { name: node.namespace, processes: () => [], snapshots: async () => ({}) }
   const pages = consoleOf({
-    ...{ ...views, access, idleMs, ask: inspector.ask, work: storedWork(node) },
+    ...{ ...views, access, idleMs, ask: inspector.ask, work: createStoredWork(node) },
     outage: trackOutage(node, { task: 'the console', signal: inspector.signal }),
     role: isReadOnly ? 'view' : 'act',
   })
   const server = createServer((incoming, response) => {
-    if (!pages.answer(incoming, response)) response.writeHead(404).end()
+    if (!pages.handle(incoming, response)) response.writeHead(404).end()
   })
   try {
     const stopping = stopRequested()

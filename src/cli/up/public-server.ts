@@ -58,7 +58,7 @@ export async function openPublicServer(
           // This check also protects the front service from cross-origin requests.
           !access.admits(request, response) ||
           processes.handle(request, response) ||
-          console.answer(request, response),
+          console.handle(request, response),
       )
       return server
     },

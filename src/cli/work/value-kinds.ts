@@ -1,7 +1,7 @@
 /**
  * The values that only the options of `holdfast work …` take.
  */
-import { exactJson } from '../../console/work/forms/exact-json.ts'
+import { parseExactJson } from '../../console/work/forms/exact-json.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { ValueKind } from '../command-line/option.ts'
 
@@ -23,7 +23,7 @@ export const json: ValueKind<unknown> = {
   expected: 'JSON, with integers above 2^53 in quotes',
   parse(input) {
     try {
-      return exactJson(input)
+      return parseExactJson(input)
     } catch {
       return undefined
     }

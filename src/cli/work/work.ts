@@ -3,8 +3,8 @@
  */
 import process from 'node:process'
 import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/contract.ts'
-import { type StoredWork, storedWork } from '../../console/work/stored-work.ts'
-import { storeOf } from '../../console/work/stores.ts'
+import { createStoredWork, type StoredWork } from '../../console/work/stored-work.ts'
+import { findStore } from '../../console/work/stores.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireAdmin } from '../../jobs/core/options.ts'
 import { listLiveWorkers } from '../../jobs/core/worker/presence.ts'
@@ -43,7 +43,7 @@ async function withWork(
   run: (work: StoredWork, node: HoldfastNode) => Promise<number>,
 ) {
   const node = await openNode(request)
-  return run(storedWork(node), node).finally(() => node.stop())
+  return run(createStoredWork(node), node).finally(() => node.stop())
 }
 
 function print({ json }: Request, value: object, text: string): void {
@@ -89,7 +89,7 @@ async function requireName(work: StoredWork, node: HoldfastNode, { kind, name }:
   const overview = await work.names(kind as WorkKind)
   const storedNames = overview.names.map((item) => item.name)
   if (storedNames.includes(name)) return { ...overview, none: 'there is none' }
-  const queues = kind === 'message' ? await storeOf(node, 'queues') : undefined
+  const queues = kind === 'message' ? await findStore(node, 'queues') : undefined
   if (queues !== undefined && queues.admin === undefined) {
     const statuses = overview.statuses.filter(({ status }) => status === 'dead')
     const none = `there is no dead letter, or no queue named ${shownValue(name)}; a queue in the option existing needs --engine`

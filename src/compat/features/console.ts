@@ -3,7 +3,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Access } from '../../console/server/access.ts'
-import { consoleOf as currentConsole } from '../../console/server/console.ts'
+import { createConsole as currentConsole } from '../../console/server/console.ts'
 import type { ProcessView as CurrentProcessView } from '../../console/server/view.ts'
 import { CapabilityMissingError } from '../../errors.ts'
 
@@ -64,6 +64,6 @@ export function consoleOf({ view, beatMs = 500 }: ConsoleOptions): Console {
   })
   return {
     ...inner,
-    answer: (request, response) => request.method === 'GET' && inner.answer(request, response),
+    answer: (request, response) => request.method === 'GET' && inner.handle(request, response),
   }
 }

@@ -23,9 +23,15 @@ import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import { rpcServer } from '../../services/rpc/server.ts'
 import { offerOperatorCommands } from '../publishing/operator-commands.ts'
 import { publishActivity } from '../publishing/publish-activity.ts'
-import { pid, processUsage } from '../server/process-usage.ts'
-import { type PeerDirectory, peerDirectory } from './peer-directory.ts'
-import { type PeerEntry, peerKeys, peerLimits, peerPrefix, peerService } from './peer-protocol.ts'
+import { createUsageReader, pid } from '../server/process-usage.ts'
+import { openPeerDirectory, type PeerDirectory } from './peer-directory.ts'
+import {
+  derivePeerKeys,
+  type PeerEntry,
+  peerLimits,
+  peerPrefix,
+  peerService,
+} from './peer-protocol.ts'
 
 export interface InspectableOptions {
   /**
@@ -53,8 +59,12 @@ export interface InspectablePart extends CommandTransport {
 type Settings = HoldfastNode['endpoint'] & { readonly secret: string | undefined }
 
 const ttlMs = 10_000
-const leaveMsMax = 2_000
-const names = optionNames<InspectableOptions>({ secret: true, listen: true, advertise: true })
+const deregisterMsMax = 2_000
+const knownOptions = optionNames<InspectableOptions>({
+  secret: true,
+  listen: true,
+  advertise: true,
+})
 
 /**
  * Makes this process visible to `dashboard()` and `profile()` in other processes of the namespace. After `node.start()`
@@ -65,35 +75,36 @@ const names = optionNames<InspectableOptions>({ secret: true, listen: true, adve
  */
 export function inspectable(node: HoldfastNode, options: InspectableOptions = {}): Running {
   requireNode(node)
-  const settings = settingsOf(node, options)
-  checkOptionNames(node, 'inspectable()', options, names)
+  const settings = resolveSettings(node, options)
+  checkOptionNames(node, 'inspectable()', options, knownOptions)
   const { process } = node.runtime.identity
-  return node.part('inspectable', process, settings, () => inspectablePart(node, settings))
+  return node.part('inspectable', process, settings, () => createPart(node, settings))
 }
 
 /** Returns the node's part, and creates it with default options if necessary. */
-export function inspectableOf(node: HoldfastNode): InspectablePart {
-  const known = node.findPart('inspectable', node.runtime.identity.process)
-  return (known ?? inspectable(node)) as InspectablePart
+export function getInspectable(node: HoldfastNode): InspectablePart {
+  const existing = node.findPart('inspectable', node.runtime.identity.process)
+  return (existing ?? inspectable(node)) as InspectablePart
 }
 
 /** Returns the part for a node that only queries others. Such a node is never started, so the part must not wait for a start. */
-export function inspectorOf(node: HoldfastNode, options: InspectableOptions): InspectablePart {
-  const settings = settingsOf(node, options)
-  const create = (): InspectablePart => ({ ...inspectablePart(node, settings), role: 'tool' })
+export function getInspector(node: HoldfastNode, options: InspectableOptions): InspectablePart {
+  const settings = resolveSettings(node, options)
+  const create = (): InspectablePart => ({ ...createPart(node, settings), role: 'tool' })
   return node.part('inspectable', node.runtime.identity.process, settings, create)
 }
 
-function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Settings {
+function resolveSettings({ endpoint }: HoldfastNode, options: InspectableOptions): Settings {
   requireOptions('options of inspectable()', options)
   const { secret } = options
   if (
     secret !== undefined &&
     (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_000)
   ) {
-    const found = typeof secret === 'string' ? `has ${secret.length} characters` : 'is not a string'
+    const problem =
+      typeof secret === 'string' ? `has ${secret.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
-      `secret of inspectable() ${found}; expected 32 to 1000 random characters`,
+      `secret of inspectable() ${problem}; expected 32 to 1000 random characters`,
     )
   }
   const anyPort = (address?: string) => secret && address?.replace(/:\d+$/, ':0')
@@ -108,30 +119,30 @@ function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Se
   return { secret, listen, advertise }
 }
 
-function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePart {
+function createPart(node: HoldfastNode, settings: Settings): InspectablePart {
   const { runtime, publications } = node
-  const withdrawals = [
+  const disposers = [
     ...publishActivity(publications, runtime.clock),
     ...offerOperatorCommands(node),
-    publications.snapshot('process', processUsage()),
+    publications.snapshot('process', createUsageReader()),
   ]
   let serving: Promise<() => Promise<void>> | undefined
-  const opened: OpenOnce<PeerDirectory> = openOnce(() =>
-    peerDirectory(node, settings.secret, lifecycle.signal),
+  const openDirectory: OpenOnce<PeerDirectory> = openOnce(() =>
+    openPeerDirectory(node, settings.secret, lifecycle.signal),
   )
   const lifecycle = createLifecycle('the inspection of this process', {
     async close() {
-      for (const withdraw of withdrawals) withdraw()
+      for (const dispose of disposers) dispose()
       await Promise.allSettled([
         serving?.then((close) => close()),
-        opened.attempt?.then(({ close }) => close()),
+        openDirectory.attempt?.then(({ close }) => close()),
       ])
     },
   })
 
   async function directory(): Promise<PeerDirectory> {
     lifecycle.signal.throwIfAborted()
-    return opened()
+    return openDirectory()
   }
 
   return {
@@ -159,7 +170,7 @@ async function servePeers(
   const { runtime } = node
   const session = nodeSession(node, ttlMs)
   const salt = runtime.random.id('inspectable')
-  const tls = peerKeys(node, secret, salt)
+  const tls = derivePeerKeys(node, secret, salt)
   // The server has no observer, so that inspection does not appear in the RPC metrics.
   const server = await rpcServer(runtime, { address: listen, tls, limits: peerLimits })
   try {
@@ -171,14 +182,14 @@ async function servePeers(
     const address = advertisedAddress(advertise, server.address)
     const startedAtMs = runtime.clock.wallMs()
     const entry: PeerEntry = { format: 1, instance, address, pid, startedAtMs, salt }
-    const kept = session.register({
+    const registration = session.register({
       prefix: peerPrefix,
       name: instance,
       value: JSON.stringify(entry),
     })
-    await kept.registered(signal)
+    await registration.registered(signal)
     return async () => {
-      await settledWithin(runtime.timers, leaveMsMax, kept.leave())
+      await settledWithin(runtime.timers, deregisterMsMax, registration.leave())
       await server.close()
     }
   } catch (error) {

@@ -11,13 +11,13 @@ import { roundRobin } from '../../services/balancing/balancer.ts'
 import { endpointAt, fixedEndpoints } from '../../services/endpoint.ts'
 import { type RpcClient, rpcClient } from '../../services/rpc/client.ts'
 import {
+  derivePeerKeys,
   type PeerEntry,
   type PeerProcedures,
-  peerKeys,
+  parsePeerEntry,
   peerLimits,
   peerPrefix,
   peerService,
-  readPeerEntry,
 } from './peer-protocol.ts'
 
 export interface PeerDirectory {
@@ -32,16 +32,16 @@ export interface PeerDirectory {
 const vanishedMs = 300_000
 const timeoutMs = 10_000
 
-export async function peerDirectory(
+export async function openPeerDirectory(
   node: HoldfastNode,
   secret: string | undefined,
   signal: AbortSignal,
 ): Promise<PeerDirectory> {
   const { runtime } = node
-  const known = membershipList({ prefix: peerPrefix, read: readPeerEntry })
+  const members = membershipList({ prefix: peerPrefix, read: parsePeerEntry })
   /** Keyed by salt, so that a restarted process gets a new client. */
   const clients = new Map<string, RpcClient<PeerProcedures>>()
-  const heard = notifier(runtime.timers)
+  const updates = notifier(runtime.timers)
   let present = new Map<string, PeerEntry>()
 
   function keepOnly(entries: readonly PeerEntry[]): void {
@@ -56,18 +56,18 @@ export async function peerDirectory(
 
   const watch = watchRegistry(runtime, await node.port('registry'), {
     prefix: peerPrefix,
-    onUpdate(news) {
-      known.apply(news, runtime.clock.monotonicMs())
-      keepOnly(known.present())
-      heard.notify()
+    onUpdate(update) {
+      members.apply(update, runtime.clock.monotonicMs())
+      keepOnly(members.present())
+      updates.notify()
     },
   })
-  await heard.wait({ timeoutMs, signal })
+  await updates.wait({ timeoutMs, signal })
 
   return {
-    present: known.present,
+    present: members.present,
     vanished: () =>
-      known
+      members
         .vanished()
         .filter(({ sinceMs }) => runtime.clock.monotonicMs() - sinceMs < vanishedMs)
         .map(({ value }) => value),
@@ -83,7 +83,7 @@ export async function peerDirectory(
         rpcClient(runtime, peerService, {
           source: fixedEndpoints([endpointAt(entry.address)]),
           balancer: roundRobin().picker(runtime),
-          tls: peerKeys(node, secret, entry.salt),
+          tls: derivePeerKeys(node, secret, entry.salt),
           limits: peerLimits,
           timeoutMs,
           connectTimeoutMs: timeoutMs,

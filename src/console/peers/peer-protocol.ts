@@ -34,7 +34,7 @@ export const peerService: Service<PeerProcedures> = service('holdfast.inspect', 
 export const peerLimits = { messageBytesMax: 33_554_432, sendBytesMax: 67_108_864 } as const
 
 /** Without a secret the salt is the secret: only readers of the registry know it. */
-export function peerKeys(
+export function derivePeerKeys(
   { runtime, namespace }: HoldfastNode,
   secret: string | undefined,
   salt: string,
@@ -43,12 +43,12 @@ export function peerKeys(
   return { scope: namespace, keys: [{ name: 'peer', secret: key }] }
 }
 
-export function readPeerEntry(text: string): PeerEntry | undefined {
+export function parsePeerEntry(text: string): PeerEntry | undefined {
   try {
     const entry: PeerEntry = JSON.parse(text)
     const { format, instance, address, salt } = entry
-    const isWhole = [instance, address, salt].every((field) => typeof field === 'string')
-    return format === 1 && isWhole ? entry : undefined
+    const isValid = [instance, address, salt].every((field) => typeof field === 'string')
+    return format === 1 && isValid ? entry : undefined
   } catch {
     return undefined
   }

@@ -23,14 +23,16 @@ interface Peer {
 
 const waitMs = 400
 
-export function peerViews(node: HoldfastNode, part: InspectablePart): ViewSource {
+export function createPeerViews(node: HoldfastNode, part: InspectablePart): ViewSource {
   const { clock, timers } = node.runtime
   let peers = new Map<string, Peer>()
 
-  function peerOf(entry: PeerEntry, isGone: boolean): [string, Peer] {
-    const known = peers.get(entry.instance)
+  function updatePeer(entry: PeerEntry, isGone: boolean): [string, Peer] {
+    const existing = peers.get(entry.instance)
     const peer =
-      known?.entry.salt === entry.salt ? known : { entry, restarts: (known?.restarts ?? -1) + 1 }
+      existing?.entry.salt === entry.salt
+        ? existing
+        : { entry, restarts: (existing?.restarts ?? -1) + 1 }
     return [entry.instance, Object.assign(peer, { isGone })]
   }
 
@@ -48,12 +50,12 @@ export function peerViews(node: HoldfastNode, part: InspectablePart): ViewSource
 
   return {
     name: node.namespace,
-    processes: () => [...peers.values()].map(viewOf),
+    processes: () => [...peers.values()].map(toProcessView),
     async snapshots() {
       const directory = await part.directory()
       peers = new Map([
-        ...directory.present().map((entry) => peerOf(entry, false)),
-        ...directory.vanished().map((entry) => peerOf(entry, true)),
+        ...directory.present().map((entry) => updatePeer(entry, false)),
+        ...directory.vanished().map((entry) => updatePeer(entry, true)),
       ])
       const reads = [...peers.values()].map((peer) => read(directory, peer))
       await settledWithin(timers, waitMs, Promise.all(reads))
@@ -62,14 +64,14 @@ export function peerViews(node: HoldfastNode, part: InspectablePart): ViewSource
   }
 }
 
-function viewOf({ entry, restarts, isGone, answeredAtMs, failure }: Peer): ProcessView {
+function toProcessView({ entry, restarts, isGone, answeredAtMs, failure }: Peer): ProcessView {
   const { instance, pid, startedAtMs } = entry
-  const unheard = failure === undefined ? 'starting' : 'unreachable'
+  const initialState = failure === undefined ? 'starting' : 'unreachable'
   return {
     instance,
     service: instance.replace(/(?<!^pid)-\d+$/, ''),
     pid: isGone ? null : pid,
-    state: isGone ? 'gone' : answeredAtMs === undefined ? unheard : 'ready',
+    state: isGone ? 'gone' : answeredAtMs === undefined ? initialState : 'ready',
     restarts,
     startedAtMs,
     lastExit: isGone ? 'its registration expired' : undefined,

@@ -9,17 +9,17 @@ import {
   quantileMs,
   type Sample,
 } from '../../services/rollout/call-samples.ts'
-import type { Activity, CallFigures } from './sections.ts'
+import type { Activity, CallSummary } from './sections.ts'
 
-interface Calls extends Sample {
+interface CallStats extends Sample {
   totalMs: number
 }
 
 interface Slot {
   readonly sinceMs: number
-  readonly served: Map<string, Calls>
-  readonly made: Map<string, Calls>
-  readonly routed: Map<string, Calls>
+  readonly served: Map<string, CallStats>
+  readonly made: Map<string, CallStats>
+  readonly routed: Map<string, CallStats>
   readonly sent: Map<string, number>
   readonly handled: Map<string, number>
 }
@@ -28,7 +28,7 @@ const slotMs = 5_000
 const windowMs = 20_000
 
 /** Keys are names of services, queues and groups, of which a node has at most 1,000 each. */
-export function activity(
+export function trackActivity(
   nowMs: () => number,
 ): Pick<Observer, 'count' | 'measure'> & { read(): Activity } {
   let current = emptySlot(nowMs())
@@ -38,17 +38,17 @@ export function activity(
       if (name === 'queueSent') add(current.sent, labels?.queue, by)
       else if (name === 'queueHandled') add(current.handled, labels?.queue, by)
       else if (name === 'topicHandled') add(current.handled, labels?.group, by)
-      else if (name === 'rpcCallsFailed') callsOf(current.served, labels?.service).errors += by
+      else if (name === 'rpcCallsFailed') getStats(current.served, labels?.service).errors += by
     },
-    measure(name, tookMs, labels) {
+    measure(name, durationMs, labels) {
       const isRouted = name === 'gatewayResponseMs'
       if (name !== 'rpcServedMs' && name !== 'rpcCallMs' && !isRouted) return
       const isMade = name === 'rpcCallMs'
       const calls = isRouted
-        ? callsOf(current.routed, labels?.route)
-        : callsOf(isMade ? current.made : current.served, labels?.service)
-      countCall(calls, isMade && labels?.outcome !== 'ok', tookMs)
-      calls.totalMs += tookMs
+        ? getStats(current.routed, labels?.route)
+        : getStats(isMade ? current.made : current.served, labels?.service)
+      countCall(calls, isMade && labels?.outcome !== 'ok', durationMs)
+      calls.totalMs += durationMs
     },
     read() {
       const atMs = nowMs()
@@ -56,32 +56,32 @@ export function activity(
         const next = emptySlot(atMs)
         // An idle service stays listed.
         for (const side of ['served', 'made'] as const) {
-          for (const name of current[side].keys()) callsOf(next[side], name)
+          for (const name of current[side].keys()) getStats(next[side], name)
         }
         current = next
         slots.push(next)
       }
       slots = slots.filter(({ sinceMs }) => atMs - sinceMs <= windowMs)
       const seconds = Math.max(1, (atMs - (slots[0]?.sinceMs ?? atMs)) / 1_000)
-      const routed = figuresOf(
+      const routed = summarizeCalls(
         slots.flatMap(({ routed }) => [...routed]),
         seconds,
       )
       return {
         ...(routed.length > 0 && { routed }),
-        served: figuresOf(
+        served: summarizeCalls(
           slots.flatMap(({ served }) => [...served]),
           seconds,
         ),
-        made: figuresOf(
+        made: summarizeCalls(
           slots.flatMap(({ made }) => [...made]),
           seconds,
         ),
-        sent: ratesOf(
+        sent: computeRates(
           slots.flatMap(({ sent }) => [...sent]),
           seconds,
         ),
-        handled: ratesOf(
+        handled: computeRates(
           slots.flatMap(({ handled }) => [...handled]),
           seconds,
         ),
@@ -105,37 +105,37 @@ function add(counts: Map<string, number>, name: string | undefined, by: number):
   if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + by)
 }
 
-function callsOf(all: Map<string, Calls>, service = ''): Calls {
-  let calls = all.get(service)
+function getStats(byService: Map<string, CallStats>, service = ''): CallStats {
+  let calls = byService.get(service)
   if (calls === undefined) {
     calls = { calls: 0, errors: 0, buckets: {}, totalMs: 0 }
-    all.set(service, calls)
+    byService.set(service, calls)
   }
   return calls
 }
 
-const rounded = (value: number): number => Math.round(value * 100) / 100
+const round = (value: number): number => Math.round(value * 100) / 100
 
-function figuresOf(pieces: readonly [string, Calls][], seconds: number): CallFigures[] {
-  const sums = new Map<string, Calls>()
-  for (const [service, piece] of pieces) {
-    const sum = callsOf(sums, service)
-    addSample(sum, piece)
-    sum.totalMs += piece.totalMs
+function summarizeCalls(samples: readonly [string, CallStats][], seconds: number): CallSummary[] {
+  const sums = new Map<string, CallStats>()
+  for (const [service, sample] of samples) {
+    const sum = getStats(sums, service)
+    addSample(sum, sample)
+    sum.totalMs += sample.totalMs
   }
   return [...sums].map(([service, sum]) => ({
     service,
     calls: sum.calls,
     errors: sum.errors,
-    perSecond: rounded(sum.calls / seconds),
-    totalMs: rounded(sum.totalMs),
-    p50Ms: rounded(quantileMs(sum, 0.5)),
-    p99Ms: rounded(quantileMs(sum, 0.99)),
+    perSecond: round(sum.calls / seconds),
+    totalMs: round(sum.totalMs),
+    p50Ms: round(quantileMs(sum, 0.5)),
+    p99Ms: round(quantileMs(sum, 0.99)),
   }))
 }
 
-function ratesOf(pieces: readonly [string, number][], seconds: number): Activity['sent'] {
+function computeRates(samples: readonly [string, number][], seconds: number): Activity['sent'] {
   const sums = new Map<string, number>()
-  for (const [name, count] of pieces) add(sums, name, count)
-  return [...sums].map(([name, count]) => [name, rounded(count / seconds)])
+  for (const [name, count] of samples) add(sums, name, count)
+  return [...sums].map(([name, count]) => [name, round(count / seconds)])
 }

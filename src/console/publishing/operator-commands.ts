@@ -9,7 +9,7 @@ import type { Queue } from '../../messaging/queue/queue.ts'
 import { requireList, requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Durable } from '../../ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../ports/node.ts'
-import type { ListedLetter, NodeFacts } from './sections.ts'
+import type { DeadLetterSummary, NodeInfo } from './sections.ts'
 
 type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
 
@@ -19,36 +19,37 @@ interface LetterPage {
 }
 
 const lettersMax = 50
-const transactions = () => import('../../transactions/find-transactions/stored-transactions.ts')
+const loadTransactions = () => import('../../transactions/find-transactions/stored-transactions.ts')
 
 /** These return user data, so they also need `act` access. */
-const reading: Commands = {
-  'transactions/input': async (node, input) => (await transactions()).readStoredInput(node, input),
+const readCommands: Commands = {
+  'transactions/input': async (node, input) =>
+    (await loadTransactions()).readStoredInput(node, input),
   async 'dead-letters/body'(node, input: LetterPage & { readonly position: string }) {
-    for await (const { position, payload, headers } of pageOf(node, input)) {
+    for await (const { position, payload, headers } of readLetterPage(node, input)) {
       if (position === input.position) return { payload, headers }
     }
     throw refuse('this dead letter is no longer there')
   },
   async 'configurations/read'(node, { name }: { readonly name: string }) {
     const { seenValuesOf } = await import('../../coordination/configuration/configuration.ts')
-    const part = defined<Configuration<unknown>>(node, 'configuration', name)
+    const part = requirePart<Configuration<unknown>>(node, 'configuration', name)
     return { value: part.current(), history: seenValuesOf(part) }
   },
 }
 
-const pausing =
+const pauseCommand =
   (kind: string) =>
   async (node: HoldfastNode, { name, action }: { name: string; action: string }) => {
     requireOneOf('action', action, ['pause', 'resume'])
-    await defined<Pausable>(node, kind, name).pause(action === 'pause')
+    await requirePart<Pausable>(node, kind, name).pause(action === 'pause')
   }
 
-const changing: Commands = {
-  'consumers/pause': pausing('consumer'),
-  'services/pause': pausing('service'),
+const writeCommands: Commands = {
+  'consumers/pause': pauseCommand('consumer'),
+  'services/pause': pauseCommand('service'),
   async 'elections/resign'(node, { name, token }: { name: string; token: string }) {
-    if (!defined<Candidate>(node, 'candidate', name).resign(token))
+    if (!requirePart<Candidate>(node, 'candidate', name).resign(token))
       throw refuse('that term has ended already')
   },
   /**
@@ -68,7 +69,7 @@ const changing: Commands = {
     node.observer.event('leaseEvicted', { name })
   },
   async 'transactions/operate'(node, input) {
-    if (await (await transactions()).runOperatorAction(node, input)) return
+    if (await (await loadTransactions()).runOperatorAction(node, input)) return
     throw refuse('it is not parked at this step; nothing was changed')
   },
   async 'rollouts/operate'(node, input) {
@@ -77,7 +78,7 @@ const changing: Commands = {
   },
   async 'jobs/cancel'(node, { kind, name, id }: { kind: string; name: string; id: string }) {
     requireOneOf('kind', kind, ['map-reduce', 'sql-job', 'training'])
-    const jobs = defined<Durable<unknown, unknown>>(node, kind, name)
+    const jobs = requirePart<Durable<unknown, unknown>>(node, kind, name)
     if (!(await jobs.cancel(id, 'an operator asked for it'))) throw refuse('it has ended already')
   },
   async 'workloads/resume'(node, { name }: { readonly name: string }) {
@@ -86,16 +87,16 @@ const changing: Commands = {
   },
   async 'dead-letters/redrive'(node, { name, ids }: { name: string; ids: string[] | 'all' }) {
     if (ids !== 'all') requireList('ids', ids, 1_000)
-    return lettersOf(node, name).redrive(ids)
+    return findLetterOwner(node, name).redrive(ids)
   },
   'configurations/replace': async (
     node,
     input: { name: string; expected: unknown; value: unknown },
   ) =>
-    defined<Configuration<unknown>>(node, 'configuration', input.name).update((present) => {
+    requirePart<Configuration<unknown>>(node, 'configuration', input.name).update((current) => {
       if (input.value === undefined)
         throw new InvalidArgumentError('value is absent; expected JSON')
-      if (JSON.stringify(present) === JSON.stringify(input.expected)) return input.value
+      if (JSON.stringify(current) === JSON.stringify(input.expected)) return input.value
       throw refuse('another operator or process has changed it meanwhile; nothing was saved')
     }),
 }
@@ -104,47 +105,47 @@ const changing: Commands = {
 export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
   const { observer, runtime, release } = node
   return [
-    observer.snapshot('node', (): NodeFacts => ({ machine: runtime.identity.machine, release })),
+    observer.snapshot('node', (): NodeInfo => ({ machine: runtime.identity.machine, release })),
     observer.command('dead-letters/list', { access: 'view' }, (input) =>
       listLetters(node, Object(input)),
     ),
-    ...Object.entries({ ...reading, ...changing }).map(([command, run]) =>
+    ...Object.entries({ ...readCommands, ...writeCommands }).map(([command, run]) =>
       observer.command(command, { access: 'act' }, async (input) => {
         requireObject(`input of "${command}"`, input as object)
         const output = await run(node, input as never)
         const { name, action, id } = Object(input)
-        if (command in changing) observer.event('operatorActed', { command, name, action, id })
+        if (command in writeCommands) observer.event('operatorActed', { command, name, action, id })
         return output
       }),
     ),
   ]
 }
 
-async function listLetters(node: HoldfastNode, page: LetterPage): Promise<ListedLetter[]> {
-  const letters: ListedLetter[] = []
-  for await (const { id, reason, attempts, diedAt, position } of pageOf(node, page)) {
+async function listLetters(node: HoldfastNode, page: LetterPage): Promise<DeadLetterSummary[]> {
+  const letters: DeadLetterSummary[] = []
+  for await (const { id, reason, attempts, diedAt, position } of readLetterPage(node, page)) {
     letters.push({ id, reason, attempts, position, diedAtMs: diedAt.getTime() })
   }
   return letters
 }
 
-function pageOf(node: HoldfastNode, { name, after }: LetterPage) {
-  return lettersOf(node, name).deadLetters({ limit: lettersMax, ...(after ? { after } : {}) })
+function readLetterPage(node: HoldfastNode, { name, after }: LetterPage) {
+  return findLetterOwner(node, name).deadLetters({ limit: lettersMax, ...(after ? { after } : {}) })
 }
 
 /** A consumer group stores its dead letters in a queue, but only the group can redrive them. */
-function lettersOf(
+function findLetterOwner(
   node: HoldfastNode,
   name: string,
 ): Pick<Queue<unknown>, 'deadLetters' | 'redrive'> {
   requireText('name of the queue', name, 200)
   const group = name.replace(/\.dead$/, '')
   return group !== name && node.findPart('group', group)
-    ? defined(node, 'group', group)
-    : defined(node, 'queue', name)
+    ? requirePart(node, 'group', group)
+    : requirePart(node, 'queue', name)
 }
 
-function defined<Feature>(node: HoldfastNode, kind: string, name: string): Feature {
+function requirePart<Feature>(node: HoldfastNode, kind: string, name: string): Feature {
   requireText(`name of the ${kind}`, name, 200)
   const part = node.findPart(kind, name)
   if (part !== undefined) return part as Feature

@@ -3,16 +3,16 @@
  */
 import type { Publications } from '../../observability/publications.ts'
 import type { Clock } from '../../runtime/clock.ts'
-import { activity } from './activity.ts'
-import { recentEvents } from './recent-events.ts'
+import { trackActivity } from './activity.ts'
+import { trackRecentEvents } from './recent-events.ts'
 
 /** @returns functions that unregister the listener and the snapshots. */
 export function publishActivity(
   published: Publications,
   clock: Pick<Clock, 'wallMs' | 'monotonicMs'>,
 ): (() => void)[] {
-  const { count, measure, read } = activity(() => clock.monotonicMs())
-  const { event, events, breakers } = recentEvents(() => clock.wallMs())
+  const { count, measure, read } = trackActivity(() => clock.monotonicMs())
+  const { event, events, breakers } = trackRecentEvents(() => clock.wallMs())
   return [
     published.listen({ count, measure, event }),
     published.snapshot('activity', read),

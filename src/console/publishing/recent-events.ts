@@ -11,7 +11,7 @@ export interface RecentEvents extends Pick<Observer, 'event'> {
   breakers(): readonly BreakerState[]
 }
 
-type Kept = Omit<RecentEvent, 'sentence'> & { readonly fields: Fields }
+type EventRecord = Omit<RecentEvent, 'sentence'> & { readonly fields: Fields }
 
 const shownMax = 10
 /** The limits apply to each event name, so a flood of one event cannot displace the others. */
@@ -19,13 +19,13 @@ const perName = { keptMax: 50, shownMax: 3 } as const
 const keyFields = ['name', 'queue', 'service', 'policy', 'error', 'reason', 'message'] as const
 
 function keyOf(fields: Fields): string {
-  const texts = keyFields.map((field) => fields[field]).filter((one) => typeof one === 'string')
+  const texts = keyFields.map((field) => fields[field]).filter((value) => typeof value === 'string')
   return texts.join('\n').slice(0, 1_000)
 }
 
-export function recentEvents(wallMs: () => number): RecentEvents {
+export function trackRecentEvents(wallMs: () => number): RecentEvents {
   /** By name, then by subject and error, oldest first. */
-  const latest = new Map<string, Map<string, Kept>>()
+  const latest = new Map<string, Map<string, EventRecord>>()
   let serial = 0
   const breakers = new Map<string, BreakerState>()
   return {
@@ -38,18 +38,18 @@ export function recentEvents(wallMs: () => number): RecentEvents {
       }
       const level = levelOf(name, fields)
       if (level !== 'warn' && level !== 'error') return
-      const kept = latest.get(name) ?? new Map<string, Kept>()
-      const same = keyOf(fields)
-      const { count = 0, key = String(serial++) } = kept.get(same) ?? {}
-      kept.delete(same)
-      kept.set(same, { name, key, level, fields, count: count + 1, atMs: wallMs() })
-      if (kept.size > perName.keptMax) kept.delete(kept.keys().next().value as string)
-      latest.set(name, kept)
+      const records = latest.get(name) ?? new Map<string, EventRecord>()
+      const dedupKey = keyOf(fields)
+      const { count = 0, key = String(serial++) } = records.get(dedupKey) ?? {}
+      records.delete(dedupKey)
+      records.set(dedupKey, { name, key, level, fields, count: count + 1, atMs: wallMs() })
+      if (records.size > perName.keptMax) records.delete(records.keys().next().value as string)
+      latest.set(name, records)
     },
     events: () =>
       [...latest.values()]
-        .flatMap((kept) => [...kept.values()].slice(-perName.shownMax))
-        .sort((one, other) => other.atMs - one.atMs)
+        .flatMap((records) => [...records.values()].slice(-perName.shownMax))
+        .sort((a, b) => b.atMs - a.atMs)
         .slice(0, shownMax)
         .map(({ fields, ...event }) => ({ ...event, sentence: eventSentence(event.name, fields) })),
     breakers: () => [...breakers.values()],

@@ -4,15 +4,15 @@
 
 /** The section `activity`: the last 15 to 20 seconds. */
 export interface Activity {
-  readonly served: readonly CallFigures[]
-  readonly made: readonly CallFigures[]
+  readonly served: readonly CallSummary[]
+  readonly made: readonly CallSummary[]
   /** Backend responses by gateway route, whose path is in `service`. Absent in 0.2, and without a gateway. */
-  readonly routed?: readonly CallFigures[]
+  readonly routed?: readonly CallSummary[]
   readonly sent: readonly (readonly [queue: string, perSecond: number])[]
   readonly handled: readonly (readonly [queueOrGroup: string, perSecond: number])[]
 }
 
-export interface CallFigures {
+export interface CallSummary {
   readonly service: string
   readonly calls: number
   /** For incoming calls, how often the handler threw. For outgoing calls, all errors including refusals. */
@@ -43,13 +43,13 @@ export interface BreakerState {
 }
 
 /** The section `node`. */
-export interface NodeFacts {
+export interface NodeInfo {
   readonly machine: string
   readonly release: string | undefined
 }
 
 /** The command `dead-letters/list` returns these. */
-export interface ListedLetter {
+export interface DeadLetterSummary {
   readonly id: string
   readonly reason: string
   readonly attempts: number

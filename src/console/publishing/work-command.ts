@@ -4,7 +4,7 @@
 import { requireOneOf } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { ActionIntent, ActionResult } from '../work/action-log.ts'
-import { storedWork } from '../work/stored-work.ts'
+import { createStoredWork } from '../work/stored-work.ts'
 
 export const workCommand = 'work/call'
 
@@ -26,7 +26,8 @@ export interface WorkCall {
 
 /** @returns a function that unregisters the command. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
-  const { names, list, find, show, history, workers, act, form, submit, log } = storedWork(node)
+  const { names, list, find, show, history, workers, act, form, submit, log } =
+    createStoredWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>
     (await log.begin(intent))(result)
   const methods = {

@@ -2,7 +2,7 @@ import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { ConfigurationError } from '../../errors.ts'
-import { type AccessOptions, consoleAccess } from './access.ts'
+import { type AccessOptions, createAccess } from './access.ts'
 
 const token = 'a-token-of-some-length'
 
@@ -14,7 +14,7 @@ function ask(
 ): number {
   const request = Object.assign(new IncomingMessage(new Socket()), { method, headers })
   const response = new ServerResponse(request)
-  const access = consoleAccess(options)
+  const access = createAccess(options)
   const admitted = operator
     ? access.admitsOperator(request, response)
     : access.admits(request, response)
@@ -76,12 +76,12 @@ describe('the token', () => {
   const operator = { operator: true }
 
   it('is required beyond loopback, and not too short', () => {
-    expect(() => consoleAccess({ listensOn: '0.0.0.0' })).toThrow(ConfigurationError)
-    expect(() => consoleAccess({ ...local, token: 'short' })).toThrow(ConfigurationError)
+    expect(() => createAccess({ listensOn: '0.0.0.0' })).toThrow(ConfigurationError)
+    expect(() => createAccess({ ...local, token: 'short' })).toThrow(ConfigurationError)
   })
 
   it('operators show it once, and then its cookie', () => {
-    const cookie = consoleAccess(everywhere).cookie()
+    const cookie = createAccess(everywhere).cookie()
     expect(cookie).toMatch(/; HttpOnly; SameSite=Strict$/)
     expect(cookie).not.toContain(token)
     const [pair = ''] = cookie.split(';')

@@ -37,51 +37,54 @@ export function isLoopback(address: string): boolean {
 }
 
 /** @throws {ConfigurationError} a token is missing or too short */
-export function consoleAccess({ listensOn, names = [], token }: AccessOptions): Access {
-  const local = isLoopback(listensOn)
-  if (!local && token === undefined) {
+export function createAccess({ listensOn, names = [], token }: AccessOptions): Access {
+  const isLocal = isLoopback(listensOn)
+  if (!isLocal && token === undefined) {
     throw new ConfigurationError(`a console on ${listensOn} can be reached by others: set a token`)
   }
   if (token !== undefined && token.length < tokenLengthMin) {
     throw new ConfigurationError(`the console's token has less than ${tokenLengthMin} characters`)
   }
-  const known = new Set([listensOn, ...names].map((name) => name.toLowerCase()))
-  const cookie = token === undefined ? undefined : cookieOf(token)
+  const allowedNames = new Set([listensOn, ...names].map((name) => name.toLowerCase()))
+  const cookie = token === undefined ? undefined : deriveCookie(token)
 
   /** DNS rebinding works only on names, so names must be on the allowlist and IP addresses need not. */
-  function isOurs(host: string): boolean {
+  function isAllowedHost(host: string): boolean {
     const [, name = ''] = /^\[?([a-z0-9.:-]+?)\]?(?::\d+)?$/.exec(host) ?? []
-    return isLoopback(name) || known.has(name) || (!local && isIP(name) !== 0)
+    return isLoopback(name) || allowedNames.has(name) || (!isLocal && isIP(name) !== 0)
   }
 
-  function refusal({ method, headers }: Request): readonly [code: string, why: string] | undefined {
+  function findViolation({
+    method,
+    headers,
+  }: Request): readonly [code: string, why: string] | undefined {
     const host = headers.host?.toLowerCase() ?? ''
-    if (!isOurs(host)) {
+    if (!isAllowedHost(host)) {
       return ['foreign-host', `"${host}" is not a name of this machine; add it with --names`]
     }
     const { origin } = headers
-    if (origin !== undefined && !sameHost(origin, host)) {
+    if (origin !== undefined && !isSameHost(origin, host)) {
       return ['cross-origin', 'requests from other sites are refused']
     }
     const site = headers['sec-fetch-site']
-    const changes = method !== 'GET' && method !== 'HEAD'
-    if (changes && site !== undefined && site !== 'same-origin' && site !== 'none') {
+    const isWrite = method !== 'GET' && method !== 'HEAD'
+    if (isWrite && site !== undefined && site !== 'same-origin' && site !== 'none') {
       return ['cross-origin', 'changes from other sites are refused']
     }
     return undefined
   }
 
   function admits(request: Request, response: ServerResponse): boolean {
-    const refused = refusal(request)
-    if (refused !== undefined) refuse(response, 403, ...refused)
-    return refused === undefined
+    const violation = findViolation(request)
+    if (violation !== undefined) refuse(response, 403, ...violation)
+    return violation === undefined
   }
 
   function isOperator({ headers }: Request): boolean {
     if (token === undefined || cookie === undefined) return true
     const { authorization = '', cookie: sent = '' } = headers
-    if (authorization.startsWith('Bearer ')) return isSame(authorization.slice(7), token)
-    return sent.split(';').some((part) => isSame(part.trim(), cookie))
+    if (authorization.startsWith('Bearer ')) return safeEqual(authorization.slice(7), token)
+    return sent.split(';').some((part) => safeEqual(part.trim(), cookie))
   }
 
   return {
@@ -89,29 +92,28 @@ export function consoleAccess({ listensOn, names = [], token }: AccessOptions): 
     admits,
     admitsOperator(request, response) {
       if (!admits(request, response)) return false
-      const may = isOperator(request)
-      if (!may) refuse(response, 401, 'token-required', 'this needs the token of the console')
-      return may
+      const isAuthorized = isOperator(request)
+      if (!isAuthorized)
+        refuse(response, 401, 'token-required', 'this needs the token of the console')
+      return isAuthorized
     },
     cookie: () => `${cookie ?? 'holdfast='}; Path=/; HttpOnly; SameSite=Strict`,
   }
 }
 
 /** The cookie does not hold the token. Its name differs by token: all ports of a host share their cookies. */
-function cookieOf(token: string): string {
+function deriveCookie(token: string): string {
   const digest = createHmac('sha256', token).update('holdfast console').digest('hex')
   return `holdfast-${digest.slice(0, 8)}=${digest.slice(8)}`
 }
 
 /** Compares in constant time. */
-function isSame(left: string, right: string): boolean {
-  const [one, other] = [left, right].map((text) =>
-    createHmac('sha256', 'same').update(text).digest(),
-  )
-  return one !== undefined && other !== undefined && timingSafeEqual(one, other)
+function safeEqual(left: string, right: string): boolean {
+  const [a, b] = [left, right].map((text) => createHmac('sha256', 'same').update(text).digest())
+  return a !== undefined && b !== undefined && timingSafeEqual(a, b)
 }
 
-function sameHost(origin: string, host: string): boolean {
+function isSameHost(origin: string, host: string): boolean {
   try {
     return new URL(origin).host === host
   } catch {

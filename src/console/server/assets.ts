@@ -6,7 +6,7 @@
 import { readFile } from 'node:fs/promises'
 import { packageFile } from '../../runtime/nodejs/package-files/location.ts'
 
-const types: Readonly<Record<string, string>> = {
+const contentTypes: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
   css: 'text/css; charset=utf-8',
@@ -24,7 +24,7 @@ const policy = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-export const safeHeaders: Readonly<Record<string, string>> = {
+export const securityHeaders: Readonly<Record<string, string>> = {
   'content-security-policy': policy,
   'x-frame-options': 'DENY',
   'x-content-type-options': 'nosniff',
@@ -33,28 +33,28 @@ export const safeHeaders: Readonly<Record<string, string>> = {
 }
 
 /** The file behind a path, or `undefined` if the path is not the console's. */
-export function assetOf(path: string): string | undefined {
+export function resolveAsset(path: string): string | undefined {
   if (path === '/') return 'index.html'
   return /^\/console\/([a-z]+\.(?:js|css|svg))$/.exec(path)?.[1]
 }
 
-async function textOf(file: string): Promise<string | undefined> {
+async function readAsset(file: string): Promise<string | undefined> {
   const path = packageFile(`console/page/${file}`)
   if (path !== undefined) return readFile(path, 'utf8').catch(() => undefined)
   return (await import('./embedded-page.ts')).embeddedPage[file]
 }
 
 /** @param base the URL prefix of the files that the page references. */
-export async function assetResponse(file = '', base = '/console/'): Promise<Response> {
-  const text = await textOf(file)
+export async function serveAsset(file = '', base = '/console/'): Promise<Response> {
+  const text = await readAsset(file)
   if (text === undefined) {
     return new Response('the console has no such file; was it built?\n', {
       status: 404,
-      headers: safeHeaders,
+      headers: securityHeaders,
     })
   }
-  const type = types[file.slice(file.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
+  const type = contentTypes[file.slice(file.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
   return new Response(file === 'index.html' ? text.replaceAll('"/console/', `"${base}`) : text, {
-    headers: { ...safeHeaders, 'content-type': type, 'cache-control': 'no-cache' },
+    headers: { ...securityHeaders, 'content-type': type, 'cache-control': 'no-cache' },
   })
 }

@@ -13,44 +13,52 @@ import { workCommand } from '../publishing/work-command.ts'
 import type { ActionLog } from '../work/action-log.ts'
 import type { Session } from './view.ts'
 
-export type Ask = (instance: string, request: CommandRequest) => Promise<CommandResult>
+export type SendCommand = (instance: string, request: CommandRequest) => Promise<CommandResult>
 
-const reading = /\/(list|find|read|body|input|capabilities|state|status)$/
+const readOnlyPattern = /\/(list|find|read|body|input|capabilities|state|status)$/
 
 /**
  * Logs an operator's commands unless they are read-only. Only the fields that identify the target are logged, because the rest
  * can be user data.
  */
-export function logged(ask: Ask, log: ActionLog, { access, user }: Session): Ask {
-  const short = (text: unknown) => (typeof text === 'string' ? text.slice(0, 200) : undefined)
+export function withActionLog(
+  ask: SendCommand,
+  log: ActionLog,
+  { access, user }: Session,
+): SendCommand {
+  const truncate = (text: unknown) => (typeof text === 'string' ? text.slice(0, 200) : undefined)
   return async (instance, request) => {
-    if (access !== 'act' || reading.test(request.name)) return ask(instance, request)
+    if (access !== 'act' || readOnlyPattern.test(request.name)) return ask(instance, request)
     const { name, id, ids = [id], action } = Object(request.input)
-    const end = await log.begin({
+    const finish = await log.begin({
       user,
       action: request.name.slice(0, 200),
-      name: short(name),
-      ids: Array.isArray(ids) ? ids.flatMap((one) => short(one) ?? []) : undefined,
-      detail: [short(action), `in ${short(instance)}`].join(' ').trim(),
+      name: truncate(name),
+      ids: Array.isArray(ids) ? ids.flatMap((item) => truncate(item) ?? []) : undefined,
+      detail: [truncate(action), `in ${truncate(instance)}`].join(' ').trim(),
     })
     const result = await ask(instance, request).catch(commandFailure)
     const failure = 'error' in result ? result.error : undefined
-    await end({ outcome: failure?.outcome ?? 'applied', error: failure?.message })
+    await finish({ outcome: failure?.outcome ?? 'applied', error: failure?.message })
     return result
   }
 }
 
 /** @returns JSON text. */
-export async function answerCommand(
-  ask: Ask,
+export async function handleCommand(
+  ask: SendCommand,
   body: unknown,
   access: CommandAccess,
 ): Promise<string> {
-  const result = await checked(ask, body, access).catch(commandFailure)
+  const result = await validateAndSend(ask, body, access).catch(commandFailure)
   return 'json' in result ? `{"output":${result.json}}` : JSON.stringify(result)
 }
 
-async function checked(ask: Ask, body: unknown, access: CommandAccess): Promise<CommandResult> {
+async function validateAndSend(
+  ask: SendCommand,
+  body: unknown,
+  access: CommandAccess,
+): Promise<CommandResult> {
   const { inputBytesMax, timeoutMsMax } = commandLimits
   const { instance, name, input = null, timeoutMs = commandLimits.timeoutMs } = Object(body)
   if (typeof instance !== 'string' || typeof name !== 'string') {

@@ -3,8 +3,8 @@
  */
 import { createServer, request, type Server } from 'node:http'
 import { afterEach, expect, it } from 'vitest'
-import { consoleAccess } from './access.ts'
-import { type Console, consoleOf } from './console.ts'
+import { createAccess } from './access.ts'
+import { type Console, createConsole } from './console.ts'
 
 let server: Server | undefined
 let running: Console | undefined
@@ -16,9 +16,9 @@ afterEach(() => {
 
 async function start(token?: string): Promise<{ url: string; taken: () => number }> {
   let taken = 0
-  const own = consoleOf({
+  const own = createConsole({
     name: 'own',
-    access: consoleAccess({ listensOn: '127.0.0.1', token }),
+    access: createAccess({ listensOn: '127.0.0.1', token }),
     ask: async () => ({ json: 'null' }),
     processes: () => [],
     async snapshots() {
@@ -29,7 +29,7 @@ async function start(token?: string): Promise<{ url: string; taken: () => number
   })
   running = own
   const listening = createServer((asked, response) => {
-    if (!own.answer(asked, response)) response.writeHead(404).end('not the console')
+    if (!own.handle(asked, response)) response.writeHead(404).end('not the console')
   })
   server = listening
   await new Promise<void>((resolve) => listening.listen(0, '127.0.0.1', resolve))

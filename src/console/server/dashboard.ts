@@ -8,13 +8,18 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { isForged } from '../../services/access/cross-site.ts'
-import { inspectableOf } from '../peers/inspectable.ts'
-import { peerViews } from '../peers/peer-views.ts'
-import { storedWork } from '../work/stored-work.ts'
-import { apiResponse, jsonResponse } from './api.ts'
-import { assetOf, assetResponse } from './assets.ts'
-import { type LiveViews, liveViews } from './live-views.ts'
-import { type NodeRequest, type NodeResponse, requestOf, sendResponse } from './node-handler.ts'
+import { getInspectable } from '../peers/inspectable.ts'
+import { createPeerViews } from '../peers/peer-views.ts'
+import { createStoredWork } from '../work/stored-work.ts'
+import { handleApiRequest, jsonResponse } from './api.ts'
+import { resolveAsset, serveAsset } from './assets.ts'
+import { createLiveViews, type LiveViews } from './live-views.ts'
+import {
+  type NodeRequest,
+  type NodeResponse,
+  sendResponse,
+  toFetchRequest,
+} from './node-handler.ts'
 import type { Session } from './view.ts'
 
 /** `true` is an operator, and `'view'` a viewer. The object also names the user, for the action log. */
@@ -41,7 +46,7 @@ export interface DashboardOptions<Native = unknown> {
 
 /** Sampling for the charts continues this long after the last client disconnects. */
 const idleMs = 3_600_000
-const names = optionNames<DashboardOptions>({ allow: true })
+const knownOptions = optionNames<DashboardOptions>({ allow: true })
 
 /**
  * Returns a handler that serves the console under any path, in Express, Fastify, NestJS, Hono or any fetch server. It shows every process of the namespace that has
@@ -57,72 +62,74 @@ export function dashboard<Native = unknown>(
 ): Dashboard {
   requireNode(node)
   requireObject('options of dashboard()', options)
-  checkOptionNames(node, 'dashboard()', options, names)
+  checkOptionNames(node, 'dashboard()', options, knownOptions)
   const { allow } = options
   requireFunction('allow of dashboard()', allow)
-  const part = inspectableOf(node)
-  const work = storedWork(node)
+  const part = getInspectable(node)
+  const work = createStoredWork(node)
   let views: LiveViews | undefined
   let refused = 0
 
-  async function accessOf(
+  async function authorize(
     request: Request,
     native: unknown,
   ): Promise<Pick<Session, 'access' | 'user'> | undefined> {
-    const given = await allow(request, native as Native)
-    if (given === true) return { access: 'act' }
-    if (given === 'view') return { access: 'view' }
-    const { access, user } = Object(given)
+    const decision = await allow(request, native as Native)
+    if (decision === true) return { access: 'act' }
+    if (decision === 'view') return { access: 'view' }
+    const { access, user } = Object(decision)
     if (access !== 'act' && access !== 'view') return undefined
     return { access, user: typeof user === 'string' ? user.slice(0, 200) : undefined }
   }
 
-  function allowFailed(error: unknown): undefined {
+  function reportAllowError(error: unknown): undefined {
     node.observer.event('consoleAccessFailed', errorFields(error))
   }
 
-  async function answer(request: Request, native: unknown): Promise<Response> {
+  async function handle(request: Request, native: unknown): Promise<Response> {
     const { searchParams: query, host } = new URL(request.url)
     const header = (name: string) => request.headers.get(name) ?? undefined
     const forged = isForged({ method: request.method, header }, header('host') ?? host, undefined)
-    const access = forged ? undefined : await accessOf(request, native)
+    const access = forged ? undefined : await authorize(request, native)
     if (access === undefined) {
       refused += 1
-      return refusal(403, 'forbidden', 'this request may not use the console')
+      return errorResponse(403, 'forbidden', 'this request may not use the console')
     }
-    if (part.signal.aborted) return refusal(503, 'closed', 'the node was stopped')
+    if (part.signal.aborted) return errorResponse(503, 'closed', 'the node was stopped')
     const route = query.get('api')
     if (route === null) {
       const file = query.get('file')
-      return assetResponse(assetOf(file === null ? '/' : `/console/${file}`), '?file=')
+      return serveAsset(resolveAsset(file === null ? '/' : `/console/${file}`), '?file=')
     }
     if (views === undefined) {
       const failures = trackOutage(node, { task: 'the console', signal: part.signal })
-      views = liveViews({ ...peerViews(node, part), idleMs, outage: failures })
+      views = createLiveViews({ ...createPeerViews(node, part), idleMs, outage: failures })
       part.signal.addEventListener('abort', views.close)
     }
-    return apiResponse(route, request, {
+    return handleApiRequest(route, request, {
       views,
       ask: part.ask,
       work,
       session: { ...access, guard: 'allow', refused },
       isStillAllowed: async () =>
-        (await accessOf(request, native).catch(allowFailed)) !== undefined,
+        (await authorize(request, native).catch(reportAllowError)) !== undefined,
     })
   }
 
   return (async (request: Request | NodeRequest, response?: NodeResponse) => {
     const isFetch = typeof (request as Request).headers?.get === 'function'
-    if (isFetch) return answer(request as Request, request)
+    if (isFetch) return handle(request as Request, request)
     // Express 4 and node:http do nothing with a rejection.
-    const made = await (async () => answer(requestOf(request as NodeRequest), request))().catch(
+    const result = await (async () =>
+      handle(toFetchRequest(request as NodeRequest), request))().catch(
       (error: unknown) =>
-        allowFailed(error) ?? refusal(500, 'unavailable', 'the request failed; see the log'),
+        reportAllowError(error) ??
+        errorResponse(500, 'unavailable', 'the request failed; see the log'),
     )
-    return sendResponse(response as NodeResponse, made)
+    return sendResponse(response as NodeResponse, result)
   }) as Dashboard
 }
 
-function refusal(status: number, code: string, message: string): Response {
+function errorResponse(status: number, code: string, message: string): Response {
   return jsonResponse({ error: { code, message, outcome: 'not-applied' } }, status)
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { eventLog } from './events.ts'
+import { createEventLog } from './events.ts'
 import type { ProcessView } from './view.ts'
 
 const ready: ProcessView = {
@@ -15,7 +15,7 @@ const ready: ProcessView = {
 }
 
 it('tells how a process ended and when it was back, once each', () => {
-  const log = eventLog()
+  const log = createEventLog()
   const dead = { ...ready, pid: null, state: 'resting', lastExit: 'SIGKILL' }
   const steps = [
     ready,
@@ -25,7 +25,7 @@ it('tells how a process ended and when it was back, once each', () => {
     { ...ready, pid: 8, state: 'starting' },
     { ...ready, pid: 8 },
   ]
-  for (const [at, process] of steps.entries()) log.seeProcesses([process], at * 100)
+  for (const [at, process] of steps.entries()) log.updateProcesses([process], at * 100)
   expect(log.recent()).toEqual([
     { atMs: 500, kind: 'returned', instance: 'order-1', afterMs: 300 },
     { atMs: 200, kind: 'ended', instance: 'order-1', how: 'SIGKILL' },
@@ -33,11 +33,11 @@ it('tells how a process ended and when it was back, once each', () => {
 })
 
 it('tells of a pause, and nothing of the first start or an ordered end', () => {
-  const log = eventLog()
+  const log = createEventLog()
   const starting = { ...ready, pid: null, state: 'stopped' }
   const paused = { ...ready, paused: true }
   const steps = [starting, ready, paused, ready, { ...ready, state: 'stopping' }, starting]
-  for (const [at, process] of steps.entries()) log.seeProcesses([process], at * 100)
+  for (const [at, process] of steps.entries()) log.updateProcesses([process], at * 100)
   expect(log.recent().map(({ kind, afterMs }) => [kind, afterMs])).toEqual([
     ['resumed', 100],
     ['paused', undefined],
@@ -45,12 +45,12 @@ it('tells of a pause, and nothing of the first start or an ordered end', () => {
 })
 
 it('tells of a new leader, but not of the one that was there before', () => {
-  const log = eventLog()
+  const log = createEventLog()
   const leads = (id: string, term: number) => ({
     [id]: { [`raft/${id}`]: { id, role: 'leader', term } },
   })
-  log.seeLeaders(leads('a', 3), 0)
-  log.seeLeaders({ ...leads('a', 3), ...leads('b', 4) }, 100)
-  log.seeLeaders({ ...leads('a', 3), ...leads('b', 4) }, 200)
+  log.updateLeaders(leads('a', 3), 0)
+  log.updateLeaders({ ...leads('a', 3), ...leads('b', 4) }, 100)
+  log.updateLeaders({ ...leads('a', 3), ...leads('b', 4) }, 200)
   expect(log.recent()).toEqual([{ atMs: 100, kind: 'elected', instance: 'b', term: 4 }])
 })

@@ -8,13 +8,13 @@ const eventsMax = 50
 export interface EventLog {
   /** The newest first. */
   recent(): readonly ConsoleEvent[]
-  seeProcesses(processes: readonly ProcessView[], nowMs: number): void
-  seeLeaders(snapshots: Snapshots, nowMs: number): void
+  updateProcesses(processes: readonly ProcessView[], nowMs: number): void
+  updateLeaders(snapshots: Snapshots, nowMs: number): void
 }
 
-export function eventLog(): EventLog {
+export function createEventLog(): EventLog {
   const events: ConsoleEvent[] = []
-  let known = new Map<string, ProcessView>()
+  let previous = new Map<string, ProcessView>()
   /** The time at which each process exited or was paused. */
   const since = new Map<string, number>()
   /** The largest token of each election. */
@@ -26,26 +26,26 @@ export function eventLog(): EventLog {
     events.length = Math.min(events.length, eventsMax)
   }
 
-  function see(before: ProcessView, now: ProcessView, atMs: number): void {
-    const { instance, state, lastExit: how = 'unknown' } = now
+  function compare(before: ProcessView, current: ProcessView, atMs: number): void {
+    const { instance, state, lastExit: how = 'unknown' } = current
     const afterMs = atMs - (since.get(instance) ?? atMs)
-    if (before.pid !== null && now.pid !== before.pid && state !== 'stopped') {
+    if (before.pid !== null && current.pid !== before.pid && state !== 'stopped') {
       since.set(instance, atMs)
       add({ atMs, kind: state === 'quarantined' ? 'quarantined' : 'ended', instance, how })
-    } else if (now.paused !== before.paused && now.pid !== null) {
-      if (now.paused) since.set(instance, atMs)
+    } else if (current.paused !== before.paused && current.pid !== null) {
+      if (current.paused) since.set(instance, atMs)
       add({
         atMs,
-        kind: now.paused ? 'paused' : 'resumed',
+        kind: current.paused ? 'paused' : 'resumed',
         instance,
-        ...(now.paused ? {} : { afterMs }),
+        ...(current.paused ? {} : { afterMs }),
       })
     } else if (state === 'ready' && before.state !== 'ready' && since.has(instance)) {
       add({ atMs, kind: 'returned', instance, afterMs })
     }
   }
 
-  function seeElections(instance: string, locks: unknown, atMs: number): void {
+  function updateElections(instance: string, locks: unknown, atMs: number): void {
     const held: readonly { name: string; token: string }[] = Object(locks).held ?? []
     for (const { name, token } of held) {
       if (!name.startsWith('election/')) continue
@@ -59,17 +59,17 @@ export function eventLog(): EventLog {
 
   return {
     recent: () => events,
-    seeProcesses(processes, nowMs) {
-      for (const now of processes) {
-        const before = known.get(now.instance)
-        if (before !== undefined) see(before, now, nowMs)
+    updateProcesses(processes, nowMs) {
+      for (const current of processes) {
+        const before = previous.get(current.instance)
+        if (before !== undefined) compare(before, current, nowMs)
       }
-      known = new Map(processes.map((now) => [now.instance, now]))
-      for (const instance of since.keys()) if (!known.has(instance)) since.delete(instance)
+      previous = new Map(processes.map((current) => [current.instance, current]))
+      for (const instance of since.keys()) if (!previous.has(instance)) since.delete(instance)
     },
-    seeLeaders(snapshots, nowMs) {
+    updateLeaders(snapshots, nowMs) {
       for (const [instance, sections] of Object.entries(snapshots)) {
-        seeElections(instance, sections.locks, nowMs)
+        updateElections(instance, sections.locks, nowMs)
         for (const [section, part] of Object.entries(sections)) {
           if (!section.startsWith('raft/')) continue
           const { id, role, term } = part as { id?: string; role?: string; term?: number }

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { type Histories, histories, pointsKept } from './histories.ts'
+import { createHistories, type Histories, pointsKept } from './histories.ts'
 
 const startMs = 1_800_000_000_000
 const waiting = 'queues/orders/ready'
 
 function kept(points: readonly (readonly [atMs: number, ready: number])[]): Histories {
-  const all = histories()
+  const all = createHistories()
   for (const [atMs, ready] of points) {
     const snapshots = { 'order-1': { 'queues/orders': { ready }, process: { cpuPercent: 7 } } }
     all.add({ nowMs: startMs + atMs, snapshots })
@@ -46,7 +46,7 @@ it('tells the processes apart, where each has a number of its own', () => {
 
 it('knows nothing of a name that nobody published', () => {
   expect(
-    histories()
+    createHistories()
       .read('queues/none/ready', 5_000, startMs)
       .every((each) => each === null),
   ).toBe(true)

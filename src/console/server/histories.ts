@@ -12,7 +12,7 @@ export const historySteps = [5_000, 30_000, 180_000, 1_440_000] as const
 const seriesMax = 10_000
 
 /** The fields to record, by the section that publishes them. */
-const kept: readonly (readonly [section: RegExp, fields: readonly string[]])[] = [
+const trackedFields: readonly (readonly [section: RegExp, fields: readonly string[]])[] = [
   [/^queues\//, ['oldestMs', 'ready', 'inFlight', 'dead']],
   [/^process$/, ['cpuPercent', 'memoryBytes', 'loopBusyPercent']],
 ]
@@ -29,7 +29,7 @@ interface Ring {
   readonly points: Float32Array
 }
 
-export function histories(): Histories {
+export function createHistories(): Histories {
   const series = new Map<string, readonly Ring[]>()
 
   function put(name: string, nowMs: number, value: number): void {
@@ -51,17 +51,17 @@ export function histories(): Histories {
   }
 
   /** If process names change with each start, old series would otherwise fill the limit. */
-  function forgetStale(nowMs: number): void {
+  function evictStale(nowMs: number): void {
     const oldest = nowMs / historySteps[0] - pointsKept
     for (const [name, [finest]] of series) if ((finest?.newest ?? 0) < oldest) series.delete(name)
   }
 
   return {
     add({ nowMs, snapshots }) {
-      if (series.size >= seriesMax) forgetStale(nowMs)
-      for (const [name, value] of callReadings(snapshots)) put(name, nowMs, value)
+      if (series.size >= seriesMax) evictStale(nowMs)
+      for (const [name, value] of sampleCalls(snapshots)) put(name, nowMs, value)
       for (const [instance, sections] of Object.entries(snapshots)) {
-        for (const [name, value] of readings(instance, sections)) put(name, nowMs, value)
+        for (const [name, value] of sampleSections(instance, sections)) put(name, nowMs, value)
       }
     },
     read(name, stepMs, nowMs) {
@@ -79,12 +79,12 @@ export function histories(): Histories {
 }
 
 /** Series have names such as `queues/orders/ready`, or `process/order-1/cpuPercent` for one process. */
-function readings(
+function sampleSections(
   instance: string,
   sections: Readonly<Record<string, unknown>>,
 ): readonly (readonly [name: string, value: number])[] {
   return Object.entries(sections).flatMap(([section, part]) => {
-    const fields = kept.find(([pattern]) => pattern.test(section))?.[1]
+    const fields = trackedFields.find(([pattern]) => pattern.test(section))?.[1]
     if (fields === undefined || typeof part !== 'object' || part === null) return []
     const owner = section.includes('/') ? section : `${section}/${instance}`
     return fields.flatMap((field) => {
@@ -95,17 +95,17 @@ function readings(
 }
 
 /** `calls/payment/p99Ms` is that of the slowest instance. Rates are sums. */
-function callReadings(snapshots: ConsoleView['snapshots']): ReadonlyMap<string, number> {
-  const found = new Map<string, number>()
-  const add = (name: string, value: number) => found.set(name, (found.get(name) ?? 0) + value)
+function sampleCalls(snapshots: ConsoleView['snapshots']): ReadonlyMap<string, number> {
+  const samples = new Map<string, number>()
+  const add = (name: string, value: number) => samples.set(name, (samples.get(name) ?? 0) + value)
   for (const { activity } of Object.values(snapshots)) {
     const { served = [] }: Partial<Activity> = Object(activity)
     for (const { service, calls, errors, perSecond, p99Ms } of served) {
       add(`calls/${service}/perSecond`, perSecond)
       add(`calls/${service}/errorsPerSecond`, (perSecond * errors) / Math.max(1, calls))
       const latency = `calls/${service}/p99Ms`
-      if (calls > 0) found.set(latency, Math.max(found.get(latency) ?? 0, p99Ms))
+      if (calls > 0) samples.set(latency, Math.max(samples.get(latency) ?? 0, p99Ms))
     }
   }
-  return found
+  return samples
 }

@@ -3,9 +3,9 @@
  * Without clients, a view is sampled every 2.5 s.
  */
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import { eventLog } from './events.ts'
-import { histories, historySteps } from './histories.ts'
-import { sortSnapshots } from './snapshots.ts'
+import { createEventLog } from './events.ts'
+import { createHistories, historySteps } from './histories.ts'
+import { partitionSnapshots } from './snapshots.ts'
 import type { ConsoleView, ViewSource } from './view.ts'
 
 export interface LiveViews {
@@ -37,25 +37,25 @@ const bytesPerMs = 1_000
 const seriesMax = 300
 const recheckMs = 10_000
 
-export function liveViews(options: LiveViewOptions): LiveViews {
+export function createLiveViews(options: LiveViewOptions): LiveViews {
   const { processes, snapshots, beatMs = 500, idleMs = Number.POSITIVE_INFINITY } = options
   const sinceMs = Date.now()
   const readers = new Map<Reader, () => Promise<boolean>>()
-  const history = histories()
-  const events = eventLog()
+  const history = createHistories()
+  const events = createEventLog()
   let readAtMs = sinceMs
   let latestMs = 0
   let latestBytes = 0
-  let busy = false
+  let isBusy = false
 
-  async function take(): Promise<ConsoleView> {
+  async function buildView(): Promise<ConsoleView> {
     const published = await snapshots()
     // The clock is read after the snapshots, so that nothing in them starts in the future.
     const nowMs = Date.now()
     const running = processes()
-    events.seeProcesses(running, nowMs)
-    const { fresh, silent } = sortSnapshots(published, running, nowMs)
-    events.seeLeaders(fresh, nowMs)
+    events.updateProcesses(running, nowMs)
+    const { fresh, silent } = partitionSnapshots(published, running, nowMs)
+    events.updateLeaders(fresh, nowMs)
     history.add({ nowMs, snapshots: fresh })
     return {
       name: options.name,
@@ -69,16 +69,16 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     }
   }
 
-  async function beat(): Promise<void> {
+  async function tick(): Promise<void> {
     const nowMs = Date.now()
     if (readers.size > 0) readAtMs = nowMs
     // Two samples per history interval ensure that none stays empty.
     const pauseMs = readers.size === 0 ? historySteps[0] / 2 : latestBytes / bytesPerMs
-    if (busy || nowMs - latestMs < pauseMs || nowMs - readAtMs > idleMs) return
-    busy = true
+    if (isBusy || nowMs - latestMs < pauseMs || nowMs - readAtMs > idleMs) return
+    isBusy = true
     latestMs = nowMs
-    const view = await (options.outage?.track(take()) ?? take()).catch(() => undefined)
-    busy = false
+    const view = await (options.outage?.track(buildView()) ?? buildView()).catch(() => undefined)
+    isBusy = false
     if (view === undefined || readers.size === 0) return
     const bytes = Buffer.from(`data: ${JSON.stringify(view)}\n\n`)
     latestBytes = bytes.length
@@ -86,7 +86,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     for (const reader of readers.keys()) if ((reader.desiredSize ?? 0) > 0) reader.enqueue(bytes)
   }
 
-  function end(reader: Reader): void {
+  function disconnect(reader: Reader): void {
     if (readers.delete(reader)) reader.close()
   }
 
@@ -94,42 +94,42 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     for (const [reader, isStillAllowed] of readers) {
       void isStillAllowed()
         .catch(() => false)
-        .then((allowed) => allowed || end(reader))
+        .then((allowed) => allowed || disconnect(reader))
     }
   }
 
-  const timers = [setInterval(() => void beat(), beatMs), setInterval(recheck, recheckMs)]
+  const timers = [setInterval(() => void tick(), beatMs), setInterval(recheck, recheckMs)]
   for (const timer of timers) timer.unref()
 
   return {
     stream(isStillAllowed) {
       if (readers.size >= readersMax) return undefined
-      let own: Reader
+      let controller: Reader
       return new ReadableStream({
         start(reader) {
-          own = reader
+          controller = reader
           reader.enqueue(Buffer.from('retry: 500\n\n'))
           readers.set(reader, isStillAllowed)
-          void beat()
+          void tick()
         },
-        cancel: () => void readers.delete(own),
+        cancel: () => void readers.delete(controller),
       })
     },
     histories(query) {
       const nowMs = Date.now()
       const stepMs =
         historySteps.find((step) => String(step) === query.get('step')) ?? historySteps[0]
-      const asked = query.getAll('of').slice(0, seriesMax)
-      const series = asked.map((each) => [each, history.read(each, stepMs, nowMs)] as const)
+      const names = query.getAll('of').slice(0, seriesMax)
+      const series = names.map((name) => [name, history.read(name, stepMs, nowMs)] as const)
       return { stepMs, nowMs, series: Object.fromEntries(series) }
     },
     refresh() {
-      events.seeProcesses(processes(), Date.now())
-      void beat()
+      events.updateProcesses(processes(), Date.now())
+      void tick()
     },
     close() {
       for (const timer of timers) clearInterval(timer)
-      for (const reader of readers.keys()) end(reader)
+      for (const reader of readers.keys()) disconnect(reader)
     },
   }
 }

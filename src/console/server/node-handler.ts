@@ -12,7 +12,7 @@ export type NodeRequest = (IncomingMessage | { readonly raw: IncomingMessage }) 
 }
 export type NodeResponse = ServerResponse | { readonly raw: ServerResponse; hijack(): unknown }
 
-export function requestOf(request: NodeRequest): Request {
+export function toFetchRequest(request: NodeRequest): Request {
   const raw = 'raw' in request ? request.raw : request
   const { method = 'GET', url = '/' } = raw
   const headers = new Headers()
@@ -21,24 +21,24 @@ export function requestOf(request: NodeRequest): Request {
     if (name.startsWith(':') && name !== ':authority') continue
     headers.set(name === ':authority' ? 'host' : name, [values].flat().join(', '))
   }
-  const body = method === 'POST' ? bodyOf(raw, request.body) : null
+  const body = method === 'POST' ? toBody(raw, request.body) : null
   const init = { method, headers, body, duplex: 'half' } as RequestInit
   return new Request(`http://localhost${url.startsWith('/') ? url : `/${url}`}`, init)
 }
 
 /** A body parser of the application may have read the stream already. */
-function bodyOf(raw: IncomingMessage, parsed: unknown): unknown {
+function toBody(raw: IncomingMessage, parsed: unknown): unknown {
   if (!raw.readableDidRead && !raw.readableEnded) return Readable.toWeb(raw)
   const isText = typeof parsed === 'string' || parsed instanceof Uint8Array
   return isText ? parsed : (JSON.stringify(parsed) ?? null)
 }
 
 /** Never rejects. */
-export async function sendResponse(target: NodeResponse, answer: Response): Promise<void> {
+export async function sendResponse(target: NodeResponse, fetchResponse: Response): Promise<void> {
   if ('hijack' in target) target.hijack()
   const response = 'hijack' in target ? target.raw : target
   try {
-    const { status, headers, body } = answer
+    const { status, headers, body } = fetchResponse
     response.writeHead(status, Object.fromEntries(headers))
     if (body === null) response.end()
     else await pipeline(Readable.fromWeb(body as ReadableStream), response)

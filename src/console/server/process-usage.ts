@@ -28,20 +28,20 @@ const sampleMs = 100
 const idleMs = 30_000
 
 /** @returns a function that reports the usage since its previous call. */
-export function processUsage(): () => ProcessUsage {
+export function createUsageReader(): () => ProcessUsage {
   // Nothing is measured before the first reading, which counts from the start of the process.
   let atMs = 0
   let cpu: NodeJS.CpuUsage | undefined
   let loop: EventLoopUtilization | undefined
-  const delayMs = loopDelay()
+  const delayMs = createDelayReader()
   let last: Omit<ProcessUsage, 'memoryBytes'> | undefined
   return () => {
-    const passedMs = performance.now() - atMs
-    if (last === undefined || passedMs >= windowMs) {
+    const elapsedMs = performance.now() - atMs
+    if (last === undefined || elapsedMs >= windowMs) {
       const { user, system } = process.cpuUsage(cpu)
       const { utilization } = performance.eventLoopUtilization(loop)
       last = {
-        cpuPercent: (user + system) / 10 / Math.max(1, passedMs),
+        cpuPercent: (user + system) / 10 / Math.max(1, elapsedMs),
         loopBusyPercent: utilization * 100,
         loopDelayMs: delayMs(),
       }
@@ -53,10 +53,10 @@ export function processUsage(): () => ProcessUsage {
   }
 }
 
-function loopDelay(): () => number {
+function createDelayReader(): () => number {
   let delays: IntervalHistogram | undefined
-  let idle: NodeJS.Timeout | undefined
-  function rest(): void {
+  let idleTimer: NodeJS.Timeout | undefined
+  function stopMonitor(): void {
     delays?.disable()
     delays = undefined
   }
@@ -65,8 +65,8 @@ function loopDelay(): () => number {
     const longestMs = delays.max / 1e6
     delays.reset()
     delays.enable()
-    clearTimeout(idle)
-    idle = setTimeout(rest, idleMs).unref()
+    clearTimeout(idleTimer)
+    idleTimer = setTimeout(stopMonitor, idleMs).unref()
     return Math.max(0, Math.round(longestMs - sampleMs))
   }
 }

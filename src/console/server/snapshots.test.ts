@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { sortSnapshots } from './snapshots.ts'
+import { partitionSnapshots } from './snapshots.ts'
 import type { ProcessView } from './view.ts'
 
 const nowMs = 100_000
@@ -11,7 +11,7 @@ const process = (instance: string, answeredAtMs: number, pid: number | null = 1)
 it('parts what is published now from the last words of the silent and the dead', () => {
   const published = { a: { locks: 1 }, b: { locks: 2 }, c: { locks: 3 } }
   const processes = [process('a', nowMs), process('b', nowMs - 60_000), process('c', nowMs, null)]
-  expect(sortSnapshots(published, processes, nowMs)).toEqual({
+  expect(partitionSnapshots(published, processes, nowMs)).toEqual({
     fresh: { a: { locks: 1 } },
     silent: { b: { locks: 2 }, c: { locks: 3 } },
   })
@@ -22,7 +22,11 @@ it('tells of a queue once, by the process that looked last; the rest of each sta
     a: { 'queues/orders': 1, sagas: 'of a' },
     b: { 'queues/orders': 2, sagas: 'of b' },
   }
-  const { fresh } = sortSnapshots(published, [process('a', nowMs - 50), process('b', nowMs)], nowMs)
+  const { fresh } = partitionSnapshots(
+    published,
+    [process('a', nowMs - 50), process('b', nowMs)],
+    nowMs,
+  )
   expect(fresh).toEqual({ a: { sagas: 'of a' }, b: { 'queues/orders': 2, sagas: 'of b' } })
 })
 
@@ -30,6 +34,6 @@ it('a process that cannot read a queue does not hide one that can', () => {
   const published = { a: { 'queues/orders': 1 }, b: { 'queues/orders': { error: 'refused' } } }
   for (const lead of [-50, 50]) {
     const processes = [process('a', nowMs + lead), process('b', nowMs)]
-    expect(sortSnapshots(published, processes, nowMs).fresh).toEqual(published)
+    expect(partitionSnapshots(published, processes, nowMs).fresh).toEqual(published)
   }
 })

@@ -6,9 +6,9 @@ import { isFailure, type ProcessView, type Snapshots } from './view.ts'
 /** A process counts as unresponsive after this time, which tolerates a brief stall. */
 const silentMs = 3_000
 /** Every process that uses a queue publishes the same statistics for it. */
-const shared = 'queues/'
+const sharedPrefix = 'queues/'
 
-export function sortSnapshots(
+export function partitionSnapshots(
   published: Snapshots,
   processes: readonly ProcessView[],
   nowMs: number,
@@ -16,9 +16,7 @@ export function sortSnapshots(
   const fresh: Record<string, Snapshots[string]> = {}
   const silent: Record<string, Snapshots[string]> = {}
   const seen = new Set<string>()
-  const latestFirst = [...processes].sort(
-    (one, other) => (other.answeredAtMs ?? 0) - (one.answeredAtMs ?? 0),
-  )
+  const latestFirst = [...processes].sort((a, b) => (b.answeredAtMs ?? 0) - (a.answeredAtMs ?? 0))
   for (const { instance, pid, answeredAtMs = 0 } of latestFirst) {
     const sections = published[instance]
     if (sections === undefined) continue
@@ -26,11 +24,12 @@ export function sortSnapshots(
       silent[instance] = sections
       continue
     }
-    const own = Object.entries(sections).filter(
+    const unique = Object.entries(sections).filter(
       ([name, part]) => !seen.has(name) || isFailure(part),
     )
-    for (const [name, part] of own) if (name.startsWith(shared) && !isFailure(part)) seen.add(name)
-    fresh[instance] = Object.fromEntries(own)
+    for (const [name, part] of unique)
+      if (name.startsWith(sharedPrefix) && !isFailure(part)) seen.add(name)
+    fresh[instance] = Object.fromEntries(unique)
   }
   // The supervisor of `holdfast up` offers commands, and is not among the processes.
   const { supervisor } = published

@@ -8,7 +8,7 @@ import { isEncrypted, type TolerantPage } from '../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { StoredRecord } from '../../ports/record-store.ts'
 import type { WorkFilter, WorkKind } from './contract.ts'
-import { storeOf } from './stores.ts'
+import { findStore } from './stores.ts'
 
 export interface ActionIntent {
   readonly user?: string | undefined
@@ -57,7 +57,7 @@ const idsMax = 20
 /** Records are listed by ascending key, so keys count down from here. */
 const lastMs = 9_999_999_999_999
 
-export function actionLog(node: HoldfastNode): ActionLog {
+export function createActionLog(node: HoldfastNode): ActionLog {
   const { observer, runtime } = node
   // A node with secrets rejects unencrypted records, so nodes without secrets use a separate log.
   const space = node.encryption.isOn ? 'console-actions/encrypted' : 'console-actions'
@@ -65,7 +65,7 @@ export function actionLog(node: HoldfastNode): ActionLog {
   async function write(entry: LoggedAction, expected: bigint | 'absent') {
     try {
       const value = JSON.stringify(entry)
-      const records = await storeOf(node, 'records')
+      const records = await findStore(node, 'records')
       if (records === undefined) throw new CapabilityMissingError('no engine is named for records')
       return await records.put({ space, key: entry.key, expected, value, expiresInMs: retainMs })
     } catch (error) {
@@ -93,16 +93,16 @@ export function actionLog(node: HoldfastNode): ActionLog {
         keepsUnreadable: true,
         ...(after !== undefined && { after }),
       }
-      const found = (await (await storeOf(node, 'records'))?.list(space, page)) ?? []
+      const records = (await (await findStore(node, 'records'))?.list(space, page)) ?? []
       return {
-        actions: found.map(entryOf),
-        next: found.length < limit ? undefined : found.at(-1)?.key,
+        actions: records.map(parseEntry),
+        next: records.length < limit ? undefined : records.at(-1)?.key,
       }
     },
   }
 }
 
-function entryOf({ key, value }: StoredRecord): LoggedAction {
+function parseEntry({ key, value }: StoredRecord): LoggedAction {
   if (!isEncrypted(value)) return JSON.parse(value)
   const error = 'This entry cannot be decrypted with the secrets of the console.'
   const atMs = lastMs - Number.parseInt(key, 10)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import { applyEach, inBatches } from './batches.ts'
-import { plainJson } from './values.ts'
+import { applyEach, applyInBatches } from './batches.ts'
+import { toPlainJson } from './values.ts'
 
 const filter = { status: 'failed' }
 const listOf =
@@ -14,9 +14,9 @@ const listOf =
 
 it('ends a call after a bounded number of entries, and goes on from its cursor', async () => {
   const batching = { list: listOf(2_500), apply: async (ids) => ids.length }
-  const first = await inBatches({ filter }, batching)
+  const first = await applyInBatches({ filter }, batching)
   expect(first).toEqual({ applied: 2_000, skipped: 0, next: '2000' })
-  expect(await inBatches({ filter, after: first.next }, batching)).toEqual({
+  expect(await applyInBatches({ filter, after: first.next }, batching)).toEqual({
     applied: 500,
     skipped: 0,
   })
@@ -28,7 +28,7 @@ it('counts what was applied before and beside a failure, and reports the least c
     if (id === '220') throw new OutcomeUnknownError('no answer')
     return true
   }
-  const acted = await inBatches(
+  const acted = await applyInBatches(
     { filter },
     { list: listOf(900), apply: (ids) => applyEach(ids, one) },
   )
@@ -41,12 +41,12 @@ it('counts what was applied before and beside a failure, and reports the least c
 it('writes cycles, and bounds a value whose shared parts would explode', () => {
   const cycle = { set: new Set([1n]), bytes: Uint8Array.of(1, 255), self: {} }
   cycle.self = cycle
-  expect(plainJson(cycle)).toEqual({
+  expect(toPlainJson(cycle)).toEqual({
     set: { $set: [{ $bigint: '1' }] },
     bytes: { $bytes: '01ff' },
     self: { $circular: true },
   })
   let shared = []
   for (let depth = 0; depth < 60; depth += 1) shared = [shared, shared]
-  expect(JSON.stringify(plainJson(shared)).length).toBeLessThan(1_000_000)
+  expect(JSON.stringify(toPlainJson(shared)).length).toBeLessThan(1_000_000)
 })

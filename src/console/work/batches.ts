@@ -3,10 +3,10 @@
  */
 import { InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import { commandFailure } from '../../observability/publications.ts'
-import type { WorkActed, WorkPage, WorkQuery, WorkTarget } from './contract.ts'
-import { matching } from './search/search.ts'
+import type { WorkActResult, WorkPage, WorkQuery, WorkTarget } from './contract.ts'
+import { createMatcher } from './search/search.ts'
 
-export interface Batching {
+export interface BatchOptions {
   list(query: WorkQuery): Promise<WorkPage>
   /** @param ids 1 to 200. @returns how many it changed. */
   apply(ids: readonly string[]): Promise<number>
@@ -19,8 +19,11 @@ const batchSize = 200
 const batchesMax = 10
 
 /** Counts what was applied, also if a later batch fails. Throws only if the target names no entries. */
-export async function inBatches(target: WorkTarget, batching: Batching): Promise<WorkActed> {
-  const { list, apply, isLate } = batching
+export async function applyInBatches(
+  target: WorkTarget,
+  options: BatchOptions,
+): Promise<WorkActResult> {
+  const { list, apply, isLate } = options
   const { ids, filter, countMax = Number.POSITIVE_INFINITY } = target
   if (ids === undefined && filter === undefined)
     throw new InvalidArgumentError('this action has no target; expected ids or a filter')
@@ -44,10 +47,10 @@ export async function inBatches(target: WorkTarget, batching: Batching): Promise
     for (let batch = 0; batch < batchesMax; batch += 1) {
       const page = await list({ ...filter, after: next, limit: batchSize })
       unsearched += page.progress?.unsearched ?? 0
-      const left = countMax - counts.applied - counts.skipped
-      const found = page.entries.filter(matching(filter)).slice(0, left)
-      await applyTo(found.map(({ id }) => id))
-      next = found.length === left ? undefined : page.next
+      const remaining = countMax - counts.applied - counts.skipped
+      const matches = page.entries.filter(createMatcher(filter)).slice(0, remaining)
+      await applyTo(matches.map(({ id }) => id))
+      next = matches.length === remaining ? undefined : page.next
       if (next === undefined || isLate?.()) break
     }
     return { ...counts, next, ...(unsearched > 0 && { unsearched }) }
@@ -75,9 +78,14 @@ export async function applyEach<Item>(
   items: readonly Item[],
   apply: (item: Item) => Promise<boolean>,
 ): Promise<number> {
-  const ends = await Promise.allSettled(items.map(apply))
-  const applied = ends.filter((end) => end.status === 'fulfilled' && end.value).length
-  const errors = ends.flatMap((end): unknown[] => (end.status === 'rejected' ? [end.reason] : []))
+  const results = await Promise.allSettled(items.map(apply))
+  const applied = results.filter((result) => result.status === 'fulfilled' && result.value).length
+  const errors = results.flatMap((result): unknown[] =>
+    result.status === 'rejected' ? [result.reason] : [],
+  )
   if (errors.length === 0) return applied
-  throw new BatchFailure(applied, errors.find((one) => outcomeOf(one) === 'unknown') ?? errors[0])
+  throw new BatchFailure(
+    applied,
+    errors.find((error) => outcomeOf(error) === 'unknown') ?? errors[0],
+  )
 }

@@ -42,7 +42,7 @@ export interface WorkSource {
   /** Only jobs and workflows have this. */
   history?(query: HistoryQuery): Promise<readonly WorkHistory[]>
   /** Throws only if nothing was changed. A partial failure is reported in the result. */
-  act(name: string, action: WorkAction, target: WorkTarget): Promise<WorkActed>
+  act(name: string, action: WorkAction, target: WorkTarget): Promise<WorkActResult>
 }
 
 export interface WorkStatus {
@@ -226,7 +226,7 @@ export interface WorkTarget {
   readonly signal?: { readonly name: string; readonly payload?: unknown } | undefined
 }
 
-export interface WorkActed {
+export interface WorkActResult {
   readonly applied: number
   /** Entries that were gone, or in a status that does not allow the action. */
   readonly skipped: number

@@ -28,26 +28,31 @@ export interface WorkHistory {
   readonly series: Readonly<Record<Measure, readonly number[]>>
 }
 
-const seriesOf = (valuesOf: (measure: Measure) => number[]) =>
-  Object.fromEntries(measures.map((one) => [one, valuesOf(one)])) as Record<Measure, number[]>
+const buildSeries = (valuesOf: (measure: Measure) => number[]) =>
+  Object.fromEntries(measures.map((measure) => [measure, valuesOf(measure)])) as Record<
+    Measure,
+    number[]
+  >
 
-export function workHistory(name: string, points: readonly HistoryPoint[]): WorkHistory {
+export function toWorkHistory(name: string, points: readonly HistoryPoint[]): WorkHistory {
   const [fromMs = 0, secondMs = 0] = points.map(({ atMs }) => atMs)
-  const series = seriesOf((measure) => points.map((point) => point[measure]))
+  const series = buildSeries((measure) => points.map((point) => point[measure]))
   return { name, fromMs, stepMs: secondMs - fromMs, series }
 }
 
 /** Merges the histories of one name in two stores. If their time ranges differ, the result has that of the first. */
-export function addedHistory(first: WorkHistory, second: WorkHistory): WorkHistory {
+export function mergeHistories(first: WorkHistory, second: WorkHistory): WorkHistory {
   const shift = (first.fromMs - second.fromMs) / first.stepMs
-  function added(measure: Measure, own: number, at: number): number {
+  function merge(measure: Measure, value: number, at: number): number {
     const other = second.series[measure][at + shift] ?? 0
-    if (measure === 'waitMaxMs') return Math.max(own, other)
-    if (measure !== 'waitMeanMs') return own + other
-    const ownStarts = first.series.started[at] ?? 0
+    if (measure === 'waitMaxMs') return Math.max(value, other)
+    if (measure !== 'waitMeanMs') return value + other
+    const starts = first.series.started[at] ?? 0
     const otherStarts = second.series.started[at + shift] ?? 0
-    return Math.round((own * ownStarts + other * otherStarts) / (ownStarts + otherStarts || 1))
+    return Math.round((value * starts + other * otherStarts) / (starts + otherStarts || 1))
   }
-  const series = seriesOf((one) => first.series[one].map((own, at) => added(one, own, at)))
+  const series = buildSeries((measure) =>
+    first.series[measure].map((value, at) => merge(measure, value, at)),
+  )
   return { ...first, series }
 }

@@ -4,18 +4,22 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { WorkSource } from './contract.ts'
 
-export function withOwnNames(node: HoldfastNode, kind: string, source: WorkSource): WorkSource {
+export function withNamespaceFilter(
+  node: HoldfastNode,
+  kind: string,
+  source: WorkSource,
+): WorkSource {
   const isForeign = (name: string) => node.nameClaims?.isForeign(kind, name)
-  async function own<Named extends { readonly name: string }>(
-    all: readonly Named[],
+  async function dropForeign<Named extends { readonly name: string }>(
+    items: readonly Named[],
   ): Promise<readonly Named[]> {
-    const foreign = await Promise.all(all.map(({ name }) => isForeign(name)))
-    return all.filter((_, index) => !foreign[index])
+    const foreign = await Promise.all(items.map(({ name }) => isForeign(name)))
+    return items.filter((_, index) => !foreign[index])
   }
   return {
     ...source,
-    names: async () => own(await source.names()),
-    find: async (id) => own(await source.find(id)),
+    names: async () => dropForeign(await source.names()),
+    find: async (id) => dropForeign(await source.find(id)),
     list: async (name, query) =>
       (await isForeign(name)) ? { entries: [] } : source.list(name, query),
     show: async (name, id) => ((await isForeign(name)) ? undefined : source.show(name, id)),

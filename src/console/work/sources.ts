@@ -7,11 +7,11 @@ import type { WorkKind, WorkSource } from './contract.ts'
 export type WorkSources = Partial<Record<WorkKind, (node: HoldfastNode) => Promise<WorkSource>>>
 
 export const workSources: WorkSources = {
-  job: async (node) => (await import('./jobs/source.ts')).jobSource(node, 'job'),
-  workflow: async (node) => (await import('./jobs/source.ts')).jobSource(node, 'workflow'),
-  schedule: async (node) => (await import('./schedules/source.ts')).scheduleSource(node),
-  message: async (node) => (await import('./messages/source.ts')).messageSource(node),
-  saga: async (node) => (await import('./sagas/source.ts')).sagaSource(node),
-  webhook: async (node) => (await import('./webhooks/source.ts')).webhookSource(node),
-  outbox: async (node) => (await import('./outboxes/source.ts')).outboxSource(node),
+  job: async (node) => (await import('./jobs/source.ts')).createJobSource(node, 'job'),
+  workflow: async (node) => (await import('./jobs/source.ts')).createJobSource(node, 'workflow'),
+  schedule: async (node) => (await import('./schedules/source.ts')).createScheduleSource(node),
+  message: async (node) => (await import('./messages/source.ts')).openMessageSource(node),
+  saga: async (node) => (await import('./sagas/source.ts')).openSagaSource(node),
+  webhook: async (node) => (await import('./webhooks/source.ts')).openWebhookSource(node),
+  outbox: async (node) => (await import('./outboxes/source.ts')).openOutboxSource(node),
 }

@@ -14,10 +14,10 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type ActionLog, type ActionResult, actionLog } from './action-log.ts'
+import { type ActionLog, type ActionResult, createActionLog } from './action-log.ts'
 import type {
-  WorkActed,
   WorkAction,
+  WorkActResult,
   WorkDetail,
   WorkEntry,
   WorkFilter,
@@ -43,7 +43,7 @@ export interface KindNames {
   readonly names: readonly WorkName[]
 }
 
-export interface Found {
+export interface FindResult {
   readonly entries: readonly WorkEntry[]
   /** The kinds that could not be searched. */
   readonly failures: readonly (CommandFailure & { readonly kind: WorkKind })[]
@@ -62,12 +62,12 @@ export interface StoredWork extends WorkForms {
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
   history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
   /** Searches every kind for exactly this id. */
-  find(id: string): Promise<Found>
+  find(id: string): Promise<FindResult>
   show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
   /** Lists the workers of one job or workflow name, or of all names. */
   workers(name?: string): Promise<readonly WorkWorker[]>
   /** @param user the operator's name, for the action log. */
-  act(request: ActRequest, user?: string): Promise<WorkActed>
+  act(request: ActRequest, user?: string): Promise<WorkActResult>
 }
 
 const actions = [
@@ -87,31 +87,34 @@ const actions = [
 const textLengthMax = 512
 const cursorLengthMax = 2_000
 
-export function storedWork(node: HoldfastNode, sources: WorkSources = workSources): StoredWork {
+export function createStoredWork(
+  node: HoldfastNode,
+  sources: WorkSources = workSources,
+): StoredWork {
   const kinds = Object.keys(sources) as WorkKind[]
-  const log = actionLog(node)
+  const log = createActionLog(node)
   const opened = new Map<WorkKind, WorkSource>()
 
-  async function sourceOf(kind: WorkKind): Promise<WorkSource> {
+  async function getSource(kind: WorkKind): Promise<WorkSource> {
     requireOneOf('kind', kind, kinds)
     const source = opened.get(kind) ?? (await (sources as Required<WorkSources>)[kind](node))
     opened.set(kind, source)
     return source
   }
 
-  const forms = async () => (await import('./forms/forms.ts')).workForms(node, log)
+  const loadForms = async () => (await import('./forms/forms.ts')).createWorkForms(node, log)
 
   return {
     kinds,
     log,
-    form: async (request) => (await forms()).form(request),
-    submit: async (request, user) => (await forms()).submit(request, user),
+    form: async (request) => (await loadForms()).form(request),
+    submit: async (request, user) => (await loadForms()).submit(request, user),
     async names(kind) {
-      const source = await sourceOf(kind)
+      const source = await getSource(kind)
       return { kind, statuses: source.statuses, names: await source.names() }
     },
     async list(kind, name, query) {
-      const source = await sourceOf(kind)
+      const source = await getSource(kind)
       requireKey('name', name)
       requireFilter(kind, source, query)
       requireInteger('limit', query.limit, 1, 1_000)
@@ -121,29 +124,29 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
     },
     async workers(name) {
       if (name !== undefined) requireKey('name', name)
-      return (await import('./health/workers.ts')).storedWorkers(node, name)
+      return (await import('./health/workers.ts')).listWorkers(node, name)
     },
     async history(kind, { name, period }) {
-      const source = await sourceOf(kind)
+      const source = await getSource(kind)
       if (name !== undefined) requireKey('name', name)
       requireOneOf('period', period, name === undefined ? ['hour'] : historyPeriods)
       return (await source.history?.({ name, period })) ?? []
     },
     async find(id) {
       requireKey('id', id)
-      const failures: Found['failures'][number][] = []
-      const found = kinds.map(async (kind) => {
+      const failures: FindResult['failures'][number][] = []
+      const lookups = kinds.map(async (kind) => {
         try {
-          return await (await sourceOf(kind)).find(id)
+          return await (await getSource(kind)).find(id)
         } catch (error) {
           failures.push({ kind, ...commandFailure(error).error })
           return []
         }
       })
-      return { entries: (await Promise.all(found)).flat(), failures }
+      return { entries: (await Promise.all(lookups)).flat(), failures }
     },
     async show(kind, name, id) {
-      const source = await sourceOf(kind)
+      const source = await getSource(kind)
       requireKey('name', name)
       requireKey('id', id)
       return source.show(name, id)
@@ -152,26 +155,29 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
       // Its `signal` is not an AbortSignal.
       requireObject('the action', request && { ...request, signal: undefined })
       const { kind, name, action } = request
-      const source = await sourceOf(kind)
+      const source = await getSource(kind)
       requireKey('name', name)
       requireOneOf('action', action, actions)
-      const target = checkedTarget(source, request)
+      const target = validateTarget(source, request)
       const { ids, filter, signal, reason } = target
       const detail = target.input === undefined ? (signal?.name ?? reason) : 'with an edited input'
-      const end = await log.begin({ user, action, kind, name, ids, filter, detail })
-      const acted = await source.act(name, action, target).catch(async (error: unknown) => {
-        await end(
-          resultOf({ applied: 0, skipped: 0, failure: commandFailure(error).error }, target),
+      const finish = await log.begin({ user, action, kind, name, ids, filter, detail })
+      const result = await source.act(name, action, target).catch(async (error: unknown) => {
+        await finish(
+          toLogResult({ applied: 0, skipped: 0, failure: commandFailure(error).error }, target),
         )
         throw error
       })
-      await end(resultOf(acted, target))
-      return acted
+      await finish(toLogResult(result, target))
+      return result
     },
   }
 }
 
-function resultOf({ applied, skipped, failure }: WorkActed, { input }: WorkTarget): ActionResult {
+function toLogResult(
+  { applied, skipped, failure }: WorkActResult,
+  { input }: WorkTarget,
+): ActionResult {
   if (failure === undefined)
     return { outcome: applied > 0 ? 'applied' : 'not-applied', applied, skipped }
   const outcome = applied > 0 ? 'partly-applied' : failure.outcome
@@ -180,7 +186,7 @@ function resultOf({ applied, skipped, failure }: WorkActed, { input }: WorkTarge
   return { outcome, applied, skipped, error: mayQuote ? 'it was refused' : failure.message }
 }
 
-function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
+function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
   const { kind, action, ids, filter, after, signal, reason, input, dueAtMs, priority } = request
   if (input !== undefined && (action !== 'run-again' || ids?.length !== 1))
     throw new InvalidArgumentError('the action has an input; expected run-again and one id')
@@ -221,7 +227,7 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
 function requireFilter(kind: WorkKind, source: WorkSource, filter: WorkFilter): void {
   requireObject('filter', filter)
   const { status, fromMs, toMs, text, tags, group, input, error } = filter
-  const statuses = source.statuses.map((each) => each.status)
+  const statuses = source.statuses.map((item) => item.status)
   requireOneOf('status', status, source.isSearchable ? [...statuses, anyStatus] : statuses)
   if (fromMs !== undefined) requireInteger('fromMs', fromMs, 0, Number.MAX_SAFE_INTEGER)
   if (toMs !== undefined) requireInteger('toMs', toMs, 0, Number.MAX_SAFE_INTEGER)

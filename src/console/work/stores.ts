@@ -5,7 +5,7 @@ import type { Port, Stores } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 
 /** `undefined` if no engine of the node offers the port. */
-export async function storeOf<Name extends Port>(
+export async function findStore<Name extends Port>(
   node: HoldfastNode,
   port: Name,
 ): Promise<Stores[Name] | undefined> {
@@ -15,12 +15,12 @@ export async function storeOf<Name extends Port>(
 const readsMax = 4
 
 /** `Promise.all(items.map(read))`, a few at a time. */
-export async function readEach<Item, Read>(
+export async function readEach<Item, Result>(
   items: readonly Item[],
-  read: (item: Item) => Promise<Read>,
-): Promise<Read[]> {
-  const all: Read[] = []
+  read: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = []
   for (let at = 0; at < items.length; at += readsMax)
-    all.push(...(await Promise.all(items.slice(at, at + readsMax).map(read))))
-  return all
+    results.push(...(await Promise.all(items.slice(at, at + readsMax).map(read))))
+  return results
 }

@@ -15,20 +15,20 @@ const partsMax = 200_000
 const depthMax = 100
 
 /** @param read may throw, as it does without the secret: the value then says why it is not shown. */
-export function shownValueOf(read: () => unknown): WorkValue {
+export function toWorkValue(read: () => unknown): WorkValue {
   try {
-    return { json: plainJson(read()) }
+    return { json: toPlainJson(read()) }
   } catch (error) {
     return { hidden: `This cannot be read: ${errorMessage(error)}` }
   }
 }
 
 /** Encodes each value that JSON cannot represent as an object with one `$` field, such as `{ "$date": "…" }`. */
-export function plainJson(whole: unknown): unknown {
+export function toPlainJson(root: unknown): unknown {
   const ancestors = new Set<object>()
   let parts = 0
 
-  function plain(value: unknown): unknown {
+  function convert(value: unknown): unknown {
     parts += 1
     if (value === undefined) return { $undefined: true }
     if (typeof value === 'bigint') return { $bigint: String(value) }
@@ -37,25 +37,25 @@ export function plainJson(whole: unknown): unknown {
     if (ancestors.has(value)) return { $circular: true }
     if (parts > partsMax || ancestors.size >= depthMax) return { $truncated: true }
     ancestors.add(value)
-    const result = plainObject(value)
+    const result = convertObject(value)
     ancestors.delete(value)
     return result
   }
 
-  function plainObject(value: object): unknown {
-    if (Array.isArray(value)) return Array.from(value.slice(0, partsMax), plain)
+  function convertObject(value: object): unknown {
+    if (Array.isArray(value)) return Array.from(value.slice(0, partsMax), convert)
     if (value instanceof Date) return { $date: value.toJSON() }
-    if (value instanceof Map) return { $map: [...value].map(plain) }
-    if (value instanceof Set) return { $set: [...value].map(plain) }
+    if (value instanceof Map) return { $map: [...value].map(convert) }
+    if (value instanceof Set) return { $set: [...value].map(convert) }
     if (value instanceof RegExp) return { $regexp: String(value) }
     if (value instanceof URL) return { $url: value.href }
-    if (value instanceof ArrayBuffer) return { $bytes: hexOf(new Uint8Array(value)) }
+    if (value instanceof ArrayBuffer) return { $bytes: toHex(new Uint8Array(value)) }
     if (ArrayBuffer.isView(value))
-      return { $bytes: hexOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)) }
-    return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, plain(member)]))
+      return { $bytes: toHex(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)) }
+    return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, convert(member)]))
   }
 
-  return plain(whole)
+  return convert(root)
 }
 
 const revivers: Readonly<Record<string, (inner: never) => unknown>> = {
@@ -63,22 +63,22 @@ const revivers: Readonly<Record<string, (inner: never) => unknown>> = {
   $bigint: (text: string) => BigInt(text),
   $number: (text: string) => Number(text),
   $date: (text: string) => new Date(new Date(text).toISOString()),
-  $map: (pairs: unknown) => new Map(revived(pairs) as []),
-  $set: (members: unknown) => new Set(revived(members) as []),
+  $map: (pairs: unknown) => new Map(fromPlainJson(pairs) as []),
+  $set: (members: unknown) => new Set(fromPlainJson(members) as []),
   $url: (text: string) => new URL(text),
 }
 const lossy = ['$bytes', '$regexp', '$circular', '$truncated']
 
-/** The reverse of `plainJson`. @throws {InvalidArgumentError} for a part that it cannot restore. */
-export function revived(json: unknown): unknown {
+/** The reverse of `toPlainJson`. @throws {InvalidArgumentError} for a part that it cannot restore. */
+export function fromPlainJson(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json
-  if (Array.isArray(json)) return json.map(revived)
+  if (Array.isArray(json)) return json.map(fromPlainJson)
   const fields = Object.entries(json)
   const [tag = '', inner] = (fields.length === 1 && fields[0]) || []
   if (lossy.includes(tag))
     throw new InvalidArgumentError(`the input has ${tag}, which cannot be edited as JSON`)
   if (!Object.hasOwn(revivers, tag))
-    return Object.fromEntries(fields.map(([key, member]) => [key, revived(member)]))
+    return Object.fromEntries(fields.map(([key, member]) => [key, fromPlainJson(member)]))
   try {
     return revivers[tag]?.(inner as never)
   } catch (cause) {
@@ -88,11 +88,11 @@ export function revived(json: unknown): unknown {
   }
 }
 
-const hexOf = (bytes: Uint8Array): string =>
+const toHex = (bytes: Uint8Array): string =>
   Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 /** The one line and the stack of a stored error. */
-export function failureOf(error: ErrorDescription): Pick<WorkAttempt, 'error' | 'stack'> {
+export function formatFailure(error: ErrorDescription): Pick<WorkAttempt, 'error' | 'stack'> {
   return { error: formatErrorText(error), stack: formatErrorReport(error) }
 }
 
@@ -104,7 +104,7 @@ const units = [
 ] as const
 
 /** In the largest unit that divides it: `90 s`, `2 h`. */
-export function intervalText(everyMs: number): string {
+export function formatInterval(everyMs: number): string {
   const [unitMs, unit] = units.find(([ms]) => everyMs % ms === 0) ?? [1, 'ms']
   return `${everyMs / unitMs} ${unit}`
 }

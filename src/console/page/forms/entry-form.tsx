@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { FormRequest, FormState, Submitted } from '../../work/forms/contract.ts'
+import type { FormRequest, FormState, SubmitResult } from '../../work/forms/contract.ts'
 import { workHref } from '../frame/route.ts'
 import { notify } from '../parts/dialog.tsx'
 import { kinds } from '../work/kinds.ts'
@@ -63,7 +63,7 @@ function Loaded({
   const [before] = useState(() => textsOf(values))
   const [texts, setTexts] = useState(before)
 
-  function done({ id, isApplied }: Submitted): void {
+  function done({ id, isApplied }: SubmitResult): void {
     const what = `${kinds[kind].one} ${id}`
     const unchanged = isChange ? 'Nothing changed.' : `The ${what} exists already.`
     notify(isApplied ? `${words[form].done} ${what}.` : unchanged)

@@ -4,7 +4,7 @@
 import { type Signal, signal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { FormFields, FormRequest, FormState, Submitted } from '../../work/forms/contract.ts'
+import type { FormFields, FormRequest, FormState, SubmitResult } from '../../work/forms/contract.ts'
 import { Failure } from '../work/parts.tsx'
 import { request, revision } from '../work/requests.ts'
 import { type Errors, partialTime, type Texts } from './texts.ts'
@@ -51,7 +51,10 @@ export interface Submission {
   clear(field: string): void
 }
 
-export function useSubmission(asked: FormRequest, done: (result: Submitted) => void): Submission {
+export function useSubmission(
+  asked: FormRequest,
+  done: (result: SubmitResult) => void,
+): Submission {
   const [errors, setErrors] = useState<Errors>({})
   const [isBusy, setBusy] = useState(false)
   // The second click of a double click can come before the next render.
@@ -64,7 +67,7 @@ export function useSubmission(asked: FormRequest, done: (result: Submitted) => v
 
   async function send(fields: FormFields): Promise<void> {
     try {
-      const result = await request<Submitted>('submit', {}, { ...asked, fields })
+      const result = await request<SubmitResult>('submit', {}, { ...asked, fields })
       const { refusal } = result
       if (refusal !== undefined) return fail({ [refusal.field ?? '']: sentence(refusal.message) })
       close()

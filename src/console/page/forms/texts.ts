@@ -3,7 +3,7 @@
  */
 
 import type { FormFields, FormTiming } from '../../work/forms/contract.ts'
-import { exactJson } from '../../work/forms/exact-json.ts'
+import { parseExactJson } from '../../work/forms/exact-json.ts'
 import { day } from '../parts/when.tsx'
 
 /** By field. `repeat` is `cron` or `interval`. */
@@ -72,7 +72,7 @@ function checkedInput(text: string): string {
   if (new Blob([JSON.stringify(text)]).size > inputBytesMax)
     throw new Error('The console takes at most 60 kB of input.')
   try {
-    if (text.trim() !== '') exactJson(text)
+    if (text.trim() !== '') parseExactJson(text)
     return text
   } catch (cause) {
     if (cause instanceof RangeError) throw cause

@@ -5,7 +5,7 @@
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { Found } from '../../work/stored-work.ts'
+import type { FindResult } from '../../work/stored-work.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { session, view } from '../data/view.ts'
 import { locksOf } from '../locks/lock-list.ts'
@@ -61,7 +61,7 @@ function useStored(id: string): Stored | undefined {
     if (!asks) return
     let isCurrent = true
     const timer = setTimeout(async () => {
-      const found = await request<Found>('find', { id }).then(storedOf, ({ message }) => ({
+      const found = await request<FindResult>('find', { id }).then(storedOf, ({ message }) => ({
         things: [],
         gaps: [`The store was not searched: ${message}`],
       }))
@@ -76,7 +76,7 @@ function useStored(id: string): Stored | undefined {
   return answer?.id === id ? answer : undefined
 }
 
-function storedOf({ entries, failures }: Found): Stored {
+function storedOf({ entries, failures }: FindResult): Stored {
   return {
     things: entries.map((entry) => {
       const { id, kind, name, status } = entry

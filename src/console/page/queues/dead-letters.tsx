@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ListedLetter } from '../../publishing/sections.ts'
+import type { DeadLetterSummary } from '../../publishing/sections.ts'
 import { offerer, useAnswer } from '../data/ask.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { Answered, Json } from '../parts/answered.tsx'
@@ -28,13 +28,13 @@ export function DeadLetters({
   const { name, dead, consumers } = queue
   const [after, setAfter] = useState('')
   const [redrives, setRedrives] = useState(0)
-  const [opened, setOpened] = useState<ListedLetter>()
+  const [opened, setOpened] = useState<DeadLetterSummary>()
   const instance = offerer(
     view,
     'dead-letters/list',
     [...consumers, queue].map((each) => each.instance),
   )
-  const answer = useAnswer<ListedLetter[]>(
+  const answer = useAnswer<DeadLetterSummary[]>(
     instance,
     'dead-letters/list',
     { name, after },
@@ -47,7 +47,7 @@ export function DeadLetters({
     setAfter(position)
     setOpened(undefined)
   }
-  const redrive = async (letters: readonly ListedLetter[] | 'all'): Promise<void> => {
+  const redrive = async (letters: readonly DeadLetterSummary[] | 'all'): Promise<void> => {
     const title = `Send ${counted(letters === 'all' ? dead : letters.length, 'message')} again?`
     const say = `Consumers of ${name} get them at once, with fresh attempts. What an earlier attempt did is not undone.`
     if (!(await confirm({ title, say, verb: 'Send again' }))) return
@@ -61,7 +61,7 @@ export function DeadLetters({
     setRedrives(redrives + 1)
     turnTo()
   }
-  const actions = (letter: ListedLetter) => (
+  const actions = (letter: DeadLetterSummary) => (
     <div class="row">
       <button type="button" onClick={() => setOpened(letter)}>
         Body
@@ -102,11 +102,11 @@ export function DeadLetters({
 }
 
 function Letters(props: {
-  readonly letters: readonly ListedLetter[]
-  actions(letter: ListedLetter): JSX.Element
+  readonly letters: readonly DeadLetterSummary[]
+  actions(letter: DeadLetterSummary): JSX.Element
 }): JSX.Element {
   return (
-    <ColumnTable<ListedLetter>
+    <ColumnTable<DeadLetterSummary>
       label="Dead letters"
       rows={props.letters}
       keyOf={({ position }) => position}

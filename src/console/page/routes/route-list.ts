@@ -1,7 +1,7 @@
 /**
  * The routes of gateways, merged from what their processes publish.
  */
-import type { Activity, CallFigures } from '../../publishing/sections.ts'
+import type { Activity, CallSummary } from '../../publishing/sections.ts'
 import { grouped, perView, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { merged } from '../services/service-list.ts'
@@ -26,7 +26,7 @@ interface GatewayPart {
   }[]
 }
 
-export interface GatewayRoute extends CallFigures {
+export interface GatewayRoute extends CallSummary {
   readonly path: string
   readonly to: string | undefined
   readonly requests: number

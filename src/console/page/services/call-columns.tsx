@@ -2,7 +2,7 @@
  * The columns and charts that all lists of calls have in common.
  */
 import type { JSX } from 'preact'
-import type { CallFigures } from '../../publishing/sections.ts'
+import type { CallSummary } from '../../publishing/sections.ts'
 import { useHistories } from '../data/histories.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Chart } from '../parts/chart.tsx'
@@ -10,11 +10,11 @@ import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { percent, Quantity, rate, scaleTime, time } from '../parts/quantity.tsx'
 import { type Edge, isSlow } from './service-list.ts'
 
-export function took({ calls }: CallFigures, ms: number): JSX.Element {
+export function took({ calls }: CallSummary, ms: number): JSX.Element {
   return <Quantity of={calls === 0 ? ['–', ''] : time(ms)} />
 }
 
-export function callColumns(errorsTitle = 'errors'): Column<CallFigures>[] {
+export function callColumns(errorsTitle = 'errors'): Column<CallSummary>[] {
   return [
     ['p99', (row) => took(row, row.p99Ms), 'num'],
     ['p50', (row) => took(row, row.p50Ms), 'num w'],

@@ -5,28 +5,28 @@
  * The time that a service takes itself is an estimate from the sums of each process: time in handlers less time in calls, per
  * call. Calls that are made side by side, or outside handlers, make it too low.
  */
-import type { Activity, CallFigures, NodeFacts } from '../../publishing/sections.ts'
+import type { Activity, CallSummary, NodeInfo } from '../../publishing/sections.ts'
 import { grouped, perView, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { spoken } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
 
-export interface Instance extends CallFigures, Partial<NodeFacts> {
+export interface Instance extends CallSummary, Partial<NodeInfo> {
   readonly instance: string
   readonly old: boolean
   /** The calls of its process. They cannot be told apart by the service that made them. */
-  readonly made: readonly CallFigures[]
+  readonly made: readonly CallSummary[]
   /** Whether those calls are drawn from this service. That is so for one service of each process. */
   readonly isCaller: boolean
 }
 
 /** `service` is the one that is called. */
-export interface Edge extends CallFigures {
+export interface Edge extends CallSummary {
   readonly from: string
 }
 
 /** Quantiles are those of its slowest instance. */
-export interface Service extends CallFigures {
+export interface Service extends CallSummary {
   /** The slowest first. */
   readonly instances: readonly Instance[]
   readonly outgoing: readonly Edge[]
@@ -43,7 +43,7 @@ const callsMin = 5
 const ranks = ['slow', 'failing', 'silent', 'waits', 'well']
 
 /** One slow call among few is no finding. */
-export function isSlow({ calls, p50Ms, p99Ms }: CallFigures): boolean {
+export function isSlow({ calls, p50Ms, p99Ms }: CallSummary): boolean {
   return (calls >= callsMin && p50Ms >= slowMedianMs) || (calls >= 100 && p99Ms >= slowTailMs)
 }
 
@@ -85,9 +85,7 @@ function instancesOf(view: ConsoleView): readonly Instance[] {
   const activities = new Map(
     published<Activity>(view, 'activity').map((each) => [each.instance, each]),
   )
-  const facts = new Map(
-    published<NodeFacts>(view, 'node').map((each) => [each.instance, each.part]),
-  )
+  const facts = new Map(published<NodeInfo>(view, 'node').map((each) => [each.instance, each.part]))
   return view.processes.flatMap(({ instance, service }) => {
     const { part, old = true } = activities.get(instance) ?? {}
     const { served = [], made = [] } = part ?? {}
@@ -142,8 +140,8 @@ function serviceOf(
   }
 }
 
-export function merged(service: string, pieces: readonly CallFigures[]): CallFigures {
-  type Field = Exclude<keyof CallFigures, 'service'>
+export function merged(service: string, pieces: readonly CallSummary[]): CallSummary {
+  type Field = Exclude<keyof CallSummary, 'service'>
   const sum = (field: Field) => pieces.reduce((total, piece) => total + piece[field], 0)
   const most = (field: Field) => Math.max(0, ...pieces.map((piece) => piece[field]))
   return {

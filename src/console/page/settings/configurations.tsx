@@ -4,7 +4,7 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { exactJson } from '../../work/forms/exact-json.ts'
+import { parseExactJson } from '../../work/forms/exact-json.ts'
 import { offerer, useAnswer } from '../data/ask.ts'
 import { grouped, published } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
@@ -122,7 +122,7 @@ function Editor({
   }
   function saveDraft(): void {
     try {
-      void save(exactJson(draft?.text ?? ''), draft?.expected)
+      void save(parseExactJson(draft?.text ?? ''), draft?.expected)
     } catch (error) {
       notify(error instanceof RangeError ? error.message : `That is not valid JSON: ${error}`)
     }

@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { WorkEntry } from '../../work/contract.ts'
-import type { Found } from '../../work/stored-work.ts'
+import type { FindResult } from '../../work/stored-work.ts'
 import { workHref } from '../frame/route.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
@@ -23,7 +23,7 @@ export function StoredWithId({ id }: { readonly id: string }): JSX.Element | nul
   useEffect(() => {
     let isCurrent = true
     async function search(): Promise<void> {
-      const next = await request<Found>('find', { id }).then(
+      const next = await request<FindResult>('find', { id }).then(
         ({ entries, failures }) => ({
           entries: entries.filter(({ kind }) => kind === 'saga'),
           error: failures.find(({ kind }) => kind === 'saga')?.message,

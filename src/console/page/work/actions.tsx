@@ -6,8 +6,8 @@
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import type { WorkActed, WorkAction, WorkKind, WorkTarget } from '../../work/contract.ts'
-import { exactJson } from '../../work/forms/exact-json.ts'
+import type { WorkAction, WorkActResult, WorkKind, WorkTarget } from '../../work/contract.ts'
+import { parseExactJson } from '../../work/forms/exact-json.ts'
 import { mayAct } from '../data/view.ts'
 import { ask, Modal, notify } from '../parts/dialog.tsx'
 import { counted, whole } from '../parts/quantity.tsx'
@@ -150,12 +150,12 @@ async function run({ kind, name, target, what }: Subject, action: WorkAction): P
   const counts = (): string =>
     `${done} ${counted(applied, kinds[kind].one, kinds[kind].many)}.` +
     (skipped === 0 ? '' : ` Skipped ${whole(skipped)} whose status did not allow it.`)
-  let acted: Partial<WorkActed> = {}
+  let acted: Partial<WorkActResult> = {}
   if (target.filter !== undefined) progress.value = counts()
   do {
     const countMax = target.countMax && target.countMax - applied - skipped
     const body = { kind, name, action, ...target, countMax, after: acted.next }
-    acted = await request<WorkActed>('act', {}, body).catch((failure) => ({ failure }))
+    acted = await request<WorkActResult>('act', {}, body).catch((failure) => ({ failure }))
     applied += acted.applied ?? 0
     skipped += acted.skipped ?? 0
     if (progress.value !== undefined) progress.value = counts()
@@ -277,7 +277,7 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
 /** @returns what is wrong, as a string. */
 function parse(text: string): { readonly payload?: unknown } | string {
   try {
-    return text.trim() === '' ? {} : { payload: exactJson(text) }
+    return text.trim() === '' ? {} : { payload: parseExactJson(text) }
   } catch (error) {
     return error instanceof RangeError ? error.message : 'is not valid JSON'
   }

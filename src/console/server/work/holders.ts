@@ -3,66 +3,72 @@
  * sharing a store when both show the same entry.
  */
 import type { WorkEntry, WorkKind, WorkName } from '../../work/contract.ts'
-import { addedHealth } from '../../work/health/added-health.ts'
+import { mergeHealth } from '../../work/health/added-health.ts'
 import type { KindNames, StoredWork } from '../../work/stored-work.ts'
 
-export interface Lender {
+export interface Provider {
   readonly service: string
   readonly work: StoredWork
   isReady(): boolean
 }
 
-export interface Holders {
+export interface StoreDirectory {
   /** The ready services, without those that are known to share an earlier one's store for this kind. */
-  distinct(kind: WorkKind): readonly Lender[]
+  distinct(kind: WorkKind): readonly Provider[]
   /** The names of all stores. Counts of one name in several stores are added. */
   names(kind: WorkKind): Promise<KindNames>
   /** One service for each store that has the name; the first service if none has. */
-  of(kind: WorkKind, name: string): Promise<readonly Lender[]>
+  locate(kind: WorkKind, name: string): Promise<readonly Provider[]>
 }
 
-interface Held {
-  readonly lender: Lender
+interface NameSource {
+  readonly lender: Provider
   readonly one: WorkName
 }
 
 /** A release can give a service another store. */
-const verdictKeptMs = 300_000
-const holdersKeptMs = 30_000
+const comparisonTtlMs = 300_000
+const locationTtlMs = 30_000
 
-export function holders(lenders: () => readonly Lender[]): Holders {
-  const verdicts = new Map<string, { readonly isSame: boolean; readonly atMs: number }>()
-  const known = new Map<WorkKind, { readonly held: Map<string, Held[]>; readonly atMs: number }>()
-  const keyOf = (kind: WorkKind, pair: readonly Lender[]): string =>
+export function createStoreDirectory(providers: () => readonly Provider[]): StoreDirectory {
+  const comparisons = new Map<string, { readonly isSame: boolean; readonly atMs: number }>()
+  const locations = new Map<
+    WorkKind,
+    { readonly held: Map<string, NameSource[]>; readonly atMs: number }
+  >()
+  const keyOf = (kind: WorkKind, pair: readonly Provider[]): string =>
     JSON.stringify([kind, ...pair.map(({ service }) => service).sort()])
 
-  function verdictOf(kind: WorkKind, ...pair: Lender[]): boolean | undefined {
-    const verdict = verdicts.get(keyOf(kind, pair))
-    return verdict && Date.now() - verdict.atMs < verdictKeptMs ? verdict.isSame : undefined
+  function getComparison(kind: WorkKind, ...pair: Provider[]): boolean | undefined {
+    const comparison = comparisons.get(keyOf(kind, pair))
+    return comparison && Date.now() - comparison.atMs < comparisonTtlMs
+      ? comparison.isSame
+      : undefined
   }
 
-  const distinct = (kind: WorkKind): Lender[] =>
-    lenders().filter(
-      (lender, at, all) => !all.slice(0, at).some((other) => verdictOf(kind, lender, other)),
+  const distinct = (kind: WorkKind): Provider[] =>
+    providers().filter(
+      (provider, at, all) =>
+        !all.slice(0, at).some((other) => getComparison(kind, provider, other)),
     )
 
   /** If the comparison is inconclusive, the stores count as the same, so that no action is applied twice. */
-  async function isSame(kind: KindNames, one: Held, other: Held): Promise<boolean> {
-    const kept = verdictOf(kind.kind, one.lender, other.lender)
-    if (kept !== undefined) return kept
+  async function isSame(kind: KindNames, one: NameSource, other: NameSource): Promise<boolean> {
+    const cached = getComparison(kind.kind, one.lender, other.lender)
+    if (cached !== undefined) return cached
     const isSame = (await compare(kind, one, other)) ?? (await compare(kind, other, one))
     if (isSame !== undefined)
-      verdicts.set(keyOf(kind.kind, [one.lender, other.lender]), { isSame, atMs: Date.now() })
+      comparisons.set(keyOf(kind.kind, [one.lender, other.lender]), { isSame, atMs: Date.now() })
     return isSame ?? true
   }
 
   async function names(kind: WorkKind): Promise<KindNames> {
-    const answers = await askAll(distinct(kind), async (lender) => ({
-      lender,
-      found: await lender.work.names(kind),
+    const results = await queryAll(distinct(kind), async (provider) => ({
+      lender: provider,
+      found: await provider.work.names(kind),
     }))
-    const held = new Map<string, Held[]>()
-    for (const { lender, found } of answers) {
+    const held = new Map<string, NameSource[]>()
+    for (const { lender, found } of results) {
       for (const one of found.names) {
         const earlier = held.get(one.name) ?? []
         let isNew = true
@@ -70,38 +76,44 @@ export function holders(lenders: () => readonly Lender[]): Holders {
         if (isNew) held.set(one.name, [...earlier, { lender, one }])
       }
     }
-    known.set(kind, { held, atMs: Date.now() })
-    const merged = [...held.values()].map((all) => all.map(({ one }) => one).reduce(added))
-    return { kind, statuses: answers[0]?.found.statuses ?? [], names: merged }
+    locations.set(kind, { held, atMs: Date.now() })
+    const merged = [...held.values()].map((all) => all.map(({ one }) => one).reduce(mergeNames))
+    return { kind, statuses: results[0]?.found.statuses ?? [], names: merged }
   }
 
-  async function of(kind: WorkKind, name: string): Promise<readonly Lender[]> {
+  async function locate(kind: WorkKind, name: string): Promise<readonly Provider[]> {
     const all = distinct(kind)
     if (all.length === 1) return all
-    const heldBy = () => (known.get(kind)?.held.get(name) ?? []).map(({ lender }) => lender)
-    const isFresh = Date.now() - (known.get(kind)?.atMs ?? 0) < holdersKeptMs
-    if (!isFresh || heldBy().length === 0 || !heldBy().every((lender) => lender.isReady()))
+    const getOwners = () => (locations.get(kind)?.held.get(name) ?? []).map(({ lender }) => lender)
+    const isFresh = Date.now() - (locations.get(kind)?.atMs ?? 0) < locationTtlMs
+    if (
+      !isFresh ||
+      getOwners().length === 0 ||
+      !getOwners().every((provider) => provider.isReady())
+    )
       await names(kind)
-    return heldBy().length > 0 ? heldBy() : all.slice(0, 1)
+    return getOwners().length > 0 ? getOwners() : all.slice(0, 1)
   }
 
-  return { distinct, names, of }
+  return { distinct, names, locate }
 }
 
 /** Queries all services, and ignores one whose last process exits during the call. */
-export async function askAll<Answer>(
-  lenders: readonly Lender[],
-  ask: (lender: Lender) => Promise<Answer>,
-): Promise<Answer[]> {
-  const ends = await Promise.allSettled(lenders.map(ask))
-  const answers = ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []))
-  for (const [at, end] of ends.entries())
-    if (end.status === 'rejected' && (answers.length === 0 || lenders[at]?.isReady()))
-      throw end.reason
-  return answers
+export async function queryAll<Result>(
+  providers: readonly Provider[],
+  query: (provider: Provider) => Promise<Result>,
+): Promise<Result[]> {
+  const outcomes = await Promise.allSettled(providers.map(query))
+  const results = outcomes.flatMap((outcome) =>
+    outcome.status === 'fulfilled' ? [outcome.value] : [],
+  )
+  for (const [at, outcome] of outcomes.entries())
+    if (outcome.status === 'rejected' && (results.length === 0 || providers[at]?.isReady()))
+      throw outcome.reason
+  return results
 }
 
-const stateOf = (entry: WorkEntry | undefined): string | undefined =>
+const fingerprint = (entry: WorkEntry | undefined): string | undefined =>
   entry && JSON.stringify([entry.status, entry.atMs, entry.dueAtMs, entry.attempts])
 
 /**
@@ -110,31 +122,31 @@ const stateOf = (entry: WorkEntry | undefined): string | undefined =>
  */
 async function compare(
   { kind, statuses }: KindNames,
-  { lender, one: { name, counts } }: Held,
-  to: Held,
+  { lender, one: { name, counts } }: NameSource,
+  to: NameSource,
 ): Promise<boolean | undefined> {
   for (const { status } of statuses) {
     if (counts[status] === 0) continue
     const [entry] = (await lender.work.list(kind, name, { status, limit: 1 })).entries
     if (entry === undefined) continue
-    const read = async ({ work }: Lender) => stateOf(await work.show(kind, name, entry.id))
+    const read = async ({ work }: Provider) => fingerprint(await work.show(kind, name, entry.id))
     const [before, other, after] = [await read(lender), await read(to.lender), await read(lender)]
     if (before !== undefined && before === after) return before === other
   }
   return undefined
 }
 
-function added(one: WorkName, other: WorkName): WorkName {
-  const counts = Object.entries(one.counts).flatMap(([status, count]) => {
-    const more = other.counts[status]
+function mergeNames(a: WorkName, b: WorkName): WorkName {
+  const counts = Object.entries(a.counts).flatMap(([status, count]) => {
+    const more = b.counts[status]
     return more === undefined ? [] : [[status, count + more]]
   })
   return {
-    ...one,
+    ...a,
     counts: Object.fromEntries(counts),
-    isPartial: one.isPartial || other.isPartial,
-    isPaused: one.isPaused || other.isPaused,
-    health: one.health && other.health && addedHealth(one.health, other.health),
-    actions: [...new Set([...one.actions, ...other.actions])],
+    isPartial: a.isPartial || b.isPartial,
+    isPaused: a.isPaused || b.isPaused,
+    health: a.health && b.health && mergeHealth(a.health, b.health),
+    actions: [...new Set([...a.actions, ...b.actions])],
   }
 }

@@ -6,17 +6,20 @@ import { type WorkCall, workCommand } from '../../publishing/work-command.ts'
 import type { WorkKind } from '../../work/contract.ts'
 import { workSources } from '../../work/sources.ts'
 import type { StoredWork } from '../../work/stored-work.ts'
-import type { Ask } from '../commands.ts'
+import type { SendCommand } from '../commands.ts'
 import type { ProcessView, ViewSource } from '../view.ts'
-import type { Lender } from './holders.ts'
-import { mergedWork } from './merged-work.ts'
+import type { Provider } from './holders.ts'
+import { createMergedWork } from './merged-work.ts'
 
 const timeoutMs = 30_000
-const offersKeptMs = 5_000
-const writes: readonly WorkCall['method'][] = ['act', 'submit', 'record']
+const offersTtlMs = 5_000
+const writeMethods: readonly WorkCall['method'][] = ['act', 'submit', 'record']
 
 /** @returns a getter that resolves with `undefined` until a process offers the command. */
-export function lentWork(source: ViewSource, ask: Ask): () => Promise<StoredWork | undefined> {
+export function createRemoteWork(
+  source: ViewSource,
+  ask: SendCommand,
+): () => Promise<StoredWork | undefined> {
   const offering = new Set<string>()
   let readAtMs = 0
   let reading: Promise<void> | undefined
@@ -28,34 +31,39 @@ export function lentWork(source: ViewSource, ask: Ask): () => Promise<StoredWork
       if (workCommand in Object(commands)) offering.add(instance)
   }
 
-  const ready = (): ProcessView[] =>
+  const listReady = (): ProcessView[] =>
     source
       .processes()
       .filter(
         ({ instance, state, paused }) => offering.has(instance) && state === 'ready' && !paused,
       )
-  const lenders = new Map<string, Lender>()
-  function lenderOf(service: string): Lender {
-    const own = (): ProcessView[] => ready().filter((one) => one.service === service)
-    const isReady = (): boolean => own().length > 0
-    const lender = lenders.get(service) ?? { service, isReady, work: workThrough(own, ask) }
-    lenders.set(service, lender)
-    return lender
+  const providers = new Map<string, Provider>()
+  function getProvider(service: string): Provider {
+    const instances = (): ProcessView[] =>
+      listReady().filter((instance) => instance.service === service)
+    const isReady = (): boolean => instances().length > 0
+    const provider = providers.get(service) ?? {
+      service,
+      isReady,
+      work: createProxy(instances, ask),
+    }
+    providers.set(service, provider)
+    return provider
   }
-  const work = mergedWork(() => {
-    const services = new Set(ready().map(({ service }) => service))
+  const work = createMergedWork(() => {
+    const services = new Set(listReady().map(({ service }) => service))
     // With no ready service, a placeholder makes each call fail as unavailable.
-    return [...(services.size > 0 ? services : [''])].map(lenderOf)
+    return [...(services.size > 0 ? services : [''])].map(getProvider)
   })
 
   return async () => {
-    if (Date.now() - readAtMs > offersKeptMs) [readAtMs, reading] = [Date.now(), readOffers()]
+    if (Date.now() - readAtMs > offersTtlMs) [readAtMs, reading] = [Date.now(), readOffers()]
     if (offering.size === 0) await reading
     return offering.size === 0 ? undefined : work
   }
 }
 
-function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork {
+function createProxy(listReady: () => readonly ProcessView[], ask: SendCommand): StoredWork {
   async function call<Output>(method: WorkCall['method'], ...args: unknown[]): Promise<Output> {
     const request = {
       name: workCommand,
@@ -65,7 +73,7 @@ function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork 
     } as const
     let failure: Error = new UnavailableError('no process that can read the store is ready')
     // A read is retried once, in case its process has just exited. Writes are never retried.
-    for (const { instance } of ready().slice(0, writes.includes(method) ? 1 : 2)) {
+    for (const { instance } of listReady().slice(0, writeMethods.includes(method) ? 1 : 2)) {
       const result = await ask(instance, request)
       if ('json' in result) return JSON.parse(result.json) ?? undefined
       const { code, outcome, message } = result.error

@@ -5,9 +5,9 @@ import { expect, it, onTestFinished } from 'vitest'
 import { sqlite } from '../../../drivers/sqlite/index.ts'
 import { holdfast } from '../../../index.ts'
 import { job } from '../../../jobs/job/job.ts'
-import { jobSource } from '../../work/jobs/source.ts'
-import { storedWork } from '../../work/stored-work.ts'
-import { lentWork } from './lent-work.ts'
+import { createJobSource } from '../../work/jobs/source.ts'
+import { createStoredWork } from '../../work/stored-work.ts'
+import { createRemoteWork } from './lent-work.ts'
 
 /** `web` and `mail` share a store, and `order` has its own. Both stores have jobs named `send`. */
 async function system() {
@@ -23,7 +23,8 @@ async function system() {
   for (const id of ['s1', 's2', 's3']) await job(shared, 'send').begin({}, { id })
   for (const id of ['o1', 'o2']) await job(own, 'send').begin({}, { id })
   await job(own, 'place').begin({}, { id: 'order-42' })
-  const workOf = (node) => storedWork(node, { job: async (one) => jobSource(one, 'job') })
+  const workOf = (node) =>
+    createStoredWork(node, { job: async (one) => createJobSource(one, 'job') })
   const works = { web: workOf(shared), mail: workOf(shared), order: workOf(own) }
   const services = Object.keys(works)
   const source = {
@@ -32,7 +33,7 @@ async function system() {
       Object.fromEntries(services.map((name) => [name, { commands: { 'work/call': 'act' } }])),
   }
   const acted = []
-  const work = await lentWork(source, async (instance, { input: { method, args } }) => {
+  const work = await createRemoteWork(source, async (instance, { input: { method, args } }) => {
     if (method === 'act') acted.push(instance)
     const lent = { ...works[instance], actions: works[instance].log.list }
     return { json: JSON.stringify((await lent[method](...args)) ?? null) }

@@ -2,16 +2,16 @@ import { expect, it } from 'vitest'
 import { job } from '../../../jobs/job/job.ts'
 import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { jobSource } from '../../work/jobs/source.ts'
-import { storedWork } from '../../work/stored-work.ts'
-import { apiResponse } from '../api.ts'
-import { lentWork } from './lent-work.ts'
+import { createJobSource } from '../../work/jobs/source.ts'
+import { createStoredWork } from '../../work/stored-work.ts'
+import { handleApiRequest } from '../api.ts'
+import { createRemoteWork } from './lent-work.ts'
 
 /** Not the default sources: loading a module takes real time. */
 const workOf = (node) =>
-  storedWork(node, {
-    job: async (one) => jobSource(one, 'job'),
-    workflow: async (one) => jobSource(one, 'workflow'),
+  createStoredWork(node, {
+    job: async (one) => createJobSource(one, 'job'),
+    workflow: async (one) => createJobSource(one, 'workflow'),
   })
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
 
@@ -24,7 +24,7 @@ function client(node, session) {
   return async (route, query = '', body = undefined) => {
     const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
     const request = new Request(`http://localhost/?${query}`, body === undefined ? {} : post)
-    const answer = await apiResponse(route, request, context)
+    const answer = await handleApiRequest(route, request, context)
     return { status: answer.status, text: await answer.text() }
   }
 }
@@ -94,7 +94,7 @@ it('reads through a process that lends its store, and never sends an action twic
   }
   const asked = []
   const error = { code: 'outcome-unknown', outcome: 'unknown', message: 'it has ended' }
-  const work = await lentWork(source, async (instance) => {
+  const work = await createRemoteWork(source, async (instance) => {
     asked.push(instance)
     return instance === 'dying' ? { error } : { json: '{"id":"a"}' }
   })()

@@ -22,7 +22,7 @@ export interface WorkRequest {
 type Route = (work: StoredWork, request: WorkRequest, session: Session) => Promise<unknown>
 
 const pageSize = 50
-const withheld: WorkValue = { hidden: 'Only operators can see this.' }
+const redacted: WorkValue = { hidden: 'Only operators can see this.' }
 const statusByCode: Readonly<Record<string, number>> = { forbidden: 403, 'invalid-argument': 400 }
 
 const routes: Readonly<Record<string, Route>> = {
@@ -35,25 +35,25 @@ const routes: Readonly<Record<string, Route>> = {
       period: (query.get('period') ?? 'hour') as HistoryQuery['period'],
     }),
   'GET work/list': (work, { query }, { access }) =>
-    work.list(kindOf(query), query.get('name') ?? '', listQuery(query, access === 'act')),
+    work.list(kindOf(query), query.get('name') ?? '', parseListQuery(query, access === 'act')),
   'GET work/find': (work, { query }) => work.find(query.get('id') ?? ''),
   async 'GET work/show'(work, { query }, { access }) {
     const detail = await work.show(kindOf(query), query.get('name') ?? '', query.get('id') ?? '')
-    return detail === undefined || access === 'act' ? detail : forViewer(detail)
+    return detail === undefined || access === 'act' ? detail : redactForViewer(detail)
   },
   async 'GET work/actions'(work, { query }, { access }) {
-    const [after, limit = pageSize] = [query.get('after') || undefined, numberOf(query, 'limit')]
+    const [after, limit = pageSize] = [query.get('after') || undefined, parseNumber(query, 'limit')]
     if (after !== undefined) requireText('after', after, 200)
     requireInteger('limit', limit, 1, 1_000)
     const page = await work.log.list({ after, limit })
     return access === 'act' ? page : { ...page, actions: page.actions.map(withoutSearchedInput) }
   },
-  'POST work/act': ofOperator<ActRequest>((work, body, user) => work.act(body, user)),
-  'POST work/form': ofOperator<FormRequest>((work, body) => work.form(body)),
-  'POST work/submit': ofOperator<FormRequest>((work, body, user) => work.submit(body, user)),
+  'POST work/act': operatorRoute<ActRequest>((work, body, user) => work.act(body, user)),
+  'POST work/form': operatorRoute<FormRequest>((work, body) => work.form(body)),
+  'POST work/submit': operatorRoute<FormRequest>((work, body, user) => work.submit(body, user)),
 }
 
-function ofOperator<Body>(
+function operatorRoute<Body>(
   run: (work: StoredWork, body: Body, user: string | undefined) => Promise<unknown>,
 ): Route {
   return async (work, { body }, { access, user }) => {
@@ -64,7 +64,7 @@ function ofOperator<Body>(
 }
 
 /** @returns `undefined` if there is no such route. */
-export async function answerWork(
+export async function handleWorkRequest(
   work: StoredWork,
   request: WorkRequest,
   session: Session,
@@ -79,26 +79,26 @@ export async function answerWork(
   }
 }
 
-function listQuery(query: URLSearchParams, isOperator: boolean): WorkQuery {
-  const given = (name: string): string | undefined => query.get(name) || undefined
-  if (given('input') !== undefined && !isOperator)
+function parseListQuery(query: URLSearchParams, isOperator: boolean): WorkQuery {
+  const param = (name: string): string | undefined => query.get(name) || undefined
+  if (param('input') !== undefined && !isOperator)
     throw new HoldfastError('forbidden', 'invalid', 'only operators can search in inputs')
   const tags = [...query]
     .filter(([name]) => name.startsWith('tag.'))
     .map(([name, value]) => [name.slice('tag.'.length), value])
   return {
     status: query.get('status') ?? '',
-    fromMs: numberOf(query, 'fromMs'),
-    toMs: numberOf(query, 'toMs'),
-    text: given('text'),
+    fromMs: parseNumber(query, 'fromMs'),
+    toMs: parseNumber(query, 'toMs'),
+    text: param('text'),
     tags: tags.length === 0 ? undefined : Object.fromEntries(tags),
-    group: given('group'),
-    input: given('input'),
-    error: given('error'),
-    tally: given('tally') as WorkQuery['tally'],
+    group: param('group'),
+    input: param('input'),
+    error: param('error'),
+    tally: param('tally') as WorkQuery['tally'],
     hasPreviews: isOperator,
-    after: given('after'),
-    limit: numberOf(query, 'limit') ?? pageSize,
+    after: param('after'),
+    limit: parseNumber(query, 'limit') ?? pageSize,
   }
 }
 
@@ -107,28 +107,28 @@ function withoutSearchedInput(action: LoggedAction): LoggedAction {
   return filter?.input === undefined ? action : { ...action, filter: { ...filter, input: '***' } }
 }
 
-function forViewer(detail: WorkDetail): WorkDetail {
+function redactForViewer(detail: WorkDetail): WorkDetail {
   return {
     ...detail,
     actions: [],
     logs: undefined,
-    values: detail.values.map(({ label }) => ({ label, value: withheld })),
+    values: detail.values.map(({ label }) => ({ label, value: redacted })),
     timeline: detail.timeline?.map((step) => ({
       ...step,
-      value: step.value && withheld,
-      reply: step.reply && withheld,
+      value: step.value && redacted,
+      reply: step.reply && redacted,
       fork: undefined,
     })),
     streams: detail.streams && {
       count: detail.streams.count,
-      items: detail.streams.items.map((item) => ({ ...item, value: withheld })),
+      items: detail.streams.items.map((item) => ({ ...item, value: redacted })),
     },
   }
 }
 
 const kindOf = (query: URLSearchParams) => query.get('kind') as WorkKind
 
-function numberOf(query: URLSearchParams, name: string): number | undefined {
+function parseNumber(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name)
   return text ? Number(text) : undefined
 }

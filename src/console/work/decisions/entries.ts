@@ -6,7 +6,7 @@ import type { Listing } from '../../../primitives/decision/status-index/format.t
 import type { Decision } from '../../../primitives/decision/types.ts'
 
 /** Decisions that are stored under one prefix, as `PREFIX NAME/ID`. */
-export interface Family {
+export interface DecisionFamily {
   readonly prefix: string
   listingOf(decision: Decision<never, never>): Listing
 }
@@ -17,25 +17,25 @@ export interface Pointer {
   readonly atMs: number
 }
 
-export const inOrder = (one: Pointer, other: Pointer): number =>
-  other.atMs - one.atMs || Number(one.key > other.key) - Number(one.key < other.key)
+export const comparePointers = (a: Pointer, b: Pointer): number =>
+  b.atMs - a.atMs || Number(a.key > b.key) - Number(a.key < b.key)
 
-export function nameAndId(key: string): { readonly name: string; readonly id: string } {
+export function parseKey(key: string): { readonly name: string; readonly id: string } {
   const [, name = '', ...rest] = key.split('/')
   return { name, id: rest.join('/') }
 }
 
 /** Merges sorted sequences, and drops duplicates. */
-export async function* merged(
+export async function* mergeSorted(
   sequences: readonly (AsyncIterator<Pointer> | Iterator<Pointer>)[],
 ): AsyncGenerator<Pointer> {
   const next = async (sequence: (typeof sequences)[number]): Promise<Pointer | undefined> =>
     (await sequence.next()).value
   const heads = await Promise.all(sequences.map(next))
   for (let last: Pointer | undefined; ; ) {
-    const [first] = heads.filter((head) => head !== undefined).sort(inOrder)
+    const [first] = heads.filter((head) => head !== undefined).sort(comparePointers)
     if (first === undefined) return
-    if (last === undefined || inOrder(last, first) !== 0) yield first
+    if (last === undefined || comparePointers(last, first) !== 0) yield first
     last = first
     const at = heads.indexOf(first)
     heads[at] = await next(sequences[at] as (typeof sequences)[number])

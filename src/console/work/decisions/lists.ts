@@ -17,10 +17,16 @@ import {
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { WorkName, WorkQuery, WorkStatus } from '../contract.ts'
-import { type Family, inOrder, merged, nameAndId, type Pointer } from './entries.ts'
-import { readable, type Scan, scanOf } from './scan.ts'
+import {
+  comparePointers,
+  type DecisionFamily,
+  mergeSorted,
+  type Pointer,
+  parseKey,
+} from './entries.ts'
+import { createScan, type Scan, tryParseDecision } from './scan.ts'
 
-type Stored = Decision<never, never>
+type StoredDecision = Decision<never, never>
 
 export interface DecisionLists {
   /** In a large store only statuses that need an operator are counted. */
@@ -28,9 +34,9 @@ export interface DecisionLists {
   list(
     name: string,
     query: WorkQuery,
-  ): Promise<{ readonly found: readonly Stored[]; readonly next?: string }>
+  ): Promise<{ readonly found: readonly StoredDecision[]; readonly next?: string }>
   /** The decisions of every name that have this id. */
-  find(id: string): Promise<readonly Stored[]>
+  find(id: string): Promise<readonly StoredDecision[]>
 }
 
 const namesMax = 1_000
@@ -39,75 +45,78 @@ const countedMax = 100
 const budget = { together: 50, reads: 2_000, pointers: 50_000 }
 const outdatedMax = 100_000
 
-export function decisionLists(
+export function createDecisionLists(
   node: HoldfastNode,
   records: RecordStore,
-  families: readonly Family[],
+  families: readonly DecisionFamily[],
 ): DecisionLists {
   const failures = trackOutage(node, { task: "the console's scan of transactions and webhooks" })
   const scans = families.map((family) =>
-    scanOf({ runtime: node.runtime, records, family, outage: failures }),
+    createScan({ runtime: node.runtime, records, family, outage: failures }),
   )
-  const indexOf = (key: string): number =>
+  const familyIndex = (key: string): number =>
     families.findIndex(({ prefix }) => key.startsWith(prefix))
   /** Entries whose decision has moved on or is gone. They never become valid again. */
   const outdated = new Set<string>()
   const advance = () => Promise.all(scans.map((scan) => scan.advance()))
 
-  async function read(key: string): Promise<Stored | undefined> {
+  async function read(key: string): Promise<StoredDecision | undefined> {
     const record = await records.get(decisionSpace, key)
-    return record && readable(record)
+    return record && tryParseDecision(record)
   }
 
-  async function checked({ key, atMs }: Pointer, status: string): Promise<Stored | undefined> {
+  async function readIfCurrent(
+    { key, atMs }: Pointer,
+    status: string,
+  ): Promise<StoredDecision | undefined> {
     const decision = await read(key)
-    const listing = decision && families[indexOf(key)]?.listingOf(decision)
+    const listing = decision && families[familyIndex(key)]?.listingOf(decision)
     if (listing?.status === status && Math.floor(listing.atMs) === atMs) return decision
     // A parked decision resumes under its old start time after a retry, so its entry can become valid again.
     if (decision?.status === 'open' && status === 'running') return undefined
     if (outdated.size >= outdatedMax) outdated.clear()
     outdated.add(`${status}/${atMs}/${key}`)
-    if (listing !== undefined) scans[indexOf(key)]?.add(key, listing)
+    if (listing !== undefined) scans[familyIndex(key)]?.add(key, listing)
     return undefined
   }
 
   async function list(name: string, query: WorkQuery): ReturnType<DecisionLists['list']> {
     const { status, fromMs = 0, limit } = query
-    let cursor = startOf(query)
-    const pointers = merged([
-      ...families.map(({ prefix }) => indexed(records, `${prefix}${name}/`, status, cursor.atMs)),
+    let cursor = parseCursor(query)
+    const pointers = mergeSorted([
+      ...families.map(({ prefix }) => readIndex(records, `${prefix}${name}/`, status, cursor.atMs)),
       ...scans.map((scan) =>
         scan
           .pointers(name, status)
-          .filter((one) => inOrder(cursor, one) < 0)
+          .filter((item) => comparePointers(cursor, item) < 0)
           .values(),
       ),
     ])
-    const found: Stored[] = []
-    let waiting: Pointer[] = []
+    const found: StoredDecision[] = []
+    let pending: Pointer[] = []
     let [reads, seen] = [0, 0]
     async function check(): Promise<void> {
-      const decisions = await Promise.all(waiting.map((one) => checked(one, status)))
-      found.push(...decisions.filter((one) => one !== undefined))
-      reads += waiting.length
-      waiting = []
+      const decisions = await Promise.all(pending.map((item) => readIfCurrent(item, status)))
+      found.push(...decisions.filter((item) => item !== undefined))
+      reads += pending.length
+      pending = []
     }
     for await (const pointer of pointers) {
       if (pointer.atMs < fromMs) break
-      if (inOrder(cursor, pointer) >= 0) continue
+      if (comparePointers(cursor, pointer) >= 0) continue
       if (found.length >= limit || reads >= budget.reads || ++seen > budget.pointers) {
         await check()
         return { found, next: `${cursor.atMs}:${cursor.key}` }
       }
       cursor = pointer
-      if (!outdated.has(`${status}/${pointer.atMs}/${pointer.key}`)) waiting.push(pointer)
-      if (waiting.length >= Math.min(budget.together, limit - found.length)) await check()
+      if (!outdated.has(`${status}/${pointer.atMs}/${pointer.key}`)) pending.push(pointer)
+      if (pending.length >= Math.min(budget.together, limit - found.length)) await check()
     }
     await check()
     return { found }
   }
 
-  async function described(name: string, statuses: readonly WorkStatus[]): Promise<WorkName> {
+  async function describeName(name: string, statuses: readonly WorkStatus[]): Promise<WorkName> {
     const counts: Record<string, number> = {}
     let isPartial = false
     for (const { status, tone } of statuses) {
@@ -120,16 +129,16 @@ export function decisionLists(
         isPartial ||= next !== undefined
       }
     }
-    return { name, counts, isPartial, actions: [], facts: progressOf(scans) }
+    return { name, counts, isPartial, actions: [], facts: progressFacts(scans) }
   }
 
-  const allNames = () => Promise.all(families.map(({ prefix }) => namesUnder(records, prefix)))
+  const allNames = () => Promise.all(families.map(({ prefix }) => listNames(records, prefix)))
 
   return {
     async names(statuses) {
       const [names] = await Promise.all([allNames(), advance()])
       const all: WorkName[] = []
-      for (const name of new Set(names.flat())) all.push(await described(name, statuses))
+      for (const name of new Set(names.flat())) all.push(await describeName(name, statuses))
       return all
     },
     async list(name, query) {
@@ -142,19 +151,19 @@ export function decisionLists(
       const keys = (await allNames()).flatMap((names, at) =>
         names.map((name) => `${families[at]?.prefix}${name}/${id}`),
       )
-      return (await Promise.all(keys.map(read))).filter((one) => one !== undefined)
+      return (await Promise.all(keys.map(read))).filter((item) => item !== undefined)
     },
   }
 }
 
-function progressOf(scans: readonly Scan[]): WorkName['facts'] {
+function progressFacts(scans: readonly Scan[]): WorkName['facts'] {
   const counts = scans.flatMap((scan) => scan.progress() ?? [])
   if (counts.length === 0) return undefined
-  const count = counts.reduce((sum, one) => sum + one).toLocaleString('en')
+  const count = counts.reduce((sum, item) => sum + item).toLocaleString('en')
   return [{ label: 'Scan for unindexed entries', text: `${count} records read so far` }]
 }
 
-function startOf({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer {
+function parseCursor({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer {
   if (after === undefined) return { atMs: toMs, key: '' }
   const [, atMs, key] = /^(\d{1,16}):(.*)$/s.exec(after) ?? []
   if (key !== undefined) return { atMs: Number(atMs), key }
@@ -162,12 +171,12 @@ function startOf({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer 
 }
 
 /** Skip-scans the keys, with one read for each name. */
-async function namesUnder(records: RecordStore, prefix: string): Promise<readonly string[]> {
+async function listNames(records: RecordStore, prefix: string): Promise<readonly string[]> {
   const names: string[] = []
   for (let after = prefix; names.length < namesMax; ) {
     const [next] = await records.list(decisionSpace, { after, limit: 1 })
     if (!next?.key.startsWith(prefix)) break
-    const { name } = nameAndId(next.key)
+    const { name } = parseKey(next.key)
     names.push(name)
     after = `${prefix}${name}0` // "0" follows "/", so this skips all ids of the name.
   }
@@ -175,7 +184,7 @@ async function namesUnder(records: RecordStore, prefix: string): Promise<readonl
 }
 
 /** The entries of the status index, in order, from the second of `toMs` backwards. */
-async function* indexed(
+async function* readIndex(
   records: RecordStore,
   kind: string,
   status: string,
@@ -187,11 +196,11 @@ async function* indexed(
   let pointers: Pointer[] = []
   for (let limit = 8; ; limit = Math.min(256, 2 * limit)) {
     const page = await records.list(indexSpace, { after, limit })
-    const own = page.filter(({ key }) => key.startsWith(series))
-    for (const { key, value } of own) {
+    const matches = page.filter(({ key }) => key.startsWith(series))
+    for (const { key, value } of matches) {
       // One second can have several records.
       if (secondOfKey(key, series) !== second) {
-        yield* pointers.sort(inOrder)
+        yield* pointers.sort(comparePointers)
         ;[second, pointers] = [secondOfKey(key, series), []]
       }
       const { ids, ms } = JSON.parse(value) as IndexBatch
@@ -199,6 +208,6 @@ async function* indexed(
         pointers.push({ key: kind + id, atMs: second * 1_000 + (ms[at] ?? 0) })
       after = key
     }
-    if (own.length < limit) return yield* pointers.sort(inOrder)
+    if (matches.length < limit) return yield* pointers.sort(comparePointers)
   }
 }

@@ -15,7 +15,7 @@ import type { Decision } from '../../../primitives/decision/types.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type Family, inOrder, nameAndId, type Pointer } from './entries.ts'
+import { comparePointers, type DecisionFamily, type Pointer, parseKey } from './entries.ts'
 
 export interface Scan {
   /** Reads a small store completely. For a large one, it starts a background scan if one is due. */
@@ -33,28 +33,31 @@ export interface Scan {
 export interface ScanOptions {
   readonly runtime: Runtime
   readonly records: RecordStore
-  readonly family: Family
+  readonly family: DecisionFamily
   readonly outage: Outage
 }
 
 const pageSize = 1_000
 /** The newest of each name and status are kept. */
 const keptMax = 5_000
-const unwatchedMs = 60_000
+const idleMs = 60_000
 /** The pause between scans of a large store, as a multiple of the last scan's duration. */
-const restFactor = 20
+const pauseFactor = 20
 
-type Found = Map<string, Pointer[]>
+type PointerIndex = Map<string, Pointer[]>
 
-function keep(found: Found, key: string, { status, atMs }: Listing): void {
-  const series = `${status}/${nameAndId(key).name}`
-  const all = found.get(series) ?? []
-  all.push({ key, atMs: Math.floor(atMs) })
-  found.set(series, all.length < 2 * keptMax ? all : all.sort(inOrder).slice(0, keptMax))
+function addPointer(index: PointerIndex, key: string, { status, atMs }: Listing): void {
+  const series = `${status}/${parseKey(key).name}`
+  const pointers = index.get(series) ?? []
+  pointers.push({ key, atMs: Math.floor(atMs) })
+  index.set(
+    series,
+    pointers.length < 2 * keptMax ? pointers : pointers.sort(comparePointers).slice(0, keptMax),
+  )
 }
 
 /** @returns `undefined` for a record that this release cannot read. Its own page says why. */
-export function readable({ key, value }: StoredRecord): Decision<never, never> | undefined {
+export function tryParseDecision({ key, value }: StoredRecord): Decision<never, never> | undefined {
   try {
     return toDecision(key, decodeDocument(key, value))
   } catch (error) {
@@ -63,37 +66,37 @@ export function readable({ key, value }: StoredRecord): Decision<never, never> |
   }
 }
 
-export function scanOf({ runtime, records, family, outage }: ScanOptions): Scan {
+export function createScan({ runtime, records, family, outage }: ScanOptions): Scan {
   const { clock, timers } = runtime
   const { prefix } = family
-  let last: Found | undefined
-  let building: Found = new Map()
+  let last: PointerIndex | undefined
+  let building: PointerIndex = new Map()
   let after = prefix
   let count = 0
   let isSmall = false
   let spentMs = 0
-  let restUntilMs = 0
-  let askedMs = 0
-  let first: Promise<void> | undefined
+  let nextScanAtMs = 0
+  let requestedAtMs = 0
+  let starting: Promise<void> | undefined
   let isRunning = false
 
   /** @returns whether more follows. */
   async function readPage(): Promise<boolean> {
     const page = await records.list(decisionSpace, { after, limit: pageSize })
-    const own = page.filter(({ key }) => key.startsWith(prefix))
-    for (const decision of own.map(readable))
-      if (decision !== undefined) keep(building, decision.key, family.listingOf(decision))
-    count += own.length
+    const matches = page.filter(({ key }) => key.startsWith(prefix))
+    for (const decision of matches.map(tryParseDecision))
+      if (decision !== undefined) addPointer(building, decision.key, family.listingOf(decision))
+    count += matches.length
     isSmall = count < pageSize
-    after = own[pageSize - 1]?.key ?? prefix
+    after = matches[pageSize - 1]?.key ?? prefix
     if (after !== prefix) return true
-    restUntilMs = isSmall ? 0 : clock.monotonicMs() + restFactor * spentMs
+    nextScanAtMs = isSmall ? 0 : clock.monotonicMs() + pauseFactor * spentMs
     ;[last, building, count, spentMs] = [building, new Map(), 0, 0]
     return false
   }
 
   async function run(): Promise<void> {
-    for (let hasMore = true; hasMore && clock.monotonicMs() < askedMs + unwatchedMs; ) {
+    for (let hasMore = true; hasMore && clock.monotonicMs() < requestedAtMs + idleMs; ) {
       const beganMs = clock.monotonicMs()
       hasMore = await readPage()
       outage.recovered()
@@ -117,19 +120,21 @@ export function scanOf({ runtime, records, family, outage }: ScanOptions): Scan 
 
   return {
     async advance() {
-      askedMs = clock.monotonicMs()
-      if (isRunning || askedMs < restUntilMs) return
-      first ??= begin().finally(() => {
-        first = undefined
+      requestedAtMs = clock.monotonicMs()
+      if (isRunning || requestedAtMs < nextScanAtMs) return
+      starting ??= begin().finally(() => {
+        starting = undefined
       })
-      await first
+      await starting
     },
     pointers: (name, status) =>
-      [last, building].flatMap((found) => found?.get(`${status}/${name}`) ?? []).sort(inOrder),
+      [last, building]
+        .flatMap((index) => index?.get(`${status}/${name}`) ?? [])
+        .sort(comparePointers),
     countOf: (name, status) =>
       isSmall ? (last?.get(`${status}/${name}`)?.length ?? 0) : undefined,
     add(key, listing) {
-      if (!isSmall) keep(last ?? building, key, listing)
+      if (!isSmall) addPointer(last ?? building, key, listing)
     },
     progress: () => (last === undefined ? count : undefined),
   }

@@ -59,7 +59,7 @@ export interface FormState {
   readonly refusal?: FormRefusal | undefined
 }
 
-export interface Submitted {
+export interface SubmitResult {
   readonly id?: string | undefined
   /** `false` without a refusal means that the entry already had these values. */
   readonly isApplied: boolean
@@ -70,5 +70,5 @@ export interface WorkForms {
   /** Loads the form's state, without changing anything. */
   form(request: FormRequest): Promise<FormState>
   /** @param user the operator's name, for the action log. */
-  submit(request: FormRequest, user?: string): Promise<Submitted>
+  submit(request: FormRequest, user?: string): Promise<SubmitResult>
 }

@@ -16,8 +16,8 @@ import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { parseWith, type Schema } from '../../../ports/schema.ts'
 import { currentKeyId, keyIdOf } from '../../../primitives/encryption/keyring.ts'
-import { readEach, storeOf } from '../stores.ts'
-import { atField, refused } from './fields.ts'
+import { findStore, readEach } from '../stores.ts'
+import { checkField, formError } from './fields.ts'
 
 export interface Version {
   readonly version: number
@@ -25,7 +25,7 @@ export interface Version {
   readonly schema?: Schema<unknown> | undefined
 }
 
-export interface KnownDefinition extends Omit<AnnouncedDefinition, 'versions'> {
+export interface InferredDefinition extends Omit<AnnouncedDefinition, 'versions'> {
   readonly kind: JobKind
   readonly name: string
   readonly store: JobStore
@@ -38,29 +38,29 @@ export interface KnownDefinition extends Omit<AnnouncedDefinition, 'versions'> {
 /** The maximum number of other names to search for a key id. */
 const otherNamesMax = 5
 
-export async function definitionOf(
+export async function inferDefinition(
   node: HoldfastNode,
   kind: JobKind,
   name: string,
-): Promise<KnownDefinition> {
-  const store = await storeOf(node, 'jobs')
+): Promise<InferredDefinition> {
+  const store = await findStore(node, 'jobs')
   const names = (await store?.names()) ?? []
-  const own = names.find((one) => one.name === name && one.kind === kind)
-  if (store === undefined || own === undefined)
-    throw refused(`the store has no ${kind} named "${name}"`)
-  const about = { kind, name, store }
-  const local = localDefinition(node, kind, name)
-  if (local !== undefined) return { ...local, ...about, source: 'node', keyIds: [] }
+  const jobName = names.find((item) => item.name === name && item.kind === kind)
+  if (store === undefined || jobName === undefined)
+    throw formError(`the store has no ${kind} named "${name}"`)
+  const base = { kind, name, store }
+  const local = findLocalDefinition(node, kind, name)
+  if (local !== undefined) return { ...local, ...base, source: 'node', keyIds: [] }
 
   const announced = store.admin ? await readAnnouncedWorkers(store.admin) : []
-  const workers = announced.filter((one) => one.name === name).reverse()
+  const workers = announced.filter((item) => item.name === name).reverse()
   const versions = workers.flatMap(({ definition }) => definition?.versions ?? [])
   if (versions.length > 0) {
     const keyIds = workers.flatMap(({ keyId }) => keyId ?? [])
-    return { ...workers[0]?.definition, ...about, source: 'workers', versions, keyIds }
+    return { ...workers[0]?.definition, ...base, source: 'workers', versions, keyIds }
   }
 
-  const newest = await newestOf(store, own)
+  const newest = await findNewestJob(store, jobName)
   if (newest !== undefined) {
     const meta = parseMeta(newest.meta)
     // The timeout of a job belongs to that job, not to its definition.
@@ -68,7 +68,7 @@ export async function definitionOf(
     const { retainMs, retainFailedMs } = meta
     const versions = [{ version: versionOf(meta), timeoutMs }]
     return {
-      ...about,
+      ...base,
       source: 'stored',
       versions,
       retainMs,
@@ -77,14 +77,14 @@ export async function definitionOf(
     }
   }
   const keyIds = announced.flatMap(({ keyId }) => keyId ?? [])
-  for (const other of names.filter((one) => one !== own).slice(0, otherNamesMax)) {
-    const job = keyIds.length > 0 ? undefined : await newestOf(store, other)
+  for (const other of names.filter((item) => item !== jobName).slice(0, otherNamesMax)) {
+    const job = keyIds.length > 0 ? undefined : await findNewestJob(store, other)
     if (job !== undefined) keyIds.push(keyIdOf(job.input))
   }
-  return { ...about, source: 'none', versions: [], keyIds }
+  return { ...base, source: 'none', versions: [], keyIds }
 }
 
-function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
+function findLocalDefinition(node: HoldfastNode, kind: JobKind, name: string) {
   const part = node.findPart(kind === 'job' ? 'background job' : 'workflow', name)
   const client =
     kind === 'job'
@@ -97,13 +97,16 @@ function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
   return { retainMs, retainFailedMs, versions }
 }
 
-async function newestOf(store: JobStore, { name, kind }: JobName): Promise<StoredJob | undefined> {
+async function findNewestJob(
+  store: JobStore,
+  { name, kind }: JobName,
+): Promise<StoredJob | undefined> {
   const page = { fromMs: 0, toMs: neverMs, isNewestFirst: true, limit: 1 }
   const pages = await readEach(statusesByKind[kind], (status) =>
     store.list(name, { ...page, status }),
   )
-  const found = pages.flatMap(({ jobs }) => jobs)
-  return found.sort((one, other) => other.createdAtMs - one.createdAtMs)[0]
+  const candidates = pages.flatMap(({ jobs }) => jobs)
+  return candidates.sort((item, other) => other.createdAtMs - item.createdAtMs)[0]
 }
 
 /**
@@ -112,17 +115,17 @@ async function newestOf(store: JobStore, { name, kind }: JobName): Promise<Store
  */
 export function requireSameEncryption(
   { encryption }: HoldfastNode,
-  { source, keyIds, name }: KnownDefinition,
+  { source, keyIds, name }: InferredDefinition,
   hasRead = false,
 ): void {
   if (source === 'node') return
   if (keyIds.length === 0 && !hasRead) {
-    throw refused(
+    throw formError(
       `the console cannot tell whether the application encrypts its values, because it finds no worker and no stored job. Start a worker of "${name}" first.`,
     )
   }
-  const own = currentKeyId(encryption)
-  const other = keyIds.find((keyId) => keyId !== own)
+  const localKeyId = currentKeyId(encryption)
+  const other = keyIds.find((keyId) => keyId !== localKeyId)
   if (other === undefined) return
   const difference =
     other === keyIdOf('')
@@ -130,41 +133,47 @@ export function requireSameEncryption(
       : encryption.isOn
         ? 'the console encrypts values with another secret than the application'
         : 'the application encrypts its values and the console has no secret'
-  throw refused(`${difference}. Give the console the same secrets, in the same order.`)
+  throw formError(`${difference}. Give the console the same secrets, in the same order.`)
 }
 
-const numbersOf = ({ versions }: KnownDefinition): number[] =>
-  [...new Set(versions.map(({ version }) => version))].sort((one, other) => one - other)
+const listVersions = ({ versions }: InferredDefinition): number[] =>
+  [...new Set(versions.map(({ version }) => version))].sort((item, other) => item - other)
 
 /** Suggests a version only if there is exactly one. */
-export function suggestedVersion(known: KnownDefinition): number | undefined {
-  const numbers = numbersOf(known)
+export function suggestVersion(definition: InferredDefinition): number | undefined {
+  const numbers = listVersions(definition)
   return numbers.length === 1 ? numbers[0] : undefined
 }
 
-export function versionHint(known: KnownDefinition): string {
-  const list = numbersOf(known).join(', ')
+export function versionHint(definition: InferredDefinition): string {
+  const list = listVersions(definition).join(', ')
   return {
     node: `This process defines version ${list}.`,
     workers: `The live workers have version ${list}.`,
-    stored: `No live worker tells its version. The newest stored ${known.kind === 'job' ? 'job' : 'run'} has version ${list}; check that the code still does.`,
+    stored: `No live worker tells its version. The newest stored ${definition.kind === 'job' ? 'job' : 'run'} has version ${list}; check that the code still does.`,
     none: 'No live worker or stored job tells it. It is 1 unless the definition has the option “version”.',
-  }[known.source]
+  }[definition.source]
 }
 
 /** The operator states the version, so none is ever assumed. */
-export function chosenVersion(known: KnownDefinition, version: number | undefined): Version {
+export function requireVersion(
+  definition: InferredDefinition,
+  version: number | undefined,
+): Version {
   if (version === undefined)
-    throw refused(`the version is missing. ${versionHint(known)}`, 'version')
-  const found = known.versions.find((one) => one.version === version)
-  if (found === undefined && (known.source === 'node' || known.source === 'workers'))
-    throw refused(`version ${version} is unknown. ${versionHint(known)}`, 'version')
-  return found ?? { version }
+    throw formError(`the version is missing. ${versionHint(definition)}`, 'version')
+  const match = definition.versions.find((item) => item.version === version)
+  if (match === undefined && (definition.source === 'node' || definition.source === 'workers'))
+    throw formError(`version ${version} is unknown. ${versionHint(definition)}`, 'version')
+  return match ?? { version }
 }
 
 /** @param version `undefined`: it is not chosen yet. */
-export function inputHint({ source, versions, name }: KnownDefinition, version?: number): string {
-  const defined = versions.filter((one) => (version ?? one.version) === one.version)
+export function inputHint(
+  { source, versions, name }: InferredDefinition,
+  version?: number,
+): string {
+  const defined = versions.filter((item) => (version ?? item.version) === item.version)
   if (source !== 'node' || defined.length === 0)
     return `Not checked: the console does not have the definition of ${name}${source === 'node' ? ` in version ${version}` : ''}.`
   if (defined.every(({ schema }) => schema !== undefined)) return `The schema of ${name} checks it.`
@@ -175,27 +184,27 @@ export function inputHint({ source, versions, name }: KnownDefinition, version?:
 
 /** @param copy a copy of the input, because a schema may modify it. */
 export async function checkInput(
-  { versions }: KnownDefinition,
+  { versions }: InferredDefinition,
   version: number | undefined,
   copy: unknown,
 ): Promise<void> {
-  const schema = versions.find((one) => one.version === version)?.schema
-  await atField('input', () => parseWith(schema, copy, 'the input'))
+  const schema = versions.find((item) => item.version === version)?.schema
+  await checkField('input', () => parseWith(schema, copy, 'the input'))
 }
 
-export async function storedJob(
-  { store, kind, name }: KnownDefinition,
+export async function requireJob(
+  { store, kind, name }: InferredDefinition,
   id: string,
 ): Promise<StoredJob> {
   const [job] = isInvalidId(id) ? [] : await store.get(name, [id])
   if (job !== undefined) return job
-  throw refused(`${kind} "${name}" has no id "${id}": it was discarded, or is no longer retained`)
+  throw formError(`${kind} "${name}" has no id "${id}": it was discarded, or is no longer retained`)
 }
 
 /** Gives `use` a client without a worker. */
 export async function withJobClient<Result>(
   node: HoldfastNode,
-  { kind, name, retainMs, retainFailedMs }: KnownDefinition,
+  { kind, name, retainMs, retainFailedMs }: InferredDefinition,
   use: (client: JobClient) => Promise<Result>,
 ): Promise<Result> {
   const client = createJobClient({

@@ -4,7 +4,7 @@
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** @throws {SyntaxError} it is not JSON. @throws {RangeError} an integer would change. */
-export function exactJson(text: string): unknown {
+export function parseExactJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   for (const [token] of text.matchAll(stringOrNumber)) {
     if (/^-?\d{16,}$/.test(token) && isRounded(token))

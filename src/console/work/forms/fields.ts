@@ -8,9 +8,9 @@ import { durationMaxMs, requireKey, requireTags } from '../../../jobs/core/optio
 import { encodeValue } from '../../../jobs/core/values.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { plainJson, revived } from '../values.ts'
-import type { FormFields, FormRefusal, FormRequest, FormState, Submitted } from './contract.ts'
-import { exactJson } from './exact-json.ts'
+import { fromPlainJson, toPlainJson } from '../values.ts'
+import type { FormFields, FormRefusal, FormRequest, FormState, SubmitResult } from './contract.ts'
+import { parseExactJson } from './exact-json.ts'
 
 export interface CheckedRequest extends FormRequest {
   /** Empty in a form that creates something. */
@@ -20,29 +20,29 @@ export interface CheckedRequest extends FormRequest {
 
 export interface Form {
   open(node: HoldfastNode, request: CheckedRequest): Promise<FormState>
-  submit(node: HoldfastNode, request: CheckedRequest): Promise<Submitted>
+  submit(node: HoldfastNode, request: CheckedRequest): Promise<SubmitResult>
 }
 
-export const refused = (message: string, field?: string, cause?: unknown): Error =>
+export const formError = (message: string, field?: string, cause?: unknown): Error =>
   new InvalidArgumentError(message, { cause, details: { field } })
 
 /** `undefined` for a failure that is not the request's fault. */
-export function refusalOf(error: unknown): FormRefusal | undefined {
+export function toRefusal(error: unknown): FormRefusal | undefined {
   if (!isHoldfastError(error) || error.outcome !== 'invalid') return undefined
   const { field } = error.details
   return { field: typeof field === 'string' ? field : undefined, message: error.message }
 }
 
 /** Runs `check`, and attributes its validation errors to the field. */
-export async function atField<Checked>(
+export async function checkField<Result>(
   field: string,
-  check: () => Checked | Promise<Checked>,
-): Promise<Checked> {
+  check: () => Result | Promise<Result>,
+): Promise<Result> {
   try {
     return await check()
   } catch (error) {
-    if (refusalOf(error) === undefined) throw error
-    throw refused(errorMessage(error), field, error)
+    if (toRefusal(error) === undefined) throw error
+    throw formError(errorMessage(error), field, error)
   }
 }
 
@@ -64,43 +64,43 @@ export async function checkFields(fields: FormFields): Promise<void> {
   for (const [field, check] of Object.entries(checks)) {
     const value = fields[field as keyof FormFields]
     if (value === undefined || (value === null && removable.includes(field))) continue
-    await atField(field, () => check(value as never))
+    await checkField(field, () => check(value as never))
   }
 }
 
-export function newId({ id }: FormFields): string {
-  if (id === undefined) throw refused('the id is missing; expected 1 to 200 characters', 'id')
+export function requireNewId({ id }: FormFields): string {
+  if (id === undefined) throw formError('the id is missing; expected 1 to 200 characters', 'id')
   return id
 }
 
-export const inputText = (input: unknown): string =>
-  input === undefined ? '' : JSON.stringify(plainJson(input), null, 2)
+export const formatInput = (input: unknown): string =>
+  input === undefined ? '' : JSON.stringify(toPlainJson(input), null, 2)
 
 /** @param stored the input that is edited. If it is plain JSON, `$` fields in the text are ordinary ones. */
-export function parsedInput(text: unknown = '', stored?: unknown): Promise<unknown> {
-  return atField('input', () => {
-    if (typeof text !== 'string') throw refused('the input is not a string; expected JSON text')
+export function parseInput(text: unknown = '', stored?: unknown): Promise<unknown> {
+  return checkField('input', () => {
+    if (typeof text !== 'string') throw formError('the input is not a string; expected JSON text')
     if (text.trim() === '') return undefined
-    const json = parsedJson(text)
-    const plain = JSON.stringify(plainJson(stored))
-    const hasOwnMarks = plain.includes('"$') && encodeValue('input', stored) === plain
-    return stored !== undefined && hasOwnMarks ? json : revived(json)
+    const json = parseJson(text)
+    const plain = JSON.stringify(toPlainJson(stored))
+    const hasDollarKeys = plain.includes('"$') && encodeValue('input', stored) === plain
+    return stored !== undefined && hasDollarKeys ? json : fromPlainJson(json)
   })
 }
 
-function parsedJson(text: string): unknown {
+function parseJson(text: string): unknown {
   try {
-    return exactJson(text)
+    return parseExactJson(text)
   } catch (cause) {
-    if (cause instanceof RangeError) throw refused(cause.message, 'input', cause)
-    throw refused(`the input is not valid JSON: ${errorMessage(cause)}`, 'input', cause)
+    if (cause instanceof RangeError) throw formError(cause.message, 'input', cause)
+    throw formError(`the input is not valid JSON: ${errorMessage(cause)}`, 'input', cause)
   }
 }
 
-export const revisionOf = ({ runtime }: HoldfastNode, parts: readonly unknown[]): string =>
+export const hashRevision = ({ runtime }: HoldfastNode, parts: readonly unknown[]): string =>
   runtime.cryptography.hmac(new Uint8Array(32), JSON.stringify(parts))
 
-export const changedMeanwhile = (what: string): Error =>
-  refused(
-    `${what} was changed while this form was open, so nothing was saved. Close the form and open it again.`,
+export const conflictError = (subject: string): Error =>
+  formError(
+    `${subject} was changed while this form was open, so nothing was saved. Close the form and open it again.`,
   )

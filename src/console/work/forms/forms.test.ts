@@ -5,12 +5,12 @@ import { schedules } from '../../../jobs/schedules/schedules.ts'
 import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { actionLog } from '../action-log.ts'
-import { jobSource } from '../jobs/source.ts'
-import { workForms } from './forms.ts'
+import { createActionLog } from '../action-log.ts'
+import { createJobSource } from '../jobs/source.ts'
+import { createWorkForms } from './forms.ts'
 
-const formsOf = (node) => workForms(node, actionLog(node))
-const logOf = async (node) => (await actionLog(node).list({ limit: 20 })).actions
+const formsOf = (node) => createWorkForms(node, createActionLog(node))
+const logOf = async (node) => (await createActionLog(node).list({ limit: 20 })).actions
 const test = (name, body, options = {}) => it(name, withNode(body, { observe: [], ...options }))
 const secret = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGH'
 const begin = { form: 'begin', kind: 'job', name: 'export' }
@@ -147,7 +147,7 @@ test('forks a run with links both ways, but not on top of undone work', async ({
   expect([(await submit()).isApplied, (await submit()).isApplied]).toEqual([true, false])
   expect((await order.wait('o~fork-1')).status).toBe('completed')
   const linksOf = async (id) =>
-    (await jobSource(other, 'workflow').show('order', id)).facts.flatMap(
+    (await createJobSource(other, 'workflow').show('order', id)).facts.flatMap(
       ({ link }) => link?.id ?? [],
     )
   expect([await linksOf('o'), await linksOf('o~fork-1')]).toEqual([['o~fork-1'], ['o']])

@@ -20,42 +20,42 @@ import { forkIds, forksMax } from '../runs/forks.ts'
 import type { FormFields } from './contract.ts'
 import {
   checkInput,
-  chosenVersion,
-  definitionOf,
+  inferDefinition,
   inputHint,
+  requireJob,
   requireSameEncryption,
-  storedJob,
-  suggestedVersion,
+  requireVersion,
+  suggestVersion,
   versionHint,
   withJobClient,
 } from './definition.ts'
 import {
-  atField,
-  changedMeanwhile,
+  checkField,
+  conflictError,
   type Form,
-  inputText,
-  newId,
-  parsedInput,
-  refused,
-  revisionOf,
+  formatInput,
+  formError,
+  hashRevision,
+  parseInput,
+  requireNewId,
 } from './fields.ts'
 
 export const begin: Form = {
   async open(node, { kind, name }) {
-    const known = await definitionOf(node, kind as JobKind, name)
-    requireSameEncryption(node, known)
+    const definition = await inferDefinition(node, kind as JobKind, name)
+    requireSameEncryption(node, definition)
     return {
-      values: { id: node.runtime.random.id('console'), version: suggestedVersion(known) },
-      hints: { input: inputHint(known), version: versionHint(known) },
+      values: { id: node.runtime.random.id('console'), version: suggestVersion(definition) },
+      hints: { input: inputHint(definition), version: versionHint(definition) },
     }
   },
   async submit(node, { kind, name, fields }) {
     const { dueAtMs, priority, group, tags } = fields
-    const id = newId(fields)
-    const input = await parsedInput(fields.input)
-    const known = await definitionOf(node, kind as JobKind, name)
-    requireSameEncryption(node, known)
-    const { version, timeoutMs } = chosenVersion(known, fields.version)
+    const id = requireNewId(fields)
+    const input = await parseInput(fields.input)
+    const definition = await inferDefinition(node, kind as JobKind, name)
+    requireSameEncryption(node, definition)
+    const { version, timeoutMs } = requireVersion(definition, fields.version)
     const options = {
       id,
       ...(dueAtMs !== undefined && { dueAtMs }),
@@ -63,14 +63,18 @@ export const begin: Form = {
       ...(group && { group }),
       ...(tags && { tags }),
     }
-    return withJobClient(node, known, async (client) => {
-      const job = await atField('input', () =>
+    return withJobClient(node, definition, async (client) => {
+      const job = await checkField('input', () =>
         prepareJob(client, input, options, { version, timeoutMs }),
       )
-      await checkInput(known, version, client.values.decodeInput(job))
+      await checkInput(definition, version, client.values.decodeInput(job))
       const { isNew } = await client.add(job).catch((error: unknown) => {
         if (!(error instanceof KeyReusedError)) throw error
-        throw refused(`the id "${id}" is taken, with another input; choose a new one`, 'id', error)
+        throw formError(
+          `the id "${id}" is taken, with another input; choose a new one`,
+          'id',
+          error,
+        )
       })
       return { id, isApplied: isNew }
     })
@@ -79,24 +83,24 @@ export const begin: Form = {
 
 const queued = ['delayed', 'waiting'] as const
 const revisionOfJob = (node: HoldfastNode, { input, meta }: StoredJob): string =>
-  revisionOf(node, [input, meta])
-const notQueued = (status: string): Error =>
-  refused(`the job is ${status}; only a delayed or waiting job can be rescheduled`)
+  hashRevision(node, [input, meta])
+const notQueuedError = (status: string): Error =>
+  formError(`the job is ${status}; only a delayed or waiting job can be rescheduled`)
 
 export const reschedule: Form = {
   async open(node, { name, id }) {
-    const known = await definitionOf(node, 'job', name)
-    const job = await storedJob(known, id)
-    if (job.status !== 'delayed' && job.status !== 'waiting') throw notQueued(job.status)
+    const definition = await inferDefinition(node, 'job', name)
+    const job = await requireJob(definition, id)
+    if (job.status !== 'delayed' && job.status !== 'waiting') throw notQueuedError(job.status)
     const values = { dueAtMs: job.dueAtMs, priority: job.priority }
     const version = versionOf(parseMeta(job.meta))
     try {
-      const input = await withJobClient(node, known, async (client) =>
+      const input = await withJobClient(node, definition, async (client) =>
         client.values.decodeInput(job),
       )
       return {
-        values: { ...values, input: inputText(input), revision: revisionOfJob(node, job) },
-        hints: { input: `It stays in version ${version}. ${inputHint(known, version)}` },
+        values: { ...values, input: formatInput(input), revision: revisionOfJob(node, job) },
+        hints: { input: `It stays in version ${version}. ${inputHint(definition, version)}` },
       }
     } catch {
       // Time and priority are not encrypted.
@@ -110,35 +114,35 @@ export const reschedule: Form = {
     const { dueAtMs: atMs, input: text } = fields
     const priority = fields.priority === null ? 0 : fields.priority
     if ((atMs ?? priority ?? text) === undefined) return { id, isApplied: false }
-    const known = await definitionOf(node, 'job', name)
-    requireAdmin(known.store, 'reschedule')
-    const job = await storedJob(known, id)
+    const definition = await inferDefinition(node, 'job', name)
+    requireAdmin(definition.store, 'reschedule')
+    const job = await requireJob(definition, id)
 
-    async function replaced({ values }: JobClient): Promise<{ input: string; meta: string }> {
+    async function replaceInput({ values }: JobClient): Promise<{ input: string; meta: string }> {
       const stored = values.decodeInput(job)
-      requireSameEncryption(node, known, true)
-      const parsed = await parsedInput(text, stored)
-      const isRepeat = inputText(parsed) === inputText(stored)
+      requireSameEncryption(node, definition, true)
+      const parsed = await parseInput(text, stored)
+      const isRepeat = formatInput(parsed) === formatInput(stored)
       if (!isRepeat && fields.revision !== revisionOfJob(node, job))
-        throw changedMeanwhile('the input')
-      const { isDebounced: _, ...kept } = parseMeta(job.meta)
-      const input = await atField('input', () => values.encodeInput(id, parsed))
-      const meta = JSON.stringify(kept)
-      await checkInput(known, versionOf(kept), values.decodeInput({ id, input, meta }))
+        throw conflictError('the input')
+      const { isDebounced: _, ...storedMeta } = parseMeta(job.meta)
+      const input = await checkField('input', () => values.encodeInput(id, parsed))
+      const meta = JSON.stringify(storedMeta)
+      await checkInput(definition, versionOf(storedMeta), values.decodeInput({ id, input, meta }))
       return { input, meta }
     }
 
-    return withJobClient(node, known, async (client) => {
-      const change = text === undefined ? {} : await replaced(client)
+    return withJobClient(node, definition, async (client) => {
+      const change = text === undefined ? {} : await replaceInput(client)
       const move = { to: 'reschedule', atMs, priority, ...change } as const
-      const written = await client.write({ id, from: queued, move })
-      if (written.outcome === 'applied') return { id, isApplied: true }
-      throw notQueued(written.outcome === 'absent' ? 'gone' : written.status)
+      const result = await client.write({ id, from: queued, move })
+      if (result.outcome === 'applied') return { id, isApplied: true }
+      throw notQueuedError(result.outcome === 'absent' ? 'gone' : result.status)
     })
   },
 }
 
-function pointOf({ before, number = 1 }: FormFields): ForkPoint {
+function parseForkPoint({ before, number = 1 }: FormFields): ForkPoint {
   requireText('the step', before as string, nameLengthMax)
   requireInteger('the number of the step', number, 1, Number.MAX_SAFE_INTEGER)
   return { before: before as string, number }
@@ -147,44 +151,45 @@ function pointOf({ before, number = 1 }: FormFields): ForkPoint {
 export const fork: Form = {
   /** Also refuses what `submit` would, so that the operator learns it when choosing the step. */
   async open(node, { name, id, fields }) {
-    const known = await definitionOf(node, 'workflow', name)
-    requireSameEncryption(node, known, true)
-    const run = await storedJob(known, id)
-    await withJobClient(node, known, async (client) => {
+    const definition = await inferDefinition(node, 'workflow', name)
+    requireSameEncryption(node, definition, true)
+    const run = await requireJob(definition, id)
+    await withJobClient(node, definition, async (client) => {
       const history = await readHistory(client, id)
-      await atField('before', () =>
+      await checkField('before', () =>
         selectForkEntries(
           client,
           run,
           history,
-          findForkCall(`run "${id}"`, history, pointOf(fields)),
+          findForkCall(`run "${id}"`, history, parseForkPoint(fields)),
         ),
       )
     })
     const ids = forkIds(node, id)
-    const taken = new Set((await known.store.get(name, ids)).map((one) => one.id))
-    const free = ids.find((one) => !taken.has(one))
-    if (free === undefined) throw refused(`the run has ${forksMax} forks; discard one first`)
+    const taken = new Set((await definition.store.get(name, ids)).map((item) => item.id))
+    const freeId = ids.find((item) => !taken.has(item))
+    if (freeId === undefined) throw formError(`the run has ${forksMax} forks; discard one first`)
     const version = versionOf(parseMeta(run.meta))
     const isMissing =
-      known.source === 'workers' && !known.versions.some((one) => one.version === version)
+      definition.source === 'workers' &&
+      !definition.versions.some((item) => item.version === version)
     const hint = isMissing
       ? `No live worker has version ${version}, so the fork will wait.`
       : undefined
-    return { values: { id: free }, hints: { before: hint } }
+    return { values: { id: freeId }, hints: { before: hint } }
   },
   async submit(node, { name, id, fields }) {
-    const own = newId(fields)
-    const point = await atField('before', () => pointOf(fields))
-    const known = await definitionOf(node, 'workflow', name)
-    requireSameEncryption(node, known, true)
-    await storedJob(known, id)
-    return withJobClient(node, known, async (client) => {
-      const isNew = (await client.get(own)) === undefined
-      const forking = forkRun(client, id, { ...point, id: own }).catch((error: unknown) => {
-        throw error instanceof KeyReusedError ? changedMeanwhile('the list of forks') : error
+    const forkId = requireNewId(fields)
+    const point = await checkField('before', () => parseForkPoint(fields))
+    const definition = await inferDefinition(node, 'workflow', name)
+    requireSameEncryption(node, definition, true)
+    await requireJob(definition, id)
+    return withJobClient(node, definition, async (client) => {
+      const isNew = (await client.get(forkId)) === undefined
+      const forking = forkRun(client, id, { ...point, id: forkId }).catch((error: unknown) => {
+        throw error instanceof KeyReusedError ? conflictError('the list of forks') : error
       })
-      return { id: await atField('before', () => forking), isApplied: isNew }
+      return { id: await checkField('before', () => forking), isApplied: isNew }
     })
   },
 }

@@ -21,28 +21,28 @@ import {
 } from '../../../jobs/schedules/stored-schedule.ts'
 import type { ScheduleTiming } from '../../../jobs/schedules/types.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { storeOf } from '../stores.ts'
-import type { FormFields, FormState, Submitted } from './contract.ts'
+import { findStore } from '../stores.ts'
+import type { FormFields, FormState, SubmitResult } from './contract.ts'
 import {
   checkInput,
-  chosenVersion,
-  definitionOf,
+  type InferredDefinition,
+  inferDefinition,
   inputHint,
-  type KnownDefinition,
   requireSameEncryption,
-  suggestedVersion,
+  requireVersion,
+  suggestVersion,
   versionHint,
 } from './definition.ts'
 import {
-  atField,
   type CheckedRequest,
-  changedMeanwhile,
+  checkField,
+  conflictError,
   type Form,
-  inputText,
-  newId,
-  parsedInput,
-  refused,
-  revisionOf,
+  formatInput,
+  formError,
+  hashRevision,
+  parseInput,
+  requireNewId,
 } from './fields.ts'
 
 const timesCount = 5
@@ -51,78 +51,83 @@ const subject = 'the set'
 const timesOf = createDueTimesCache(subject)
 const nowOf = ({ runtime }: HoldfastNode): number => Math.floor(runtime.clock.wallMs())
 
-async function setOf(node: HoldfastNode, name: string) {
-  const records = await storeOf(node, 'records')
-  const found = await records?.get(setsSpace, name)
-  if (records === undefined || found === undefined)
-    throw refused(`"${name}" is no set of schedules(); a schedule() is changed in its code`)
+async function openSet(node: HoldfastNode, name: string) {
+  const records = await findStore(node, 'records')
+  const setRecord = await records?.get(setsSpace, name)
+  if (records === undefined || setRecord === undefined)
+    throw formError(`"${name}" is no set of schedules(); a schedule() is changed in its code`)
   const space = `schedules/${name}`
   async function read(key: string) {
     const record = await records?.get(space, key)
     return { record, stored: record && parseSchedule(`schedules "${name}"`, record.value) }
   }
   const plan = { node, name, subject, space, timesOf }
-  return { records, read, plan, to: parseSet(found.value).to }
+  return { records, read, plan, to: parseSet(setRecord.value).to }
 }
 
 /** Covers the fields that `set` takes, and not those that change with each run. */
 function revisionOfSchedule(node: HoldfastNode, schedule: StoredSchedule): string {
   const { timing, input, version = 1 } = schedule
   const when = 'cron' in timing ? [timing.cron, timing.timeZone] : timing.everyMs
-  return revisionOf(node, [when, input, version, pickJobOptions(schedule)])
+  return hashRevision(node, [when, input, version, pickJobOptions(schedule)])
 }
 
-async function timingOf(node: HoldfastNode, { timing }: FormFields): Promise<Timing> {
+async function parseTiming(node: HoldfastNode, { timing }: FormFields): Promise<Timing> {
   const { cron, timeZone, everyMs } = Object(timing)
-  const check = (given: object) => () =>
-    validateTiming({ subject, timesOf }, given as ScheduleTiming, nowOf(node))
-  if (everyMs !== undefined) return atField('everyMs', check({ cron, everyMs }))
-  await atField('timeZone', check({ cron: '0 0 * * *', timeZone })).catch((cause: unknown) => {
+  const check = (settings: object) => () =>
+    validateTiming({ subject, timesOf }, settings as ScheduleTiming, nowOf(node))
+  if (everyMs !== undefined) return checkField('everyMs', check({ cron, everyMs }))
+  await checkField('timeZone', check({ cron: '0 0 * * *', timeZone })).catch((cause: unknown) => {
     const message = `the time zone is not valid; expected an IANA name such as Europe/Berlin`
-    throw refused(message, 'timeZone', cause)
+    throw formError(message, 'timeZone', cause)
   })
-  return atField('cron', check({ cron: cron ?? '', timeZone }))
+  return checkField('cron', check({ cron: cron ?? '', timeZone }))
 }
 
 async function open(node: HoldfastNode, request: CheckedRequest): Promise<FormState> {
   const { form, name, id, fields } = request
-  const { read, to } = await setOf(node, name)
+  const { read, to } = await openSet(node, name)
   const { stored } = form === 'edit' ? await read(id) : {}
-  if (form === 'edit' && stored === undefined) throw refused(`the schedule "${id}" was deleted`)
+  if (form === 'edit' && stored === undefined) throw formError(`the schedule "${id}" was deleted`)
   if (fields.timing !== undefined)
-    return { times: nextTimes(await timingOf(node, fields), stored, nowOf(node)) }
-  const known = await definitionOf(node, to.kind, to.name)
-  requireSameEncryption(node, known, true)
-  const input = scheduleInputHint(known, stored)
+    return { times: nextTimes(await parseTiming(node, fields), stored, nowOf(node)) }
+  const definition = await inferDefinition(node, to.kind, to.name)
+  requireSameEncryption(node, definition, true)
+  const input = scheduleInputHint(definition, stored)
   if (stored === undefined) {
-    const version = to.kind === 'job' ? versionHint(known) : undefined
-    const values = { version: version === undefined ? undefined : suggestedVersion(known) }
+    const version = to.kind === 'job' ? versionHint(definition) : undefined
+    const values = { version: version === undefined ? undefined : suggestVersion(definition) }
     return { begins: to.kind, values, hints: { input, version } }
   }
   const { timing, group, priority, tags, attemptsMax, timeoutMs } = stored
   const values = {
     ...{ group, priority, tags, attemptsMax, timeoutMs },
     timing: 'cron' in timing ? timing : { everyMs: timing.everyMs },
-    input: inputText(decodeValue(stored.input)),
+    input: formatInput(decodeValue(stored.input)),
     revision: revisionOfSchedule(node, stored),
   }
   return { begins: to.kind, values, hints: { input } }
 }
 
 /** A schedule begins a workflow on the version that the set's code names, which is known only if there is no other. */
-function scheduleInputHint(known: KnownDefinition, stored: StoredSchedule | undefined): string {
-  if (known.kind === 'workflow') {
-    const isAmbiguous = known.source === 'node' && suggestedVersion(known) === undefined
-    return isAmbiguous ? `Not checked: ${known.name} has several versions.` : inputHint(known)
+function scheduleInputHint(
+  definition: InferredDefinition,
+  stored: StoredSchedule | undefined,
+): string {
+  if (definition.kind === 'workflow') {
+    const isAmbiguous = definition.source === 'node' && suggestVersion(definition) === undefined
+    return isAmbiguous
+      ? `Not checked: ${definition.name} has several versions.`
+      : inputHint(definition)
   }
-  if (stored === undefined) return inputHint(known)
+  if (stored === undefined) return inputHint(definition)
   const { version = 1 } = stored
-  return `It stays in version ${version}. ${inputHint(known, version)}`
+  return `It stays in version ${version}. ${inputHint(definition, version)}`
 }
 
-function nextTimes(wanted: Timing, stored: StoredSchedule | undefined, nowMs: number): number[] {
+function nextTimes(desired: Timing, stored: StoredSchedule | undefined, nowMs: number): number[] {
   // An interval that is not changed keeps its phase.
-  const timing = stored && isSameTiming(stored.timing, wanted) ? stored.timing : wanted
+  const timing = stored && isSameTiming(stored.timing, desired) ? stored.timing : desired
   const { next } = timesOf(timing, nowMs)
   const times: number[] = []
   for (let atMs = next(nowMs); atMs !== undefined; atMs = next(atMs))
@@ -130,53 +135,58 @@ function nextTimes(wanted: Timing, stored: StoredSchedule | undefined, nowMs: nu
   return times
 }
 
-async function wantedOf(
+async function buildSchedule(
   node: HoldfastNode,
-  known: KnownDefinition,
+  definition: InferredDefinition,
   fields: FormFields,
   stored: StoredSchedule | undefined,
 ): Promise<StoredSchedule> {
-  const isJob = known.kind === 'job'
+  const isJob = definition.kind === 'job'
   for (const field of ['attemptsMax', 'timeoutMs'] as const)
-    if (!isJob && fields[field]) throw refused('a workflow sets this in its code', field)
-  const timing = stored && !fields.timing ? stored.timing : await timingOf(node, fields)
+    if (!isJob && fields[field]) throw formError('a workflow sets this in its code', field)
+  const timing = stored && !fields.timing ? stored.timing : await parseTiming(node, fields)
   let version = stored?.version ?? 1
-  if (stored === undefined && isJob) version = chosenVersion(known, fields.version).version
+  if (stored === undefined && isJob) version = requireVersion(definition, fields.version).version
   let input = stored?.input
   if (input === undefined || fields.input !== undefined) {
-    const parsed = await parsedInput(fields.input, input && decodeValue(input))
-    input = await atField('input', () => encodeValue('the input', parsed, inputLengthMax))
-    await checkInput(known, isJob ? version : suggestedVersion(known), decodeValue(input))
+    const parsed = await parseInput(fields.input, input && decodeValue(input))
+    input = await checkField('input', () => encodeValue('the input', parsed, inputLengthMax))
+    await checkInput(definition, isJob ? version : suggestVersion(definition), decodeValue(input))
   }
   const options: Record<string, unknown> = { ...(stored && pickJobOptions(stored)) }
   for (const field of ['group', 'priority', 'tags', 'attemptsMax', 'timeoutMs'] as const)
     if (fields[field] !== undefined) options[field] = fields[field] ?? undefined
-  const given = pickJobOptions(options)
+  const settings = pickJobOptions(options)
   return {
-    ...{ format: chooseFormat(given), timing, input, version: version === 1 ? undefined : version },
-    ...given,
+    ...{
+      format: chooseFormat(settings),
+      timing,
+      input,
+      version: version === 1 ? undefined : version,
+    },
+    ...settings,
     throughMs: nowOf(node),
   }
 }
 
-async function submit(node: HoldfastNode, request: CheckedRequest): Promise<Submitted> {
+async function submit(node: HoldfastNode, request: CheckedRequest): Promise<SubmitResult> {
   const { form, name, fields } = request
   const isEdit = form === 'edit'
-  const id = isEdit ? request.id : newId(fields)
-  const { records, read, plan, to } = await setOf(node, name)
-  const known = await definitionOf(node, to.kind, to.name)
-  requireSameEncryption(node, known, true)
-  for (let round = 0; round < conflictsMax; round += 1) {
+  const id = isEdit ? request.id : requireNewId(fields)
+  const { records, read, plan, to } = await openSet(node, name)
+  const definition = await inferDefinition(node, to.kind, to.name)
+  requireSameEncryption(node, definition, true)
+  for (let attempt = 0; attempt < conflictsMax; attempt += 1) {
     const { record, stored } = await read(id)
-    if (isEdit && stored === undefined) throw refused(`the schedule "${id}" was deleted`)
-    const wanted = await wantedOf(node, known, fields, isEdit ? stored : undefined)
+    if (isEdit && stored === undefined) throw formError(`the schedule "${id}" was deleted`)
+    const desired = await buildSchedule(node, definition, fields, isEdit ? stored : undefined)
     if (stored !== undefined) {
       const revision = revisionOfSchedule(node, stored)
-      if (revision === revisionOfSchedule(node, wanted)) return { id, isApplied: false }
-      if (!isEdit) throw refused(`the key "${id}" is taken; edit that schedule instead`, 'id')
-      if (revision !== fields.revision) throw changedMeanwhile('the schedule')
+      if (revision === revisionOfSchedule(node, desired)) return { id, isApplied: false }
+      if (!isEdit) throw formError(`the key "${id}" is taken; edit that schedule instead`, 'id')
+      if (revision !== fields.revision) throw conflictError('the schedule')
     }
-    if (await storeSchedule(plan, records, id, wanted, record)) return { id, isApplied: true }
+    if (await storeSchedule(plan, records, id, desired, record)) return { id, isApplied: true }
   }
   throw new StoreBusyError(`the schedule "${id}" keeps being changed by other processes`)
 }

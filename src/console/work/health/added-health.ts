@@ -3,24 +3,22 @@
  */
 import type { Outcomes, WorkHealth } from './contract.ts'
 
-export function addedHealth(one: WorkHealth, other: WorkHealth): WorkHealth {
+export function mergeHealth(a: WorkHealth, b: WorkHealth): WorkHealth {
   const isUnserved = ({ ready, workers, hasUnlistedWorker }: WorkHealth): boolean =>
     ready > 0 && workers?.concurrency === 0 && !hasUnlistedWorker
   const [worse, better] =
-    (Number(isUnserved(other)) - Number(isUnserved(one)) || other.oldestMs - one.oldestMs) > 0
-      ? [other, one]
-      : [one, other]
-  const added = (period: 'recent' | 'earlier'): Outcomes => ({
-    completed: one[period].completed + other[period].completed,
-    failed: one[period].failed + other[period].failed,
-    failedAttempts: one[period].failedAttempts + other[period].failedAttempts,
+    (Number(isUnserved(b)) - Number(isUnserved(a)) || b.oldestMs - a.oldestMs) > 0 ? [b, a] : [a, b]
+  const sum = (period: 'recent' | 'earlier'): Outcomes => ({
+    completed: a[period].completed + b[period].completed,
+    failed: a[period].failed + b[period].failed,
+    failedAttempts: a[period].failedAttempts + b[period].failedAttempts,
   })
   // The workers of one store do nothing for the backlog of the other.
   return {
     ...worse,
     expired: worse.expired + better.expired,
     stranded: worse.stranded ?? better.stranded,
-    recent: added('recent'),
-    earlier: added('earlier'),
+    recent: sum('recent'),
+    earlier: sum('earlier'),
   }
 }

@@ -4,9 +4,9 @@ import { job } from '../../../jobs/job/job.ts'
 import { schedules } from '../../../jobs/schedules/schedules.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { jobSource } from '../jobs/source.ts'
-import { scheduleSource } from '../schedules/source.ts'
-import { storedWorkers } from './workers.ts'
+import { createJobSource } from '../jobs/source.ts'
+import { createScheduleSource } from '../schedules/source.ts'
+import { listWorkers } from './workers.ts'
 
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
@@ -26,8 +26,8 @@ test('shows the job of a dead worker as held without a heartbeat, and then as ex
     { input: 2, id: 'b' },
   ])
   await take(node, 'w1.0@mailer-1')
-  const source = jobSource(node, 'job')
-  expect(await storedWorkers(node)).toEqual([
+  const source = createJobSource(node, 'job')
+  expect(await listWorkers(node)).toEqual([
     { kind: 'job', name: 'mail', id: 'w1', process: 'mailer-1', inFlight: 1, jobIds: ['a'] },
   ])
   expect((await first(source)).health).toMatchObject({
@@ -45,7 +45,7 @@ test('shows the job of a dead worker as held without a heartbeat, and then as ex
 test('knows a worker of 0.3 by its lease, and then by the job that it ended', async ({ node }) => {
   await job(node, 'mail').beginAll([{ input: 1 }, { input: 2 }])
   const { id, lease } = await take(node, 'abcdef.1')
-  const isWorking = async () => (await first(jobSource(node, 'job'))).health.hasUnlistedWorker
+  const isWorking = async () => (await first(createJobSource(node, 'job'))).health.hasUnlistedWorker
   expect(await isWorking()).toBe(true)
   const move = { to: 'end', inMs: 3_600_000, status: 'completed', result: '1' }
   const writes = [{ id, lease, receipt: `1:${lease}`, move }]
@@ -65,7 +65,7 @@ test('compares recent failures with the hour before, and sees a resize', async (
   await mail.run(true)
   worker.resize(0)
   await pass(node, 11_000)
-  expect((await first(jobSource(node, 'job'))).health).toMatchObject({
+  expect((await first(createJobSource(node, 'job'))).health).toMatchObject({
     workers: { count: 1, concurrency: 0 },
     recent: { completed: 0, failed: 1, failedAttempts: 1 },
     earlier: { completed: 1, failed: 0 },
@@ -85,7 +85,7 @@ for (const [title, retention, attemptsMax] of [
     const digests = schedules(node, 'digest', { to })
     await node.start()
     for (const key of ['bad', 'good']) await digests.set(key, { everyMs: 60_000, input: key })
-    const source = scheduleSource(node)
+    const source = createScheduleSource(node)
     await pass(node, 305_000)
     expect((await first(source)).counts).toMatchObject({ active: 1, failing: 1 })
     const { entries } = await source.list('digest', { status: 'failing', limit: 10 })
@@ -102,7 +102,7 @@ test('counts all schedules of a large set', async ({ node }) => {
   await Promise.all(keys.map((key) => digests.set(key, { everyMs: 86_400_000 })))
   await digests.set('zeta', { everyMs: 1_000 })
   await pass(node, 62_000)
-  const source = scheduleSource(node)
+  const source = createScheduleSource(node)
   let set = await first(source)
   while (set.isPartial) set = await first(source)
   expect(set.counts).toMatchObject({ active: 1_100, late: 1 })
@@ -119,7 +119,7 @@ test('marks a schedule() that skips missed runs as late after two of them', asyn
   await app.start()
   await pass(node, 1_000)
   await app.stop()
-  const source = scheduleSource(node)
+  const source = createScheduleSource(node)
   const { dueAtMs } = await source.show('schedule()', 'a')
   await pass(node, dueAtMs - node.runtime.clock.wallMs() + 120_000)
   expect((await first(source)).counts.late).toBe(0)

@@ -10,28 +10,28 @@ import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './contract.ts'
-import { limitsOf, strandedOf } from './obstacles.ts'
+import { describeLimits, findStrandedJob } from './obstacles.ts'
 
-export type HealthOf = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
+export type ReadHealth = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
 
 type OutcomesByName = ReadonlyMap<string, Outcomes>
 
 /** Workers store their history this often. */
-const historyKeptMs = 10_000
+const historyTtlMs = 10_000
 const sampling = { everyMs: 10_000, keptMs: 120_000 } as const
 /** A worker of release 0.3 counts as alive for so long after it has ended a job. */
 const unlistedMs = 120_000
-const none: Outcomes = { completed: 0, failed: 0, failedAttempts: 0 }
+const noOutcomes: Outcomes = { completed: 0, failed: 0, failedAttempts: 0 }
 
 /** @returns a function that reads the data that all names share, and returns a reader for one name. */
-export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<HealthOf> {
+export function createHealthReader(node: HoldfastNode): (store: JobStore) => Promise<ReadHealth> {
   const { clock } = node.runtime
   const samples = new Map<string, readonly { atMs: number; ready: number }[]>()
   let history: { atMs: number; recent: OutcomesByName; earlier: OutcomesByName } | undefined
 
-  async function historyOf(admin: JobAdmin) {
+  async function readHistory(admin: JobAdmin) {
     const atMs = clock.monotonicMs()
-    if (history !== undefined && atMs - history.atMs < historyKeptMs) return history
+    if (history !== undefined && atMs - history.atMs < historyTtlMs) return history
     const toMs = bucketStartMs(clock.wallMs(), minuteMs)
     const fromMs = toMs - recentMs + minuteMs
     const endMs = bucketStartMs(fromMs, quarterHourMs) - quarterHourMs
@@ -39,49 +39,51 @@ export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<H
       admin.history({ widthMs: minuteMs, fromMs, toMs }),
       admin.history({ widthMs: quarterHourMs, fromMs: endMs - 3 * quarterHourMs, toMs: endMs }),
     ])
-    history = { atMs, recent: summed(recent), earlier: summed(earlier) }
+    history = { atMs, recent: sumByName(recent), earlier: sumByName(earlier) }
     return history
   }
 
-  function backlogOf(name: string, ready: number): BacklogSample[] {
+  function sampleBacklog(name: string, ready: number): BacklogSample[] {
     const nowMs = Math.floor(clock.monotonicMs())
-    const kept = (samples.get(name) ?? []).filter(({ atMs }) => nowMs - atMs <= sampling.keptMs)
-    const isDue = kept.every(({ atMs }) => nowMs - atMs >= sampling.everyMs)
-    samples.set(name, ready === 0 ? [] : isDue ? [...kept, { atMs: nowMs, ready }] : kept)
-    return ready === 0 ? [] : kept.map((one) => ({ agoMs: nowMs - one.atMs, ready: one.ready }))
+    const recent = (samples.get(name) ?? []).filter(({ atMs }) => nowMs - atMs <= sampling.keptMs)
+    const isDue = recent.every(({ atMs }) => nowMs - atMs >= sampling.everyMs)
+    samples.set(name, ready === 0 ? [] : isDue ? [...recent, { atMs: nowMs, ready }] : recent)
+    return ready === 0
+      ? []
+      : recent.map((sample) => ({ agoMs: nowMs - sample.atMs, ready: sample.ready }))
   }
 
   return async (store) => {
     const { admin } = store
-    const [listed, outcomes] = admin
-      ? await Promise.all([readAnnouncedWorkers(admin), historyOf(admin)])
+    const [allWorkers, outcomes] = admin
+      ? await Promise.all([readAnnouncedWorkers(admin), readHistory(admin)])
       : []
     return async ({ name, kind }, counts) => {
       const { ready, oldestMs, leased, statuses, isPaused } = counts
-      const own = listed?.filter((worker) => worker.name === name)
-      const concurrency = own?.reduce((sum, worker) => sum + worker.concurrency, 0) ?? 0
+      const workers = allWorkers?.filter((worker) => worker.name === name)
+      const concurrency = workers?.reduce((sum, worker) => sum + worker.concurrency, 0) ?? 0
       const isUnserved = ready > 0 && concurrency === 0 && !isPaused
       // A run that sleeps also has the status `running`.
       const expired = kind === 'job' ? Math.min(ready, (statuses.running ?? 0) - leased) : 0
       return {
         ...{ ready, oldestMs, leased, expired: Math.max(0, expired) },
-        limits: own && limitsOf(own),
-        stranded: own && (await strandedOf(store, name, own, clock.wallMs())),
-        workers: own && { count: own.length, concurrency },
+        limits: workers && describeLimits(workers),
+        stranded: workers && (await findStrandedJob(store, name, workers, clock.wallMs())),
+        workers: workers && { count: workers.length, concurrency },
         hasUnlistedWorker:
           isUnserved && (await hasUnlistedWorker(store, name, counts, clock.wallMs())),
-        backlog: backlogOf(name, ready),
-        recent: outcomes?.recent.get(name) ?? none,
-        earlier: outcomes?.earlier.get(name) ?? none,
+        backlog: sampleBacklog(name, ready),
+        recent: outcomes?.recent.get(name) ?? noOutcomes,
+        earlier: outcomes?.earlier.get(name) ?? noOutcomes,
       }
     }
   }
 }
 
-function summed(buckets: readonly HistoryBucket[]): OutcomesByName {
+function sumByName(buckets: readonly HistoryBucket[]): OutcomesByName {
   const sums = new Map<string, Outcomes>()
   for (const { name, completed, failed, failedAttempts } of buckets) {
-    const sum = sums.get(name) ?? none
+    const sum = sums.get(name) ?? noOutcomes
     sums.set(name, {
       completed: sum.completed + completed,
       failed: sum.failed + failed,

@@ -5,13 +5,14 @@ import { parseProcessName } from '../../../jobs/core/worker/lease-format.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkDetail, WorkEntry } from '../contract.ts'
 
-const error = 'The lease has expired: its worker crashed, is blocked, or has lost its connection.'
+const expiredMessage =
+  'The lease has expired: its worker crashed, is blocked, or has lost its connection.'
 
 const isExpired = ({ state, dueAtMs }: StoredJob, nowMs: number): boolean =>
   state === 'running' && dueAtMs < nowMs
 
 export const expiryOf = (job: StoredJob, nowMs: number): Partial<WorkEntry> =>
-  isExpired(job, nowMs) ? { leaseExpiredAtMs: job.dueAtMs, error } : {}
+  isExpired(job, nowMs) ? { leaseExpiredAtMs: job.dueAtMs, error: expiredMessage } : {}
 
 /** Adds the process to the facts and to the latest attempt. Failed attempts have theirs from the journal. */
 export function withLease(detail: WorkDetail, job: StoredJob, nowMs: number): WorkDetail {
@@ -20,7 +21,7 @@ export function withLease(detail: WorkDetail, job: StoredJob, nowMs: number): Wo
   const hasExpired = isExpired(job, nowMs)
   const { facts, notes = [], attemptList } = detail
   const last = attemptList?.at(-1)
-  const isOwn = detail.kind === 'job' && last?.status === status
+  const isCurrentAttempt = detail.kind === 'job' && last?.status === status
   return {
     ...detail,
     facts: [
@@ -31,13 +32,15 @@ export function withLease(detail: WorkDetail, job: StoredJob, nowMs: number): Wo
         ? [{ label: 'Process', text: process }]
         : []),
     ],
-    attemptList: isOwn
+    attemptList: isCurrentAttempt
       ? attemptList?.with(-1, {
           ...last,
           process: last.process ?? process,
           ...(hasExpired && { status: 'lease-expired' }),
         })
       : attemptList,
-    notes: hasExpired ? [`${error} The next worker of this name takes it over.`, ...notes] : notes,
+    notes: hasExpired
+      ? [`${expiredMessage} The next worker of this name takes it over.`, ...notes]
+      : notes,
   }
 }

@@ -5,12 +5,12 @@ import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { tokenBucket } from '../../../resilience/limiter/rate.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { jobSource } from '../jobs/source.ts'
-import { scheduleSource } from '../schedules/source.ts'
+import { createJobSource } from '../jobs/source.ts'
+import { createScheduleSource } from '../schedules/source.ts'
 
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
-const healthOf = async (node, kind) => (await jobSource(node, kind).names())[0].health
+const healthOf = async (node, kind) => (await createJobSource(node, kind).names())[0].health
 
 test('reports a job whose version no worker has, until it ends', async ({ node, another }) => {
   await using sender = another()
@@ -22,7 +22,7 @@ test('reports a job whose version no worker has, until it ends', async ({ node, 
   expect((await healthOf(node, 'job')).stranded).toBeUndefined()
   await pass(node, 200_000)
   expect((await healthOf(node, 'job')).stranded).toEqual({ id: 'a', version: 2 })
-  expect((await jobSource(node, 'job').show('pdf', 'a')).notes[0]).toMatch(/has version 2/)
+  expect((await createJobSource(node, 'job').show('pdf', 'a')).notes[0]).toMatch(/has version 2/)
   await newer.cancel('a')
   expect((await healthOf(node, 'job')).stranded).toBeUndefined()
 })
@@ -62,7 +62,7 @@ test('tells the limits of the workers to a console without the definition', asyn
 test('says that a late schedule waits for its last run', async ({ node }) => {
   const digests = schedules(node, 'digest', { to: job(node, 'digest') })
   await digests.set('a', { everyMs: 10_000 })
-  const note = async () => (await scheduleSource(node).show('digest', 'a')).notes[0]
+  const note = async () => (await createScheduleSource(node).show('digest', 'a')).notes[0]
   await pass(node, 75_000)
   expect(await note()).toMatch(/no process runs it\./)
   await node.start()

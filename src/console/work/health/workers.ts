@@ -6,7 +6,7 @@ import { type ListedWorker, readAnnouncedWorkers } from '../../../jobs/core/work
 import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobName } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { readEach, storeOf } from '../stores.ts'
+import { findStore, readEach } from '../stores.ts'
 import type { WorkWorker } from './contract.ts'
 
 const idsMax = 20
@@ -14,36 +14,39 @@ const idsMax = 20
 const unlistedId = 'unlisted'
 
 /** @param name limits the list to one job or workflow name. */
-export async function storedWorkers(node: HoldfastNode, name?: string): Promise<WorkWorker[]> {
-  const store = await storeOf(node, 'jobs')
+export async function listWorkers(node: HoldfastNode, name?: string): Promise<WorkWorker[]> {
+  const store = await findStore(node, 'jobs')
   const admin = store?.admin
   if (store === undefined || admin === undefined) return []
-  const names = (await store.names()).filter((one) => name === undefined || one.name === name)
+  const names = (await store.names()).filter(
+    (jobName) => name === undefined || jobName.name === name,
+  )
   if (names.length === 0) return []
   const listed = await readAnnouncedWorkers(admin)
-  const read = async (one: JobName) => workersOf(one, listed, await admin.leases(one.name, false))
+  const read = async (jobName: JobName) =>
+    mergeWorkers(jobName, listed, await admin.leases(jobName.name, false))
   return (await readEach(names, read)).flat()
 }
 
-function workersOf(
+function mergeWorkers(
   { kind, name }: JobName,
   listed: readonly ListedWorker[],
   leases: readonly JobLease[],
 ): WorkWorker[] {
-  type Found = Pick<WorkWorker, 'process' | 'announced'> & { readonly ids: string[] }
-  const byId = new Map<string, Found>()
+  type WorkerEntry = Pick<WorkWorker, 'process' | 'announced'> & { readonly ids: string[] }
+  const byId = new Map<string, WorkerEntry>()
   for (const { id, process, machine, release, concurrency, startedAtMs, ...worker } of listed)
     if (worker.name === name)
       byId.set(id, { process, announced: { machine, release, concurrency, startedAtMs }, ids: [] })
   for (const { id, lease } of leases) {
     const process = parseProcessName(lease)
     const workerId = process === undefined ? unlistedId : parseWorkerId(lease)
-    const found = byId.get(workerId) ?? { process, ids: [] }
-    byId.set(workerId, found)
-    found.ids.push(id)
+    const entry = byId.get(workerId) ?? { process, ids: [] }
+    byId.set(workerId, entry)
+    entry.ids.push(id)
   }
-  return [...byId].map(([id, { ids, ...about }]) => ({
-    ...{ kind, name, id, ...about },
+  return [...byId].map(([id, { ids, ...fields }]) => ({
+    ...{ kind, name, id, ...fields },
     inFlight: ids.length,
     jobIds: ids.sort().slice(0, idsMax),
   }))

@@ -4,18 +4,18 @@ import { job } from '../../../jobs/job/job.ts'
 import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { actionLog } from '../action-log.ts'
-import { storedWork } from '../stored-work.ts'
-import { jobSource } from './source.ts'
+import { createActionLog } from '../action-log.ts'
+import { createStoredWork } from '../stored-work.ts'
+import { createJobSource } from './source.ts'
 
 const workOf = (node) =>
-  storedWork(node, {
-    job: async (one) => jobSource(one, 'job'),
-    workflow: async (one) => jobSource(one, 'workflow'),
+  createStoredWork(node, {
+    job: async (one) => createJobSource(one, 'job'),
+    workflow: async (one) => createJobSource(one, 'workflow'),
   })
 const test = (name, body, options = {}) => it(name, withNode(body, { observe: [], ...options }))
 const [old, present] = ['a1b2c3d4e5f6'.repeat(4), 'f6e5d4c3b2a1'.repeat(4)]
-const logOf = async (node) => (await actionLog(node).list({ limit: 20 })).actions
+const logOf = async (node) => (await createActionLog(node).list({ limit: 20 })).actions
 
 test('checks an edited input against the schema, and keeps it out of the log', async ({ node }) => {
   const error = ({ input }) => `not ${input}`
@@ -53,7 +53,7 @@ test(
 test(
   'lists the log without a secret after its entries were encrypted',
   async ({ node, another }) => {
-    await actionLog(node).begin({ action: 'retry' })
+    await createActionLog(node).begin({ action: 'retry' })
     await using encrypting = another({ secrets: [present, 'unencrypted'] })
     await (await encrypting.port('records')).reencrypt()
     await using keyless = another({ secrets: undefined })

@@ -23,10 +23,14 @@ import { currentKeyId, keyIdOf } from '../../../primitives/encryption/keyring.ts
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { applyEach } from '../batches.ts'
 import type { WorkAction, WorkStatus, WorkTarget } from '../contract.ts'
-import { definitionOf, type KnownDefinition, requireSameEncryption } from '../forms/definition.ts'
+import {
+  type InferredDefinition,
+  inferDefinition,
+  requireSameEncryption,
+} from '../forms/definition.ts'
 import { runAgain } from './run-again.ts'
 
-export const statusesOf: Readonly<Record<JobKind, readonly WorkStatus[]>> = {
+export const workStatuses: Readonly<Record<JobKind, readonly WorkStatus[]>> = {
   job: [
     { status: 'running', tone: 'busy', actions: ['cancel'] },
     { status: 'waiting', tone: 'idle', actions: ['cancel'] },
@@ -47,8 +51,8 @@ export const statusesOf: Readonly<Record<JobKind, readonly WorkStatus[]>> = {
   ],
 }
 
-export function actionsOf(kind: JobKind, job: StoredJob): readonly WorkAction[] {
-  const actions = statusesOf[kind].find(({ status }) => status === job.status)?.actions ?? []
+export function allowedActions(kind: JobKind, job: StoredJob): readonly WorkAction[] {
+  const actions = workStatuses[kind].find(({ status }) => status === job.status)?.actions ?? []
   if (!hasEnded(job.status) || actions.includes('run-again')) return actions
   return [...actions.slice(0, -1), 'run-again', 'discard']
 }
@@ -58,10 +62,10 @@ type Command = (
   client: JobClient,
   job: StoredJob,
   target: WorkTarget,
-  definition: () => Promise<KnownDefinition>,
+  getDefinition: () => Promise<InferredDefinition>,
 ) => Promise<boolean>
 
-const shared: Partial<Record<WorkAction, Command>> = {
+const sharedCommands: Partial<Record<WorkAction, Command>> = {
   async discard(client, job) {
     if (job.state === 'reporting') await client.internals.notifyParent(job)
     return client.discard(job.id)
@@ -71,9 +75,9 @@ const shared: Partial<Record<WorkAction, Command>> = {
     (await client.write({ id, from: ['delayed'], move: { to: 'promote' } })).outcome === 'applied',
 }
 
-const commands: Readonly<Record<JobKind, typeof shared>> = {
+const commands: Readonly<Record<JobKind, typeof sharedCommands>> = {
   job: {
-    ...shared,
+    ...sharedCommands,
     retry: (client, { id }) => retryJob(client, id),
     async reschedule(client, { id }, { dueAtMs: atMs, priority }) {
       const move = { to: 'reschedule', atMs, priority } as const
@@ -83,7 +87,7 @@ const commands: Readonly<Record<JobKind, typeof shared>> = {
       (await client.cancel(id, ['delayed', 'waiting', 'running'])).outcome === 'applied',
   },
   workflow: {
-    ...shared,
+    ...sharedCommands,
     retry: (client, { id }) => retryRun(client, id),
     cancel: async (client, { id, status }) => !hasEnded(status) && cancelRun(client, id),
     skip: (client, { id }) => skipStep(client, id, undefined),
@@ -114,7 +118,7 @@ function requireChange({ dueAtMs, priority }: WorkTarget): void {
   if (priority !== undefined) requireInteger('priority', priority, 0, 1_000)
 }
 
-interface Order {
+interface ActionRequest {
   readonly node: HoldfastNode
   readonly kind: JobKind
   readonly name: string
@@ -123,20 +127,23 @@ interface Order {
 }
 
 /** @returns how many it changed. */
-export async function applyAction(order: Order, jobs: readonly StoredJob[]): Promise<number> {
-  const { node, kind, name, action, target } = order
+export async function applyAction(
+  request: ActionRequest,
+  jobs: readonly StoredJob[],
+): Promise<number> {
+  const { node, kind, name, action, target } = request
   const command = commands[kind][action] as Command
   const clients = new Map<string, JobClient>()
-  const definition = openOnce(() => definitionOf(node, kind, name))
+  const getDefinition = openOnce(() => inferDefinition(node, kind, name))
   const keyId = currentKeyId(node.encryption)
 
   /** Otherwise the action would write a value that the job's workers cannot read. */
   async function requireSecret(client: JobClient, job: StoredJob): Promise<void> {
     client.values.decodeInput(job)
     if (keyIdOf(job.input) === keyId) return
-    const known = await definition()
+    const inferred = await getDefinition()
     // During a rotation the workers differ, and each can read both secrets.
-    if (!known.keyIds.includes(keyId)) requireSameEncryption(node, known, true)
+    if (!inferred.keyIds.includes(keyId)) requireSameEncryption(node, inferred, true)
   }
 
   function getClient(job: StoredJob): JobClient {
@@ -157,7 +164,7 @@ export async function applyAction(order: Order, jobs: readonly StoredJob[]): Pro
       const client = getClient(job)
       if (action !== 'run-now' && (action !== 'discard' || job.state === 'reporting'))
         await requireSecret(client, job)
-      return command(client, job, target, definition)
+      return command(client, job, target, getDefinition)
     })
   } finally {
     for (const client of clients.values()) await client.close(new Error('the action has ended'))

@@ -9,12 +9,12 @@ import { encodeValue, parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkTarget } from '../contract.ts'
-import { checkInput, type KnownDefinition } from '../forms/definition.ts'
-import { plainJson, revived } from '../values.ts'
+import { checkInput, type InferredDefinition } from '../forms/definition.ts'
+import { fromPlainJson, toPlainJson } from '../values.ts'
 
 const suffix = '~again'
 
-export function idAgain({ runtime }: HoldfastNode, id: string): string {
+export function rerunId({ runtime }: HoldfastNode, id: string): string {
   const fits = id.length + suffix.length <= 200
   return (fits ? id : runtime.cryptography.hmac(new Uint8Array(32), id)) + suffix
 }
@@ -23,19 +23,19 @@ export async function runAgain(
   client: JobClient,
   job: StoredJob,
   target: WorkTarget,
-  definition: () => Promise<KnownDefinition>,
+  getDefinition: () => Promise<InferredDefinition>,
 ): Promise<boolean> {
   const { id, status, group, priority, tags, meta } = job
   if (!hasEnded(status)) return false
   let input = client.values.decodeInput(job)
   // Plain JSON may have `$` fields of its own.
-  const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(plainJson(input))
-  if (target.input !== undefined) input = isPlain() ? target.input : revived(target.input)
+  const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(toPlainJson(input))
+  if (target.input !== undefined) input = isPlain() ? target.input : fromPlainJson(target.input)
   const { node, kind } = client.options
   const stored = parseMeta(meta)
   const { attemptsMax, backoff, timeoutMs } = stored
   const options = {
-    id: idAgain(node, id),
+    id: rerunId(node, id),
     priority,
     ...(group !== '' && { group }),
     ...(tags && { tags }),
@@ -44,8 +44,8 @@ export async function runAgain(
     ...(timeoutMs && kind === 'job' && { timeoutMs }),
   }
   const extras = { version: versionOf(stored), timeoutMs }
-  const again = prepareJob(client, input, options, extras)
+  const rerun = prepareJob(client, input, options, extras)
   if (target.input !== undefined)
-    await checkInput(await definition(), extras.version, client.values.decodeInput(again))
-  return (await client.add(again)).isNew
+    await checkInput(await getDefinition(), extras.version, client.values.decodeInput(rerun))
+  return (await client.add(rerun)).isNew
 }

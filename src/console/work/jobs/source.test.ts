@@ -3,14 +3,14 @@ import { job } from '../../../jobs/job/job.ts'
 import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { storedWork } from '../stored-work.ts'
-import { jobSource } from './source.ts'
+import { createStoredWork } from '../stored-work.ts'
+import { createJobSource } from './source.ts'
 
 /** Not the default sources: loading a module takes real time. */
 const workOf = (node) =>
-  storedWork(node, {
-    job: async (one) => jobSource(one, 'job'),
-    workflow: async (one) => jobSource(one, 'workflow'),
+  createStoredWork(node, {
+    job: async (one) => createJobSource(one, 'job'),
+    workflow: async (one) => createJobSource(one, 'workflow'),
   })
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
 const test = (name, body, options = {}) => it(name, withNode(body, { observe: [], ...options }))

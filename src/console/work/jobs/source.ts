@@ -7,43 +7,47 @@ import { createJobValues } from '../../../jobs/core/values.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { inBatches } from '../batches.ts'
+import { applyInBatches } from '../batches.ts'
 import type { WorkFilter, WorkName, WorkSource } from '../contract.ts'
-import { type HealthOf, healthReader } from '../health/health.ts'
+import { createHealthReader, type ReadHealth } from '../health/health.ts'
 import { withLease } from '../health/leases.ts'
-import { runActivities } from '../runs/activities.ts'
+import { createActivityReader } from '../runs/activities.ts'
 import { scanJobs } from '../search/job-scan.ts'
-import { requestDeadline } from '../search/search.ts'
-import { readEach, storeOf } from '../stores.ts'
-import { applyAction, requireAction, statusesOf } from './actions.ts'
-import { jobDetail } from './job-detail.ts'
-import { idAgain } from './run-again.ts'
-import { entryWithError, type Reading } from './stored-entry.ts'
-import { storedHistory } from './stored-history.ts'
-import { workflowDetail } from './workflow-detail.ts'
+import { startDeadline } from '../search/search.ts'
+import { findStore, readEach } from '../stores.ts'
+import { applyAction, requireAction, workStatuses } from './actions.ts'
+import { readJobDetail } from './job-detail.ts'
+import { rerunId } from './run-again.ts'
+import { type ReadContext, readEntry } from './stored-entry.ts'
+import { readStoredHistory } from './stored-history.ts'
+import { readWorkflowDetail } from './workflow-detail.ts'
 
-export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
-  const statuses = statusesOf[kind]
-  const readHealth = healthReader(node)
-  const withActivities = runActivities(node)
+export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
+  const statuses = workStatuses[kind]
+  const readHealth = createHealthReader(node)
+  const withActivities = createActivityReader(node)
 
-  async function readings(): Promise<(Reading & JobName)[]> {
-    const store = await storeOf(node, 'jobs')
+  async function listContexts(): Promise<(ReadContext & JobName)[]> {
+    const store = await findStore(node, 'jobs')
     if (store === undefined) return []
-    const own = (await store.names()).filter((one) => one.kind === kind)
+    const names = (await store.names()).filter((item) => item.kind === kind)
     const valuesOf = (name: string) => createJobValues(node.encryption, name, `${kind} "${name}"`)
     const nowMs = node.runtime.clock.wallMs()
-    return own.map((one) => ({ ...one, store, nowMs, values: valuesOf(one.name) }))
+    return names.map((item) => ({ ...item, store, nowMs, values: valuesOf(item.name) }))
   }
 
-  const readingOf = async (name: string) => (await readings()).find((one) => one.name === name)
+  const findContext = async (name: string) =>
+    (await listContexts()).find((item) => item.name === name)
 
-  async function counted(reading: Reading & JobName, healthOf: HealthOf): Promise<WorkName> {
-    const { store, name, isPaused } = reading
+  async function describeName(
+    context: ReadContext & JobName,
+    getHealth: ReadHealth,
+  ): Promise<WorkName> {
+    const { store, name, isPaused } = context
     const counts = await store.counts(name)
-    const { statuses: stored, oldestMs } = counts
-    const health = await healthOf(reading, counts)
-    const count = (status: string): number => stored[status as StoredStatus] ?? 0
+    const { statuses: byStatus, oldestMs } = counts
+    const health = await getHealth(context, counts)
+    const count = (status: string): number => byStatus[status as StoredStatus] ?? 0
     return {
       name,
       counts: Object.fromEntries(statuses.map(({ status }) => [status, count(status)])),
@@ -62,38 +66,36 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     statuses,
     isSearchable: true,
     async names() {
-      const all = await readings()
-      const healthOf = all[0] && (await readHealth(all[0].store))
-      return healthOf ? readEach(all, (reading) => counted(reading, healthOf)) : []
+      const contexts = await listContexts()
+      const getHealth = contexts[0] && (await readHealth(contexts[0].store))
+      return getHealth ? readEach(contexts, (context) => describeName(context, getHealth)) : []
     },
-    history: (query) => storedHistory(node, kind, query),
+    history: (query) => readStoredHistory(node, kind, query),
     async list(name, query) {
-      const isLate = requestDeadline(node.runtime.clock)
-      const reading = await readingOf(name)
-      if (reading === undefined) return { entries: [] }
-      const page = await scanJobs(reading, query, isLate)
+      const isLate = startDeadline(node.runtime.clock)
+      const context = await findContext(name)
+      if (context === undefined) return { entries: [] }
+      const page = await scanJobs(context, query, isLate)
       if (query.tally !== undefined) return page
-      return { ...page, entries: await withActivities(reading, page.entries) }
+      return { ...page, entries: await withActivities(context, page.entries) }
     },
     async find(id) {
-      const found = await readEach(await readings(), async (reading) =>
-        readEach(await stored(reading.store, reading.name, [id]), (job) =>
-          entryWithError(reading, job),
-        ),
+      const entries = await readEach(await listContexts(), async (context) =>
+        readEach(await stored(context.store, context.name, [id]), (job) => readEntry(context, job)),
       )
-      return found.flat()
+      return entries.flat()
     },
     async show(name, id) {
-      const reading = await readingOf(name)
-      const [job] = reading === undefined ? [] : await stored(reading.store, name, [id])
-      if (reading === undefined || job === undefined) return undefined
-      const plain = await (kind === 'job'
-        ? jobDetail(reading, job)
-        : workflowDetail(reading, job, node))
-      const detail = withLease(plain, job, reading.nowMs)
-      const [again] = await stored(reading.store, name, [idAgain(node, id)])
-      if (again === undefined) return detail
-      const link = { kind, name, id: again.id }
+      const context = await findContext(name)
+      const [job] = context === undefined ? [] : await stored(context.store, name, [id])
+      if (context === undefined || job === undefined) return undefined
+      const base = await (kind === 'job'
+        ? readJobDetail(context, job)
+        : readWorkflowDetail(context, job, node))
+      const detail = withLease(base, job, context.nowMs)
+      const [rerun] = await stored(context.store, name, [rerunId(node, id)])
+      if (rerun === undefined) return detail
+      const link = { kind, name, id: rerun.id }
       return {
         ...detail,
         facts: [...detail.facts, { label: 'Run again as', link }],
@@ -101,21 +103,21 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       }
     },
     async act(name, action, target) {
-      const reading = await readingOf(name)
-      if (reading === undefined)
+      const context = await findContext(name)
+      if (context === undefined)
         throw new InvalidArgumentError(`the store has no ${kind} named "${name}"`)
       requireAction(kind, action, target)
       if (action === 'pause' || action === 'resume') {
-        await reading.store.pause(name, action === 'pause')
+        await context.store.pause(name, action === 'pause')
         node.observer.event(action === 'pause' ? 'jobsPaused' : 'jobsResumed', { kind, name })
         return { applied: 1, skipped: 0 }
       }
-      const isLate = requestDeadline(node.runtime.clock)
-      return inBatches(target, {
+      const isLate = startDeadline(node.runtime.clock)
+      return applyInBatches(target, {
         isLate,
-        list: (query) => scanJobs(reading, { ...query, tally: 'count' }, isLate),
+        list: (query) => scanJobs(context, { ...query, tally: 'count' }, isLate),
         async apply(ids) {
-          const jobs = await stored(reading.store, name, ids)
+          const jobs = await stored(context.store, name, ids)
           const unchanged = jobs.filter((job) => isStillWithin(target.filter, job))
           return applyAction({ node, kind, name, action, target }, unchanged)
         },
@@ -125,8 +127,8 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
 }
 
 async function stored(store: JobStore, name: string, ids: readonly string[]) {
-  const possible = ids.filter((id) => !isInvalidId(id))
-  return possible.length === 0 ? [] : store.get(name, possible)
+  const validIds = ids.filter((id) => !isInvalidId(id))
+  return validIds.length === 0 ? [] : store.get(name, validIds)
 }
 
 /** A job can have been retried, and have ended again, since it was listed. */

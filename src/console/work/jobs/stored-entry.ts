@@ -11,10 +11,10 @@ import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { LabelledValue, WorkEntry, WorkFact } from '../contract.ts'
 import { expiryOf } from '../health/leases.ts'
-import { shownValueOf } from '../values.ts'
+import { toWorkValue } from '../values.ts'
 
 /** The context for reading the jobs of one name. */
-export interface Reading {
+export interface ReadContext {
   readonly store: JobStore
   readonly kind: JobKind
   readonly name: string
@@ -26,9 +26,10 @@ export interface Reading {
 /** The last error is among the last entries of a journal, unless very many signals came after it. */
 const tailLength = 5
 
-export const unreadable = (error: unknown): string => `This cannot be read: ${errorMessage(error)}`
+export const unreadableText = (error: unknown): string =>
+  `This cannot be read: ${errorMessage(error)}`
 
-export function entryOf({ kind, name, values, nowMs }: Reading, job: StoredJob): WorkEntry {
+export function toEntry({ kind, name, values, nowMs }: ReadContext, job: StoredJob): WorkEntry {
   const { id, status, state, group, attempt, changedAtMs, dueAtMs } = job
   const entry = {
     ...{ kind, name, id, status, atMs: changedAtMs },
@@ -39,50 +40,50 @@ export function entryOf({ kind, name, values, nowMs }: Reading, job: StoredJob):
     summary: group === '' ? undefined : `group ${group}`,
   }
   try {
-    const error = finalError(values, job)
+    const error = decodeFinalError(values, job)
     return { ...entry, error: error && formatErrorText(error), ...expiryOf(job, nowMs) }
   } catch (error) {
-    return { ...entry, error: unreadable(error) }
+    return { ...entry, error: unreadableText(error) }
   }
 }
 
 /** Also reads why a run is parked, or why a job waits for its next attempt. */
-export async function entryWithError(reading: Reading, job: StoredJob): Promise<WorkEntry> {
-  const { store, kind, name, values } = reading
+export async function readEntry(context: ReadContext, job: StoredJob): Promise<WorkEntry> {
+  const { store, kind, name, values } = context
   const { id, status, entries } = job
   const isRetrying = kind === 'job' && (status === 'delayed' || status === 'waiting')
-  const entry = entryOf(reading, job)
+  const entry = toEntry(context, job)
   if (entries === 0 || (!isRetrying && status !== 'parked')) return entry
   const tail = await store.journal(name, id, Math.max(0, entries - tailLength), tailLength)
   try {
     for (const stored of tail.toReversed()) {
-      const read = values.decodeEntry(id, stored) as JobEntry | Entry
-      if (read.type === 'parked') return { ...entry, error: read.reason }
-      if (read.type === 'failed' && isRetrying)
-        return { ...entry, error: formatErrorText(read.error) }
+      const decoded = values.decodeEntry(id, stored) as JobEntry | Entry
+      if (decoded.type === 'parked') return { ...entry, error: decoded.reason }
+      if (decoded.type === 'failed' && isRetrying)
+        return { ...entry, error: formatErrorText(decoded.error) }
     }
     return entry
   } catch (error) {
-    return { ...entry, error: unreadable(error) }
+    return { ...entry, error: unreadableText(error) }
   }
 }
 
-export function finalError(values: JobValues, job: StoredJob): JobError | undefined {
+export function decodeFinalError(values: JobValues, job: StoredJob): JobError | undefined {
   const end = job.status === 'failed' ? values.decodeEnd(job) : undefined
   return end?.status === 'failed' ? end.error : undefined
 }
 
-export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
+export function toFacts({ kind }: ReadContext, job: StoredJob): WorkFact[] {
   const { state, status, createdAtMs, startedAtMs, changedAtMs, dueAtMs, group, priority } = job
   const meta = parseMeta(job.meta)
   const { parent, version, traceparent } = meta
-  const isOver = hasEnded(status)
+  const isFinished = hasEnded(status)
   const traceId = traceparent?.split('-')[1]
   const facts: (WorkFact | false)[] = [
     { label: 'Created', atMs: createdAtMs },
     startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
-    isOver && { label: 'Ended', atMs: changedAtMs },
-    isOver &&
+    isFinished && { label: 'Ended', atMs: changedAtMs },
+    isFinished &&
       startedAtMs !== undefined && { label: 'Elapsed', durationMs: changedAtMs - startedAtMs },
     state === 'delayed' && dueAtMs < neverMs && { label: 'Next run', atMs: dueAtMs },
     state === 'running' && { label: 'Lease until', atMs: dueAtMs },
@@ -106,7 +107,11 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
 }
 
 /** @param error its details can hold user data, so they are a value. */
-export function valuesOf({ values }: Reading, job: StoredJob, error?: JobError): LabelledValue[] {
+export function decodeValues(
+  { values }: ReadContext,
+  job: StoredJob,
+  error?: JobError,
+): LabelledValue[] {
   const { id, status, progress } = job
   const { details, fields } = error ?? {}
   const result = (): unknown => Object(values.decodeEnd(job)).result
@@ -118,5 +123,5 @@ export function valuesOf({ values }: Reading, job: StoredJob, error?: JobError):
   ]
   return reads
     .filter((read) => read !== false)
-    .map(([label, read]) => ({ label, value: shownValueOf(read) }))
+    .map(([label, read]) => ({ label, value: toWorkValue(read) }))
 }

@@ -9,19 +9,26 @@ import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkAction, WorkDetail, WorkStep } from '../contract.ts'
 import type { RunDifference } from '../runs/contract.ts'
-import { forkFacts } from '../runs/forks.ts'
+import { readForkFacts } from '../runs/forks.ts'
 import {
-  activityOf,
   childrenMax,
-  missingVersion,
-  openCalls,
-  surroundingsOf,
+  deriveActivity,
+  findMissingVersion,
+  listOpenCalls,
+  readSnapshot,
 } from '../runs/open-calls.ts'
-import { streamsOf } from '../runs/streams.ts'
-import { stepsMax, timelineOf } from '../runs/timeline.ts'
-import { failureOf } from '../values.ts'
-import { actionsOf } from './actions.ts'
-import { entryOf, factsOf, finalError, type Reading, unreadable, valuesOf } from './stored-entry.ts'
+import { readStreams } from '../runs/streams.ts'
+import { buildTimeline, stepsMax } from '../runs/timeline.ts'
+import { formatFailure } from '../values.ts'
+import { allowedActions } from './actions.ts'
+import {
+  decodeFinalError,
+  decodeValues,
+  type ReadContext,
+  toEntry,
+  toFacts,
+  unreadableText,
+} from './stored-entry.ts'
 
 const childNotes: Readonly<Record<string, string>> = {
   parked: 'is parked. Open the child to release it.',
@@ -29,28 +36,28 @@ const childNotes: Readonly<Record<string, string>> = {
   gone: 'is not in the store, so the run will not get its result. Cancel the run, or fork it before that child.',
 }
 
-export async function workflowDetail(
-  reading: Reading,
+export async function readWorkflowDetail(
+  context: ReadContext,
   job: StoredJob,
   node: HoldfastNode,
 ): Promise<WorkDetail> {
-  const { store, name, values } = reading
+  const { store, name, values } = context
   const journal = job.entries === 0 ? [] : await readJournal(store, name, job.id, 0)
-  const facts = [...factsOf(reading, job), ...(await forkFacts(node, reading, job))]
-  const plain = { ...entryOf(reading, job), facts }
+  const facts = [...toFacts(context, job), ...(await readForkFacts(node, context, job))]
+  const base = { ...toEntry(context, job), facts }
   try {
     const history = new History(job.id, values)
     for (const stored of journal) history.append(stored)
     const { continuations, records, messages } = history
     const parked = job.status === 'parked' ? history.parked : undefined
-    const error = finalError(values, job) ?? parked?.error ?? history.stop?.error
-    const open = openCalls(history, job)
-    const around = await surroundingsOf(store, node.runtime.clock.wallMs(), open)
-    const activity = activityOf(around, name, job, { open, parkedKey: parked?.keys[0] })
-    const timeline = timelineOf(around, name, job, history)
-    const difference = parked && differenceOf(parked)
-    const version = missingVersion(around, name, job)
-    const failure = error && failureOf(error)
+    const error = decodeFinalError(values, job) ?? parked?.error ?? history.stop?.error
+    const open = listOpenCalls(history, job)
+    const snapshot = await readSnapshot(store, node.runtime.clock.wallMs(), open)
+    const activity = deriveActivity(snapshot, name, job, { open, parkedKey: parked?.keys[0] })
+    const timeline = buildTimeline(snapshot, name, job, history)
+    const difference = parked && toDifference(parked)
+    const version = findMissingVersion(snapshot, name, job)
+    const failure = error && formatFailure(error)
     // Such a step is shown open, with this stack.
     const isInTimeline = timeline.some(
       ({ status, attemptList }) =>
@@ -59,16 +66,16 @@ export async function workflowDetail(
     )
     const count = records.size + messages.size
     return {
-      ...plain,
+      ...base,
       activity,
       difference,
       summary: activity?.label && `current ${activity.type}: ${activity.label}`,
-      error: plain.error ?? parked?.reason,
-      actions: runActions(job, history),
-      values: valuesOf(reading, job, error),
+      error: base.error ?? parked?.reason,
+      actions: allowedRunActions(job, history),
+      values: decodeValues(context, job, error),
       attemptList: failure && !isInTimeline ? [{ status: 'failed', ...failure }] : undefined,
       timeline,
-      streams: history.hasOutput ? await streamsOf(reading, job) : undefined,
+      streams: history.hasOutput ? await readStreams(context, job) : undefined,
       signals: open
         .filter(({ kind }) => kind === 'signal')
         .map(({ key }) => parseCallKey(key).name),
@@ -84,8 +91,8 @@ export async function workflowDetail(
       ].filter((note) => note !== false),
     }
   } catch (error) {
-    const [actions, notes] = [actionsOf('workflow', job), [unreadable(error)]]
-    return { ...plain, actions, values: valuesOf(reading, job), notes }
+    const [actions, notes] = [allowedActions('workflow', job), [unreadableText(error)]]
+    return { ...base, actions, values: decodeValues(context, job), notes }
   }
 }
 
@@ -95,16 +102,18 @@ function childNote({ type, label, status }: WorkStep): string[] {
 }
 
 /** The stored reason ends with the remedy. */
-function differenceOf({ expected, got, reason }: ParkedEntry): RunDifference | undefined {
+function toDifference({ expected, got, reason }: ParkedEntry): RunDifference | undefined {
   if (expected === undefined || got === undefined) return undefined
   const at = reason.lastIndexOf(`${got}; `)
   const remedy = at === -1 ? reason : reason.slice(at + got.length + 2)
   return { expected, got, remedy: remedy.replace(/\bskip\(\)/, '“Skip step”') }
 }
 
-function runActions(job: StoredJob, history: History): readonly WorkAction[] {
+function allowedRunActions(job: StoredJob, history: History): readonly WorkAction[] {
   const mayCancel = history.stop === undefined && !history.isPastPivot
-  const actions = actionsOf('workflow', job).filter((action) => action !== 'cancel' || mayCancel)
+  const actions = allowedActions('workflow', job).filter(
+    (action) => action !== 'cancel' || mayCancel,
+  )
   if (job.status !== 'parked') return actions
   if (history.parked?.keys[0] !== undefined) actions.push('skip')
   if (isParkedAtPivot(history)) actions.push('roll-back')

@@ -7,13 +7,13 @@ import { markRedriven, reasonHeader } from '../../../messaging/topic/dead-letter
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { WorkPage, WorkQuery } from '../contract.ts'
-import { entryOf, shownOf } from './views.ts'
+import { fromDeadLetter, toEntry } from './views.ts'
 
 /**
  * @param newestMs returns the time of the newest dead letter. The cursor keeps this bound, so that a retried message that
  * fails again is not listed twice.
  */
-export async function oldestFirst(
+export async function listOldestFirst(
   inspection: QueueInspection,
   name: string,
   { after, limit, fromMs = 0, toMs = Number.POSITIVE_INFINITY }: WorkQuery,
@@ -27,13 +27,13 @@ export async function oldestFirst(
     name,
     position === undefined ? { limit } : { limit, after: position },
   )
-  const old = letters.filter(({ diedAtMs }) => Math.floor(diedAtMs) <= lastMs)
+  const inRange = letters.filter(({ diedAtMs }) => Math.floor(diedAtMs) <= lastMs)
   return {
-    entries: old
+    entries: inRange
       .filter(({ diedAtMs }) => diedAtMs >= fromMs)
-      .map((one) => entryOf(name, shownOf(one))),
+      .map((letter) => toEntry(name, fromDeadLetter(letter))),
     next:
-      letters.length === limit && old.length > 0
+      letters.length === limit && inRange.length > 0
         ? `${lastMs}:${letters.at(-1)?.position}`
         : undefined,
   }

@@ -4,7 +4,7 @@ import { topic } from '../../../messaging/topic/topic.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { changedQueues } from '../../../testing/changed-queues.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { messageSource } from './source.ts'
+import { openMessageSource } from './source.ts'
 
 const secrets = ['s'.repeat(40)]
 const dead = { status: 'dead' }
@@ -23,14 +23,14 @@ it(
       await labels.send({ order: 42 }, { id: 'l-42' })
       await sleep(node.runtime.timers, 100)
       await node.stop()
-      const source = await messageSource(another())
+      const source = await openMessageSource(another())
       expect(await source.find('l-42')).toMatchObject([
         { name: 'labels', status: 'dead', error: 'Error: the printer is offline' },
       ])
       const detail = await source.show('labels', 'l-42')
       expect(detail?.values[0]).toEqual({ label: 'Body', value: { json: { order: 42 } } })
       expect(detail?.attemptList?.[0]?.stack).toContain('source.test.ts')
-      const stranger = await messageSource(another({ secrets: ['t'.repeat(40)], observe: [] }))
+      const stranger = await openMessageSource(another({ secrets: ['t'.repeat(40)], observe: [] }))
       expect((await stranger.show('labels', 'l-42'))?.values[0]?.value).toHaveProperty('hidden')
     },
     { secrets },
@@ -57,7 +57,7 @@ it(
       )
       await sleep(node.runtime.timers, 1_000)
       seen.length = 0
-      const source = await messageSource(node)
+      const source = await openMessageSource(node)
       expect(await source.act('labels', 'retry', { filter: dead })).toEqual({
         applied: 210,
         skipped: 0,
@@ -81,7 +81,7 @@ it(
       { payload: 1, id: 'a' },
       { payload: 2, id: 'b' },
     ])
-    const source = await messageSource(node)
+    const source = await openMessageSource(node)
     await source.act('labels', 'pause', {})
     expect(await source.act('lables', 'pause', {})).toEqual({ applied: 0, skipped: 0 })
     const worker = another()
@@ -115,7 +115,7 @@ it(
       await node.start()
       await events.send(1, { id: 'e-1' })
       await sleep(node.runtime.timers, 5_000)
-      const source = await messageSource(another())
+      const source = await openMessageSource(another())
       const [{ name = '' } = {}] = await source.find('e-1')
       await source.act(name, 'retry', { ids: ['e-1'] })
       await sleep(node.runtime.timers, 1_000)
@@ -135,7 +135,7 @@ it(
       await labels.send(1, { id: 'a' })
       await sleep(node.runtime.timers, 100)
       await consumer.stop()
-      const source = await messageSource(node)
+      const source = await openMessageSource(node)
       expect((await source.show('labels', 'a'))?.actions).toEqual(['retry'])
       await expect(source.list('labels', { status: 'waiting', limit: 5 })).rejects.toThrow(
         'only by delivering',

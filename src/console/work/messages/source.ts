@@ -7,24 +7,35 @@ import { requireOneOf } from '../../../ports/arguments.ts'
 import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueStore } from '../../../ports/queue-store.ts'
-import { applyEach, inBatches } from '../batches.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
 import type { WorkName, WorkPage, WorkQuery, WorkSource } from '../contract.ts'
 import { emptySource } from '../empty-source.ts'
-import { withOwnNames } from '../own-names.ts'
-import { readEach, storeOf } from '../stores.ts'
-import { oldestFirst, redrive } from './dead-letters.ts'
-import { detailOf, entryOf, type Shown, shownOf, stateOf, statuses } from './views.ts'
+import { withNamespaceFilter } from '../own-names.ts'
+import { findStore, readEach } from '../stores.ts'
+import { listOldestFirst, redrive } from './dead-letters.ts'
+import {
+  fromDeadLetter,
+  type MessageView,
+  statuses,
+  toDetail,
+  toEntry,
+  toMessageState,
+} from './views.ts'
 
 /** Further queues are listed without counts. */
 const countedMax = 200
 const idLengthMax = 200
 
-export async function messageSource(node: HoldfastNode): Promise<WorkSource> {
-  if ((await storeOf(node, 'queues')) === undefined) return emptySource(statuses)
-  return withOwnNames(node, 'queue', sourceOver(node, await openComposedQueues(node)))
+export async function openMessageSource(node: HoldfastNode): Promise<WorkSource> {
+  if ((await findStore(node, 'queues')) === undefined) return emptySource(statuses)
+  return withNamespaceFilter(node, 'queue', createSource(node, await openComposedQueues(node)))
 }
 
-async function counted(store: QueueStore, admin: QueueAdmin, name: string): Promise<WorkName> {
+async function describeQueue(
+  store: QueueStore,
+  admin: QueueAdmin,
+  name: string,
+): Promise<WorkName> {
   const [stats, isPaused] = await Promise.all([store.stats(name), admin.isPaused(name)])
   const { ready, inFlight, delayed, blocked, dead, oldestMs } = stats
   return {
@@ -36,37 +47,40 @@ async function counted(store: QueueStore, admin: QueueAdmin, name: string): Prom
   }
 }
 
-function required<Part>(part: Part | undefined, what: string): Part {
+function requireSupport<Part>(part: Part | undefined, operation: string): Part {
   if (part !== undefined) return part
   throw new CapabilityMissingError(
-    `this engine cannot ${what}: a broker gives out a message only by delivering it. Use the broker's own tools`,
+    `this engine cannot ${operation}: a broker gives out a message only by delivering it. Use the broker's own tools`,
   )
 }
 
-function sourceOver(node: HoldfastNode, store: QueueStore): WorkSource {
+function createSource(node: HoldfastNode, store: QueueStore): WorkSource {
   const { admin, inspection } = store
-  const letters = () => required(inspection, 'list dead letters')
+  const getInspection = () => requireSupport(inspection, 'list dead letters')
 
-  const deadOldestFirst = (name: string, query: WorkQuery): Promise<WorkPage> =>
-    oldestFirst(letters(), name, query, async () => {
+  const listDead = (name: string, query: WorkQuery): Promise<WorkPage> =>
+    listOldestFirst(getInspection(), name, query, async () => {
       const page = await admin?.list(name, { state: 'dead', limit: 1 })
       return page?.messages[0]?.diedAtMs ?? node.runtime.clock.wallMs()
     })
 
   async function list(name: string, query: WorkQuery): Promise<WorkPage> {
     const { status, fromMs, toMs, after, limit } = query
-    if (admin === undefined && status === 'dead') return deadOldestFirst(name, query)
+    if (admin === undefined && status === 'dead') return listDead(name, query)
     // Messages come with their bodies.
-    const wanted = { state: stateOf(status), fromMs, toMs, after, limit: Math.min(limit, 200) }
-    const { messages, next } = await required(admin, `list ${status} messages`).list(name, wanted)
-    return { entries: messages.map((one) => entryOf(name, one)), next }
+    const page = { state: toMessageState(status), fromMs, toMs, after, limit: Math.min(limit, 200) }
+    const { messages, next } = await requireSupport(admin, `list ${status} messages`).list(
+      name,
+      page,
+    )
+    return { entries: messages.map((item) => toEntry(name, item)), next }
   }
 
-  async function withId(name: string, id: string): Promise<readonly Shown[]> {
+  async function findById(name: string, id: string): Promise<readonly MessageView[]> {
     if (id.length > idLengthMax) return []
     if (admin !== undefined) return admin.find(name, id)
-    const oldest = await letters().deadLetters(name, { limit: 1_000 })
-    return oldest.filter(({ message }) => message.id === id).map(shownOf)
+    const oldest = await getInspection().deadLetters(name, { limit: 1_000 })
+    return oldest.filter(({ message }) => message.id === id).map(fromDeadLetter)
   }
 
   return {
@@ -75,22 +89,22 @@ function sourceOver(node: HoldfastNode, store: QueueStore): WorkSource {
       if (admin === undefined) return []
       const names = await admin.names()
       const first = await readEach(names.slice(0, countedMax), (name) =>
-        counted(store, admin, name),
+        describeQueue(store, admin, name),
       )
       const actions = ['pause', 'resume'] as const
       return [...first, ...names.slice(countedMax).map((name) => ({ name, counts: {}, actions }))]
     },
     list,
     async find(id) {
-      const found = await readEach((await admin?.names()) ?? [], async (name) =>
-        (await withId(name, id)).map((one) => entryOf(name, one)),
+      const entries = await readEach((await admin?.names()) ?? [], async (name) =>
+        (await findById(name, id)).map((item) => toEntry(name, item)),
       )
-      return found.flat()
+      return entries.flat()
     },
     async show(name, id) {
-      const all = await withId(name, id)
-      const shown = all.findLast(({ state }) => state === 'dead') ?? all[0]
-      return shown && detailOf(name, shown, all.length - 1, admin !== undefined)
+      const messages = await findById(name, id)
+      const message = messages.findLast(({ state }) => state === 'dead') ?? messages[0]
+      return message && toDetail(name, message, messages.length - 1, admin !== undefined)
     },
     async act(name, action, target) {
       requireOneOf('action on a message', action, ['retry', 'discard', 'cancel', 'pause', 'resume'])
@@ -98,7 +112,7 @@ function sourceOver(node: HoldfastNode, store: QueueStore): WorkSource {
       if (admin !== undefined && !(await admin.names()).includes(name))
         return { applied: 0, skipped: target.ids?.length ?? 0 }
       if (action === 'pause' || action === 'resume') {
-        await required(admin, 'pause a queue').pause(name, action === 'pause')
+        await requireSupport(admin, 'pause a queue').pause(name, action === 'pause')
         return { applied: 1, skipped: 0 }
       }
       const { status } = target.filter ?? {}
@@ -108,19 +122,19 @@ function sourceOver(node: HoldfastNode, store: QueueStore): WorkSource {
         requireOneOf(
           `status for ${action}`,
           status,
-          allowed.map((one) => one.status),
+          allowed.map((item) => item.status),
         )
       }
       if (action === 'cancel')
-        return inBatches(target, {
+        return applyInBatches(target, {
           list: (query) => list(name, query),
           apply: (ids) => applyEach(ids, (id) => store.cancel(name, id)),
         })
       const apply = (ids: readonly string[]): Promise<number> =>
         action === 'retry'
-          ? redrive(node, letters(), name, ids)
-          : required(admin, 'discard messages').discard(name, ids)
-      return inBatches(target, { list: (query) => deadOldestFirst(name, query), apply })
+          ? redrive(node, getInspection(), name, ids)
+          : requireSupport(admin, 'discard messages').discard(name, ids)
+      return applyInBatches(target, { list: (query) => listDead(name, query), apply })
     },
   }
 }

@@ -14,7 +14,7 @@ import type {
 } from '../contract.ts'
 
 /** A broker does not tell when a dead letter was published. */
-export type Shown = Omit<ListedMessage, 'publishedAtMs'> & { readonly publishedAtMs?: number }
+export type MessageView = Omit<ListedMessage, 'publishedAtMs'> & { readonly publishedAtMs?: number }
 
 export const statuses: readonly WorkStatus[] = [
   { status: 'waiting', tone: 'idle', actions: ['cancel'] },
@@ -24,13 +24,13 @@ export const statuses: readonly WorkStatus[] = [
   { status: 'dead', tone: 'bad', actions: ['retry', 'discard'] },
 ]
 
-export const stateOf = (status: string): MessageState =>
+export const toMessageState = (status: string): MessageState =>
   status === 'waiting' ? 'ready' : (status as MessageState)
 
-export const shownOf = (letter: DeadLetter): Shown => ({ ...letter, state: 'dead' })
+export const fromDeadLetter = (letter: DeadLetter): MessageView => ({ ...letter, state: 'dead' })
 
-export function entryOf(name: string, shown: Shown): WorkEntry {
-  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = shown
+export function toEntry(name: string, view: MessageView): WorkEntry {
+  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = view
   return {
     ...{ kind: 'message', name, id: message.id, attempts, dueAtMs },
     status: state === 'ready' ? 'waiting' : state,
@@ -39,7 +39,7 @@ export function entryOf(name: string, shown: Shown): WorkEntry {
   }
 }
 
-function bodyOf(body: string): WorkValue {
+function parseBody(body: string): WorkValue {
   if (isEncrypted(body)) return { hidden: 'It is encrypted with a secret that this process lacks.' }
   try {
     return { json: JSON.parse(body) }
@@ -53,14 +53,14 @@ const stateNotes: Partial<Record<MessageState, string>> = {
 }
 
 /** @param others how many more messages have its id. */
-export function detailOf(
+export function toDetail(
   name: string,
-  shown: Shown,
+  view: MessageView,
   others: number,
   canDiscard: boolean,
 ): WorkDetail {
-  const entry = entryOf(name, shown)
-  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = shown
+  const entry = toEntry(name, view)
+  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = view
   const { body, key, headers = {} } = message
   const facts: (WorkFact | false)[] = [
     publishedAtMs !== undefined && { label: 'Published', atMs: publishedAtMs },
@@ -73,13 +73,13 @@ export function detailOf(
     },
   ]
   const allowed = statuses.find(({ status }) => status === entry.status)?.actions ?? []
-  const twins = `The queue has ${others + 1} messages with this id. Retry and discard apply to all dead ones, and cancel to the oldest that waits.`
+  const duplicatesNote = `The queue has ${others + 1} messages with this id. Retry and discard apply to all dead ones, and cancel to the oldest that waits.`
   return {
     ...entry,
     actions: allowed.filter((action: WorkAction) => canDiscard || action !== 'discard'),
     facts: facts.filter((fact) => fact !== false),
     values: [
-      { label: 'Body', value: bodyOf(body) },
+      { label: 'Body', value: parseBody(body) },
       ...(key === undefined ? [] : [{ label: 'Key', value: { json: key } }]),
       ...(Object.keys(headers).length === 0
         ? []
@@ -97,6 +97,6 @@ export function detailOf(
               stack: reason,
             },
           ],
-    notes: [stateNotes[state] ?? [], others > 0 ? twins : []].flat(),
+    notes: [stateNotes[state] ?? [], others > 0 ? duplicatesNote : []].flat(),
   }
 }

@@ -3,11 +3,11 @@
  */
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkFact } from '../contract.ts'
-import { storeOf } from '../stores.ts'
+import { findStore } from '../stores.ts'
 
 export interface Relays {
   names(): Promise<readonly string[]>
-  factsOf(name: string): Promise<readonly WorkFact[]>
+  readFacts(name: string): Promise<readonly WorkFact[]>
 }
 
 const prefix = 'outbox/'
@@ -15,28 +15,29 @@ const prefix = 'outbox/'
 const listEveryMs = 30_000
 const pagesMax = 20
 
-export function relaysOf(node: HoldfastNode): Relays {
+export function trackRelays(node: HoldfastNode): Relays {
   const { clock } = node.runtime
-  const known = new Set<string>()
+  const seenNames = new Set<string>()
   let listAtMs = 0
   let after: string | undefined
   return {
     async names() {
-      const inspection = (await storeOf(node, 'leases'))?.inspection
+      const inspection = (await findStore(node, 'leases'))?.inspection
       for (
         let page = 0;
         inspection && page < pagesMax && clock.monotonicMs() >= listAtMs;
         page += 1
       ) {
         const { names, next } = await inspection.list(prefix, after === undefined ? {} : { after })
-        for (const name of names) if (known.size < 1_000) known.add(name.slice(prefix.length))
+        for (const name of names)
+          if (seenNames.size < 1_000) seenNames.add(name.slice(prefix.length))
         after = next
         if (next === undefined) listAtMs = clock.monotonicMs() + listEveryMs
       }
-      return [...known]
+      return [...seenNames]
     },
-    async factsOf(name) {
-      const holders = await (await storeOf(node, 'leases'))?.read(prefix + name)
+    async readFacts(name) {
+      const holders = await (await findStore(node, 'leases'))?.read(prefix + name)
       return holders === undefined
         ? []
         : [{ label: 'Relay', text: holders.length > 0 ? 'running' : 'none' }]

@@ -8,7 +8,7 @@ import type { PartStatement } from '../../../ports/transaction.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
 
 /** The rows of one outbox: its dead letters, or those that wait. */
-export interface Rows {
+export interface RowFilter {
   readonly name: string
   readonly isDead: boolean
   /** Bounds of the time of `send`, both included. */
@@ -19,17 +19,21 @@ export interface Rows {
 export interface OutboxTable {
   names(): Promise<readonly string[]>
   /** Up to `countedMax`. */
-  count(rows: Rows): Promise<number>
+  count(filter: RowFilter): Promise<number>
   /** Oldest first, without their messages. */
-  page(rows: Rows, afterSeq: number, limit: number): Promise<readonly OutboxRow[]>
+  page(filter: RowFilter, afterSeq: number, limit: number): Promise<readonly OutboxRow[]>
   /** The table has no index of ids, so this reads all rows of the outbox. */
-  withIds(rows: Rows, ids: readonly string[], hasMessages?: boolean): Promise<readonly OutboxRow[]>
+  findByIds(
+    filter: RowFilter,
+    ids: readonly string[],
+    hasMessages?: boolean,
+  ): Promise<readonly OutboxRow[]>
 }
 
 export const countedMax = 100_000
 const namesMax = 1_000
 
-export function outboxTable(database: DatabaseStore, namespace: string): OutboxTable {
+export function createOutboxTable(database: DatabaseStore, namespace: string): OutboxTable {
   const prefix = `${namespace}/`
 
   async function read(text: string, values: PartStatement['values']) {
@@ -41,7 +45,7 @@ export function outboxTable(database: DatabaseStore, namespace: string): OutboxT
     }
   }
 
-  function from({ name, isDead, fromMs = 0, toMs = Number.MAX_SAFE_INTEGER }: Rows) {
+  function fromClause({ name, isDead, fromMs = 0, toMs = Number.MAX_SAFE_INTEGER }: RowFilter) {
     return {
       text: `FROM holdfast_outbox WHERE outbox = ? AND reason IS ${isDead ? 'NOT ' : ''}NULL AND at >= ? AND at <= ?`,
       values: [prefix + name + (isDead ? '.dead' : ''), fromMs, toMs],
@@ -55,32 +59,32 @@ export function outboxTable(database: DatabaseStore, namespace: string): OutboxT
     async names() {
       const names = new Set<string>()
       for (let after = prefix; names.size < namesMax; ) {
-        const [found] = await read(
+        const [first] = await read(
           'SELECT outbox AS id, reason FROM holdfast_outbox WHERE outbox > ? ORDER BY outbox, seq LIMIT 1',
           [after],
         )
-        const row = found && parseRow(found)
+        const row = first && parseRow(first)
         if (!row?.id.startsWith(prefix)) break
         after = row.id
         names.add(after.slice(prefix.length, row.reason === null ? undefined : -'.dead'.length))
       }
       return [...names]
     },
-    async count(rows) {
-      const { text, values } = from(rows)
+    async count(filter) {
+      const { text, values } = fromClause(filter)
       const [row] = await read(
         `SELECT count(*) AS n FROM (SELECT 1 AS one ${text} LIMIT ${countedMax}) counted`,
         values,
       )
       return Number(row?.n ?? 0)
     },
-    async page(rows, afterSeq, limit) {
-      const { text, values } = from(rows)
+    async page(filter, afterSeq, limit) {
+      const { text, values } = fromClause(filter)
       const statement = `SELECT ${columns(false)} ${text} AND seq > ? ORDER BY seq LIMIT ${limit}`
       return (await read(statement, [...values, afterSeq])).map(parseRow)
     },
-    async withIds(rows, ids, hasMessages = false) {
-      const { text, values } = from(rows)
+    async findByIds(filter, ids, hasMessages = false) {
+      const { text, values } = fromClause(filter)
       const list = ids.map(() => '?').join(', ')
       const statement = `SELECT ${columns(hasMessages)} ${text} AND id IN (${list}) ORDER BY seq LIMIT ${hasMessages ? 1 : 1_000}`
       return (await read(statement, [...values, ...ids])).map(parseRow)

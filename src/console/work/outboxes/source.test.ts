@@ -6,7 +6,7 @@ import { queue } from '../../../messaging/queue/queue.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { userDatabase } from '../../../testing/scenarios/user-database.sim.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { outboxSource } from './source.ts'
+import { openOutboxSource } from './source.ts'
 
 const database = userDatabase()
 
@@ -14,7 +14,7 @@ it(
   'shows backlog, age, stuck rows and dead letters, and creates no table',
   withNode(
     async ({ node, another }) => {
-      const source = await outboxSource(another())
+      const source = await openOutboxSource(another())
       expect(await source.names()).toEqual([])
       expect(
         database.prepare("SELECT name FROM sqlite_master WHERE name LIKE 'holdfast%'").all(),

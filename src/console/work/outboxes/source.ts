@@ -8,7 +8,7 @@ import type { StoredMessage } from '../../../messaging/outbox/stored-message.ts'
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { applyEach, inBatches } from '../batches.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
 import type {
   WorkDetail,
   WorkEntry,
@@ -20,11 +20,11 @@ import type {
   WorkStatus,
 } from '../contract.ts'
 import { emptySource } from '../empty-source.ts'
-import { withOwnNames } from '../own-names.ts'
-import { storeOf } from '../stores.ts'
-import { shownValueOf } from '../values.ts'
-import { relaysOf } from './relays.ts'
-import { countedMax, type OutboxTable, outboxTable, type Rows } from './rows.ts'
+import { withNamespaceFilter } from '../own-names.ts'
+import { findStore } from '../stores.ts'
+import { toWorkValue } from '../values.ts'
+import { trackRelays } from './relays.ts'
+import { countedMax, createOutboxTable, type OutboxTable, type RowFilter } from './rows.ts'
 
 const statuses: readonly WorkStatus[] = [
   { status: 'waiting', tone: 'busy', actions: [] },
@@ -35,18 +35,18 @@ const statuses: readonly WorkStatus[] = [
 /** A relay takes over within 10 seconds and polls every 5, so a row of this age shows a fault or an overload. */
 const stuckAfterMs = 60_000
 
-export async function outboxSource(node: HoldfastNode): Promise<WorkSource> {
-  const database = await storeOf(node, 'database')
+export async function openOutboxSource(node: HoldfastNode): Promise<WorkSource> {
+  const database = await findStore(node, 'database')
   return database === undefined
     ? emptySource(statuses)
-    : withOwnNames(
+    : withNamespaceFilter(
         node,
         'outbox',
-        sourceOver(node, database, outboxTable(database, node.namespace)),
+        createSource(node, database, createOutboxTable(database, node.namespace)),
       )
 }
 
-function reasonOf(
+function decryptReason(
   { encryption, namespace }: HoldfastNode,
   name: string,
   { reason }: OutboxRow,
@@ -61,10 +61,10 @@ function reasonOf(
   }
 }
 
-function entryOf(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
+function toEntry(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
   const isOld = row.at < node.runtime.clock.wallMs() - stuckAfterMs
   const status = row.reason !== null ? 'dead' : isOld ? 'stuck' : 'waiting'
-  const error = reasonOf(node, name, row)?.split('\n')[0]
+  const error = decryptReason(node, name, row)?.split('\n')[0]
   return {
     kind: 'outbox',
     name,
@@ -76,13 +76,13 @@ function entryOf(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
   }
 }
 
-function detailOf(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail {
-  const entry = entryOf(node, name, row)
+function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail {
+  const entry = toEntry(node, name, row)
   const { id, target, message, at } = row
-  const stored = (): StoredMessage =>
+  const decrypt = (): StoredMessage =>
     JSON.parse(node.encryption.decrypt(message, ['outbox', name, target, id]))
   const queue = /^queue\/(.+)$/s.exec(target)?.[1]
-  const stuck = `It has not been relayed. Check that a started process defines the outbox and ${target}, and look for outboxRelayFailed in its log.`
+  const stuckNote = `It has not been relayed. Check that a started process defines the outbox and ${target}, and look for outboxRelayFailed in its log.`
   return {
     ...entry,
     actions: entry.status === 'dead' ? ['retry', 'discard'] : [],
@@ -95,37 +95,38 @@ function detailOf(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail 
       },
     ],
     values: [
-      { label: 'Payload', value: shownValueOf(() => stored().payload) },
-      { label: 'Options', value: shownValueOf(() => stored().options) },
+      { label: 'Payload', value: toWorkValue(() => decrypt().payload) },
+      { label: 'Options', value: toWorkValue(() => decrypt().options) },
     ],
     attemptList:
       entry.status === 'dead'
-        ? [{ status: 'failed', error: entry.error, stack: reasonOf(node, name, row) }]
+        ? [{ status: 'failed', error: entry.error, stack: decryptReason(node, name, row) }]
         : [],
-    notes: entry.status === 'stuck' ? [stuck] : [],
+    notes: entry.status === 'stuck' ? [stuckNote] : [],
   }
 }
 
-function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTable): WorkSource {
+function createSource(node: HoldfastNode, database: DatabaseStore, table: OutboxTable): WorkSource {
   const { clock } = node.runtime
-  const relays = relaysOf(node)
+  const relays = trackRelays(node)
 
-  function rowsOf(
+  function toRowFilter(
     name: string,
     { status, fromMs = 0, toMs = Number.MAX_SAFE_INTEGER }: WorkFilter,
-  ): Rows {
-    const edgeMs = Math.ceil(clock.wallMs() - stuckAfterMs)
+  ): RowFilter {
+    const cutoffMs = Math.ceil(clock.wallMs() - stuckAfterMs)
     if (status === 'dead') return { name, isDead: true, fromMs, toMs }
     const times =
       status === 'stuck'
-        ? { fromMs, toMs: Math.min(toMs, edgeMs - 1) }
-        : { fromMs: Math.max(fromMs, edgeMs), toMs }
+        ? { fromMs, toMs: Math.min(toMs, cutoffMs - 1) }
+        : { fromMs: Math.max(fromMs, cutoffMs), toMs }
     return { name, isDead: false, ...times }
   }
 
-  async function described(name: string): Promise<WorkName> {
+  async function describeOutbox(name: string): Promise<WorkName> {
     const counts: Record<string, number> = {}
-    for (const { status } of statuses) counts[status] = await table.count(rowsOf(name, { status }))
+    for (const { status } of statuses)
+      counts[status] = await table.count(toRowFilter(name, { status }))
     const [oldest] = await table.page({ name, isDead: false }, 0, 1)
     const age =
       oldest === undefined
@@ -137,7 +138,7 @@ function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTa
       counts,
       isPartial,
       actions: [],
-      facts: [...age, ...(await relays.factsOf(name))],
+      facts: [...age, ...(await relays.readFacts(name))],
     }
   }
 
@@ -145,18 +146,18 @@ function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTa
     const { after = '0', limit } = query
     if (!/^\d{1,15}$/.test(after))
       throw new InvalidArgumentError('after is not the `next` of a page of this list')
-    const rows = await table.page(rowsOf(name, query), Number(after), limit)
+    const rows = await table.page(toRowFilter(name, query), Number(after), limit)
     const next = rows.length === limit ? String(rows.at(-1)?.seq) : undefined
-    return { entries: rows.map((row) => entryOf(node, name, row)), next }
+    return { entries: rows.map((row) => toEntry(node, name, row)), next }
   }
 
-  const withId = async (
+  const findById = async (
     name: string,
     id: string,
     hasMessages: boolean,
   ): Promise<readonly OutboxRow[]> => [
-    ...(await table.withIds({ name, isDead: true }, [id], hasMessages)),
-    ...(await table.withIds({ name, isDead: false }, [id], hasMessages)),
+    ...(await table.findByIds({ name, isDead: true }, [id], hasMessages)),
+    ...(await table.findByIds({ name, isDead: false }, [id], hasMessages)),
   ]
 
   return {
@@ -164,19 +165,19 @@ function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTa
     async names() {
       const all: WorkName[] = []
       for (const name of new Set([...(await table.names()), ...(await relays.names())]))
-        all.push(await described(name))
+        all.push(await describeOutbox(name))
       return all
     },
     list,
     async find(id) {
-      const found: WorkEntry[] = []
+      const entries: WorkEntry[] = []
       for (const name of await table.names())
-        found.push(...(await withId(name, id, false)).map((row) => entryOf(node, name, row)))
-      return found
+        entries.push(...(await findById(name, id, false)).map((row) => toEntry(node, name, row)))
+      return entries
     },
     async show(name, id) {
-      const [row] = await withId(name, id, true)
-      return row && detailOf(node, name, row)
+      const [row] = await findById(name, id, true)
+      return row && toDetail(node, name, row)
     },
     async act(name, action, target) {
       requireOneOf('action on an outbox', action, ['retry', 'discard'])
@@ -187,16 +188,21 @@ function sourceOver(node: HoldfastNode, database: DatabaseStore, table: OutboxTa
           : deleteRows(`${path}.dead`, [seq])
       async function apply(ids: readonly string[]): Promise<number> {
         // Rows are moved sequentially, so that the relay sees the rows of a key in order.
-        let turn: Promise<unknown> = Promise.resolve()
-        const applied = await applyEach(await table.withIds({ name, isDead: true }, ids), (row) => {
-          const done = turn.then(async () => (await database.run(statementFor(row))).changed > 0)
-          turn = done
-          return done
-        })
+        let previous: Promise<unknown> = Promise.resolve()
+        const applied = await applyEach(
+          await table.findByIds({ name, isDead: true }, ids),
+          (row) => {
+            const done = previous.then(
+              async () => (await database.run(statementFor(row))).changed > 0,
+            )
+            previous = done
+            return done
+          },
+        )
         if (action === 'retry') database.notify(path)
         return applied
       }
-      return inBatches(target, { list: (query) => list(name, query), apply })
+      return applyInBatches(target, { list: (query) => list(name, query), apply })
     },
   }
 }

@@ -6,40 +6,41 @@ import { History } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkEntry } from '../contract.ts'
-import type { Reading } from '../jobs/stored-entry.ts'
+import type { ReadContext } from '../jobs/stored-entry.ts'
 import { readEach } from '../stores.ts'
-import { activityOf, openCalls, type RunPosition, surroundingsOf } from './open-calls.ts'
+import { deriveActivity, listOpenCalls, type RunPosition, readSnapshot } from './open-calls.ts'
 
 const rowsMax = 100
 /** The longer tail is read only if the shorter one has no open call. */
 const tailLengths = [8, 128]
 /** The limit for one run, because each open child costs another read. */
 const callsMax = 2
-const kept = { countMax: 2_000, forMs: 30_000 }
+const cacheLimits = { countMax: 2_000, forMs: 30_000 }
 
 export type WithActivities = (
-  reading: Reading,
+  context: ReadContext,
   entries: readonly WorkEntry[],
 ) => Promise<readonly WorkEntry[]>
 
-export function runActivities({ runtime: { clock } }: HoldfastNode): WithActivities {
-  const known = new Map<string, { readonly position: RunPosition; readonly atMs: number }>()
+export function createActivityReader({ runtime: { clock } }: HoldfastNode): WithActivities {
+  const cache = new Map<string, { readonly position: RunPosition; readonly atMs: number }>()
 
-  async function positionOf(reading: Reading, run: StoredJob): Promise<RunPosition> {
+  async function getPosition(context: ReadContext, run: StoredJob): Promise<RunPosition> {
     const { id, createdAtMs, entries, status, state, dueAtMs } = run
     const due = state === 'running' ? 0 : dueAtMs
     // After `continueAsNew` this key can be unchanged, so cache entries also expire.
-    const key = JSON.stringify([reading.name, id, createdAtMs, entries, status, due])
-    const found = known.get(key)
-    if (found !== undefined && clock.monotonicMs() - found.atMs < kept.forMs) return found.position
-    const position = await readPosition(reading, run)
-    if (known.size >= kept.countMax) known.delete(known.keys().next().value as string)
-    known.set(key, { position, atMs: clock.monotonicMs() })
+    const key = JSON.stringify([context.name, id, createdAtMs, entries, status, due])
+    const cached = cache.get(key)
+    if (cached !== undefined && clock.monotonicMs() - cached.atMs < cacheLimits.forMs)
+      return cached.position
+    const position = await readPosition(context, run)
+    if (cache.size >= cacheLimits.countMax) cache.delete(cache.keys().next().value as string)
+    cache.set(key, { position, atMs: clock.monotonicMs() })
     return position
   }
 
-  return async (reading, entries) => {
-    const { store, name } = reading
+  return async (context, entries) => {
+    const { store, name } = context
     const ids = entries
       .filter(({ kind, status }) => kind === 'workflow' && !hasEnded(status as StoredStatus))
       .slice(0, rowsMax)
@@ -47,19 +48,19 @@ export function runActivities({ runtime: { clock } }: HoldfastNode): WithActivit
     if (ids.length === 0) return entries
     const runs = await readEach(await store.get(name, [...new Set(ids)]), async (run) => ({
       run,
-      position: await positionOf(reading, run),
+      position: await getPosition(context, run),
     }))
     const open = runs.flatMap(({ position }) => position.open)
-    const around = await surroundingsOf(store, clock.wallMs(), open)
+    const snapshot = await readSnapshot(store, clock.wallMs(), open)
     const byId = new Map(
-      runs.map(({ run, position }) => [run.id, activityOf(around, name, run, position)]),
+      runs.map(({ run, position }) => [run.id, deriveActivity(snapshot, name, run, position)]),
     )
     return entries.map((entry) => ({ ...entry, activity: byId.get(entry.id) }))
   }
 }
 
-async function readPosition(reading: Reading, run: StoredJob): Promise<RunPosition> {
-  const { store, name, values } = reading
+async function readPosition(context: ReadContext, run: StoredJob): Promise<RunPosition> {
+  const { store, name, values } = context
   let position: RunPosition = { open: [] }
   for (const length of run.entries === 0 ? [] : tailLengths) {
     const from = Math.max(0, run.entries - length)
@@ -71,7 +72,7 @@ async function readPosition(reading: Reading, run: StoredJob): Promise<RunPositi
     } catch {
       return { open: [], isPartial: true } // The run's own page shows the error.
     }
-    const open = openCalls(history, run).slice(0, callsMax)
+    const open = listOpenCalls(history, run).slice(0, callsMax)
     position = { open, parkedKey: history.parked?.keys[0], isPartial: from > 0 }
     const isFound = run.status === 'parked' ? history.parked !== undefined : open.length > 0
     // A leased run is usually in a step that is too short to be stored before its end.

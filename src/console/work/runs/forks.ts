@@ -15,7 +15,7 @@ export function forkIds({ runtime }: HoldfastNode, id: string): string[] {
   return Array.from({ length: forksMax }, (_, at) => `${stem}~fork-${at + 1}`)
 }
 
-export async function forkFacts(
+export async function readForkFacts(
   node: HoldfastNode,
   { store, name }: { readonly store: JobStore; readonly name: string },
   run: StoredJob,
@@ -25,7 +25,7 @@ export async function forkFacts(
   const forks = (await store.get(name, ids))
     .filter(({ meta }) => parseMeta(meta).forkOf?.startsWith(`${run.id}@${run.createdAtMs}:`))
     .map(({ id }) => ids.indexOf(id))
-    .sort((one, other) => one - other)
+    .sort((a, b) => a - b)
     .map((at) => ({ label: `Fork ${at + 1}`, link: linkTo(ids[at] as string) }))
   const { forkOf } = parseMeta(run.meta)
   if (forkOf === undefined) return forks

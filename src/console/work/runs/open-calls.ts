@@ -22,7 +22,7 @@ type Child = NonNullable<OpenCall['child']>
 export type LiveStatus = Pick<RunActivity, 'status' | 'sinceMs' | 'dueAtMs'>
 
 /** The rows that statuses depend on, at one time. */
-export interface Surroundings {
+export interface StoreSnapshot {
   readonly nowMs: number
   readonly names: ReadonlyMap<string, JobName>
   /** The versions that live workers support, by name. */
@@ -38,43 +38,43 @@ const graceMs = 1_000
 /** A parent stores the id of a child before it adds the child. */
 const startingMs = 10_000
 /** A worker that lacks a run's version repeatedly postpones the run by less than this. */
-const passedOnMs = 6_000
+const skipDelayMs = 6_000
 
 const childKey = ({ name, id }: Child): string => JSON.stringify([name, id])
 
-export async function surroundingsOf(
+export async function readSnapshot(
   store: JobStore,
   nowMs: number,
   calls: readonly OpenCall[],
-): Promise<Surroundings> {
-  const names = new Map((await store.names()).map((one) => [one.name, one]))
-  const wanted = calls.flatMap(({ child }) => child ?? []).slice(0, childrenMax)
+): Promise<StoreSnapshot> {
+  const names = new Map((await store.names()).map((jobName) => [jobName.name, jobName]))
+  const childRefs = calls.flatMap(({ child }) => child ?? []).slice(0, childrenMax)
   const children = new Map<string, StoredJob | undefined>()
-  for (const child of wanted) children.set(childKey(child), undefined)
-  const stored = [...new Set(wanted.map(({ name }) => name))].filter((name) => names.has(name))
+  for (const child of childRefs) children.set(childKey(child), undefined)
+  const stored = [...new Set(childRefs.map(({ name }) => name))].filter((name) => names.has(name))
   await readEach(stored, async (name) => {
-    const ids = wanted.filter((child) => child.name === name).map(({ id }) => id)
+    const ids = childRefs.filter((child) => child.name === name).map(({ id }) => id)
     for (const job of await store.get(name, [...new Set(ids)]))
       children.set(childKey({ name, id: job.id }), job)
   })
   const versions = new Map<string, number[]>()
   for (const { name, definition } of store.admin ? await readAnnouncedWorkers(store.admin) : []) {
-    const own = definition?.versions.map(({ version }) => version) ?? []
-    versions.set(name, [...(versions.get(name) ?? []), ...own])
+    const numbers = definition?.versions.map(({ version }) => version) ?? []
+    versions.set(name, [...(versions.get(name) ?? []), ...numbers])
   }
   return { nowMs, names, versions, children }
 }
 
 /** Newest first. */
-export function openCalls(history: History, run: StoredJob): CallRecord[] {
+export function listOpenCalls(history: History, run: StoredJob): CallRecord[] {
   if (hasEnded(run.status)) return []
   return [...history.records.values()]
     .filter((record) => record.end === undefined && record.kind !== 'begin')
     .filter((record) => toCallView(history, record, false).status !== 'cancelled')
-    .sort((one, other) => other.lastAt - one.lastAt)
+    .sort((a, b) => b.lastAt - a.lastAt)
 }
 
-export function titleOf(key: string): { readonly type: string; readonly label: string } {
+export function describeCall(key: string): { readonly type: string; readonly label: string } {
   const { kind, name, number, isUndo } = parseCallKey(key)
   const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep'
   return {
@@ -83,10 +83,12 @@ export function titleOf(key: string): { readonly type: string; readonly label: s
   }
 }
 
-export const linkOf = ({ names }: Surroundings, child: Child | undefined): RunActivity['link'] =>
-  child && { kind: names.get(child.name)?.kind ?? 'job', ...child }
+export const childLink = (
+  { names }: StoreSnapshot,
+  child: Child | undefined,
+): RunActivity['link'] => child && { kind: names.get(child.name)?.kind ?? 'job', ...child }
 
-const unattended = ({ names }: Surroundings, name: string, sinceMs: number): LiveStatus => ({
+const stalledStatus = ({ names }: StoreSnapshot, name: string, sinceMs: number): LiveStatus => ({
   status: names.get(name)?.isPaused ? 'paused' : needsWorker,
   sinceMs,
 })
@@ -96,51 +98,55 @@ const isDue = ({ state, dueAtMs }: StoredJob, nowMs: number): boolean =>
   state === 'waiting' || dueAtMs < nowMs - graceMs
 
 /** The version of a job or run, if it has live workers and none of them can execute it. */
-export function missingVersion(
-  around: Surroundings,
+export function findMissingVersion(
+  snapshot: StoreSnapshot,
   name: string,
   job: StoredJob,
 ): number | undefined {
-  const versions = around.versions.get(name) ?? []
+  const versions = snapshot.versions.get(name) ?? []
   const version = versionOf(parseMeta(job.meta))
-  const isRun = around.names.get(name)?.kind === 'workflow'
+  const isRun = snapshot.names.get(name)?.kind === 'workflow'
   // The worker of a job upgrades older inputs.
-  const isKnown = versions.some((own) => (isRun ? own === version : own >= version))
+  const isKnown = versions.some((supported) =>
+    isRun ? supported === version : supported >= version,
+  )
   return hasEnded(job.status) || versions.length === 0 || isKnown ? undefined : version
 }
 
 /** Returns the status of the job or run as a whole. */
-function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStatus {
+function rowStatus(snapshot: StoreSnapshot, name: string, job: StoredJob): LiveStatus {
   const { state, status, changedAtMs: sinceMs } = job
   if (hasEnded(status) || status === 'parked') return { status, sinceMs }
-  const wasPassedOn = status === 'delayed' && job.startedAtMs !== undefined
-  const isSoonDue = wasPassedOn || (state !== 'running' && job.dueAtMs < around.nowMs + passedOnMs)
-  if (isSoonDue && missingVersion(around, name, job) !== undefined) return { status: needsWorker }
-  if (isDue(job, around.nowMs)) return unattended(around, name, job.dueAtMs)
+  const wasSkipped = status === 'delayed' && job.startedAtMs !== undefined
+  const isSoonDue =
+    wasSkipped || (state !== 'running' && job.dueAtMs < snapshot.nowMs + skipDelayMs)
+  if (isSoonDue && findMissingVersion(snapshot, name, job) !== undefined)
+    return { status: needsWorker }
+  if (isDue(job, snapshot.nowMs)) return stalledStatus(snapshot, name, job.dueAtMs)
   if (state === 'running' || status === 'compensating') return { status, sinceMs }
   const dueAtMs = job.dueAtMs < neverMs ? job.dueAtMs : undefined
   // The row of a run does not say since when it sleeps or waits.
   if (status === 'running') return { status: 'waiting', dueAtMs }
-  const isRetry = around.names.get(name)?.kind === 'job' && decodeAttempt(job.attempt) > 0
+  const isRetry = snapshot.names.get(name)?.kind === 'job' && decodeAttempt(job.attempt) > 0
   return { status: isRetry ? 'retrying' : 'delayed', sinceMs, dueAtMs }
 }
 
-function childStatus(around: Surroundings, child: Child, startedAtMs: number): LiveStatus {
-  const job = around.children.get(childKey(child))
-  if (job !== undefined) return rowStatus(around, child.name, job)
-  const isGone = around.children.has(childKey(child)) && startedAtMs < around.nowMs - startingMs
+function childStatus(snapshot: StoreSnapshot, child: Child, startedAtMs: number): LiveStatus {
+  const job = snapshot.children.get(childKey(child))
+  if (job !== undefined) return rowStatus(snapshot, child.name, job)
+  const isGone = snapshot.children.has(childKey(child)) && startedAtMs < snapshot.nowMs - startingMs
   return { status: isGone ? 'gone' : 'pending', sinceMs: isGone ? undefined : startedAtMs }
 }
 
 export function callStatus(
-  around: Surroundings,
+  snapshot: StoreSnapshot,
   name: string,
   run: StoredJob,
   call: OpenCall,
 ): LiveStatus {
   const { child, isWork, startedAtMs, dueAtMs, errors } = call
-  if (child !== undefined) return childStatus(around, child, startedAtMs)
-  const { nowMs } = around
+  if (child !== undefined) return childStatus(snapshot, child, startedAtMs)
+  const { nowMs } = snapshot
   const isLeased = run.state === 'running' && !isDue(run, nowMs)
   const failedAtMs = errors.at(-1)?.endedAtMs
   if (!isWork && (isLeased || run.status === 'parked' || (dueAtMs ?? neverMs) > nowMs - graceMs))
@@ -149,17 +155,17 @@ export function callStatus(
   if (dueAtMs !== undefined && dueAtMs > nowMs - (isLeased ? 0 : graceMs))
     return { status: 'retrying', sinceMs: failedAtMs, dueAtMs }
   if (isLeased) return { status: 'running', sinceMs: dueAtMs ?? startedAtMs }
-  return unattended(around, name, dueAtMs ?? Math.min(run.dueAtMs, nowMs))
+  return stalledStatus(snapshot, name, dueAtMs ?? Math.min(run.dueAtMs, nowMs))
 }
 
-const waits: Readonly<Record<string, string>> = {
+const waitStatuses: Readonly<Record<string, string>> = {
   sleep: 'sleeping',
   signal: 'waiting-for-a-signal',
   request: 'waiting-for-a-request',
   any: 'waiting-for-a-signal-or-request',
 }
 /** A call with such a status explains a stuck run better than a newer call does. */
-const troubles = ['gone', 'parked', 'paused', needsWorker, 'retrying']
+const blockedStatuses = ['gone', 'parked', 'paused', needsWorker, 'retrying']
 
 /** What the journal, or its end, says about where a run is. */
 export interface RunPosition {
@@ -169,30 +175,38 @@ export interface RunPosition {
   readonly isPartial?: boolean | undefined
 }
 
-export function activityOf(
-  around: Surroundings,
+export function deriveActivity(
+  snapshot: StoreSnapshot,
   name: string,
   run: StoredJob,
   { open, parkedKey, isPartial }: RunPosition,
 ): RunActivity | undefined {
   if (hasEnded(run.status)) return undefined
-  const own = rowStatus(around, name, run)
-  if (own.status === 'parked') return { ...own, ...(parkedKey !== undefined && titleOf(parkedKey)) }
-  const all = open.map((call) => ({ call, live: callStatus(around, name, run, call) }))
-  const troubled = troubles.flatMap(
-    (status) => all.find(({ live }) => live.status === status) ?? [],
+  const runStatus = rowStatus(snapshot, name, run)
+  if (runStatus.status === 'parked')
+    return { ...runStatus, ...(parkedKey !== undefined && describeCall(parkedKey)) }
+  const calls = open.map((call) => ({ call, live: callStatus(snapshot, name, run, call) }))
+  const blocked = blockedStatuses.flatMap(
+    (status) => calls.find(({ live }) => live.status === status) ?? [],
   )
-  const current = troubled[0] ?? all[0]
+  const current = blocked[0] ?? calls[0]
   if (current === undefined) {
     // A run without an open call is released only by a worker that lacks its version or secret.
-    const isPassedOn = own.status === 'waiting' && own.dueAtMs !== undefined && !isPartial
-    return isPassedOn ? { status: needsWorker } : own
+    const isSkipped =
+      runStatus.status === 'waiting' && runStatus.dueAtMs !== undefined && !isPartial
+    return isSkipped ? { status: needsWorker } : runStatus
   }
   const { call, live } = current
-  const isStalled = own.status === needsWorker || own.status === 'paused'
-  const status = (live.status === 'waiting' && waits[call.kind]) || live.status
+  const isStalled = runStatus.status === needsWorker || runStatus.status === 'paused'
+  const status = (live.status === 'waiting' && waitStatuses[call.kind]) || live.status
   const hasOthers = open.length > 1
   // Without the link, because it is not the child that waits.
-  if (isStalled) return { ...own, ...titleOf(call.key), hasOthers }
-  return { ...live, status, ...titleOf(call.key), link: linkOf(around, call.child), hasOthers }
+  if (isStalled) return { ...runStatus, ...describeCall(call.key), hasOthers }
+  return {
+    ...live,
+    status,
+    ...describeCall(call.key),
+    link: childLink(snapshot, call.child),
+    hasOthers,
+  }
 }

@@ -4,11 +4,12 @@ import { job } from '../../../jobs/job/job.ts'
 import { workflow } from '../../../jobs/workflow/workflow.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { answerWork } from '../../server/work/work-routes.ts'
-import { jobSource } from '../jobs/source.ts'
-import { storedWork } from '../stored-work.ts'
+import { handleWorkRequest } from '../../server/work/work-routes.ts'
+import { createJobSource } from '../jobs/source.ts'
+import { createStoredWork } from '../stored-work.ts'
 
-const workOf = (node) => storedWork(node, { workflow: async (one) => jobSource(one, 'workflow') })
+const workOf = (node) =>
+  createStoredWork(node, { workflow: async (one) => createJobSource(one, 'workflow') })
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
 const hourMs = 3_600_000
@@ -159,9 +160,13 @@ test('shows replies and the end of streams, but not to a viewer', async ({ node 
   expect(streams.items.at(-1)).toMatchObject({ stream: 'tokens', value: { json: 'private 333' } })
 
   const query = new URLSearchParams({ kind: 'workflow', name: 'order', id: 'o' })
-  const { body } = await answerWork(work, { what: 'GET work/show', query }, { access: 'view' })
+  const { body } = await handleWorkRequest(
+    work,
+    { what: 'GET work/show', query },
+    { access: 'view' },
+  )
   expect(body.output.streams.count).toBe(333)
   expect(JSON.stringify(body)).not.toContain('private')
   for (const what of ['POST work/form', 'POST work/submit'])
-    expect((await answerWork(work, { what, query }, { access: 'view' })).status).toBe(403)
+    expect((await handleWorkRequest(work, { what, query }, { access: 'view' })).status).toBe(403)
 })

@@ -6,30 +6,30 @@ import type { StreamRecord } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkValue } from '../contract.ts'
-import type { Reading } from '../jobs/stored-entry.ts'
-import { shownValueOf } from '../values.ts'
+import type { ReadContext } from '../jobs/stored-entry.ts'
+import { toWorkValue } from '../values.ts'
 import type { RunStreams, StreamValue } from './contract.ts'
 
 const itemsMax = 50
 const valueLengthMax = 20_000
-const rememberedMax = 1_000
+const cacheSizeMax = 1_000
 const counts = new WeakMap<JobStore, Map<string, number>>()
 
-export async function streamsOf(
-  reading: Reading,
+export async function readStreams(
+  context: ReadContext,
   run: StoredJob,
 ): Promise<RunStreams<WorkValue> | undefined> {
-  const { store, name, values } = reading
+  const { store, name, values } = context
   const read = async (after: number, limit: number): Promise<readonly string[]> =>
     (await store.output?.(name, run.id, after, limit)) ?? []
-  const known = counts.get(store) ?? new Map<string, number>()
+  const cache = counts.get(store) ?? new Map<string, number>()
   const key = JSON.stringify([name, run.id, run.createdAtMs])
-  const count = await countFrom(known.get(key) ?? 0, async (at) => (await read(at, 1)).length > 0)
-  if (known.size >= rememberedMax) known.clear()
-  counts.set(store, known.set(key, count))
+  const count = await countFrom(cache.get(key) ?? 0, async (at) => (await read(at, 1)).length > 0)
+  if (cache.size >= cacheSizeMax) cache.clear()
+  counts.set(store, cache.set(key, count))
   if (count === 0) return undefined
 
-  function itemOf(stored: string): StreamValue<WorkValue> {
+  function toItem(stored: string): StreamValue<WorkValue> {
     const record = values.decodeEntry(run.id, { value: stored }) as StreamRecord
     const { step, number = 1, attempt = 1 } = record
     const call = number === 1 ? step : `${step} #${number}`
@@ -39,12 +39,12 @@ export async function streamsOf(
       value:
         stored.length > valueLengthMax
           ? { hidden: 'This value is too large to show here.' }
-          : shownValueOf(() => record.value),
+          : toWorkValue(() => record.value),
     }
   }
 
   const length = Math.min(count, itemsMax)
-  return { count, items: (await read(count - length, length)).map(itemOf) }
+  return { count, items: (await read(count - length, length)).map(toItem) }
 }
 
 /** @param least a known lower bound of the count. */

@@ -12,56 +12,59 @@ import {
 import type { History, StoredMessage } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkAttempt, WorkStep, WorkValue } from '../contract.ts'
-import { failureOf, shownValueOf } from '../values.ts'
+import { formatFailure, toWorkValue } from '../values.ts'
 import type { ForkPoint } from './contract.ts'
-import { callStatus, linkOf, type Surroundings, titleOf } from './open-calls.ts'
+import { callStatus, childLink, describeCall, type StoreSnapshot } from './open-calls.ts'
 
 export const stepsMax = 2_000
 /** The size limit for all step results together, in stored characters. The latest steps have priority. */
 const valuesLengthMax = 2_000_000
 const tooLarge: WorkValue = { hidden: 'The results of this run are too large to show them all.' }
 
-export function timelineOf(
-  around: Surroundings,
+export function buildTimeline(
+  snapshot: StoreSnapshot,
   name: string,
   run: StoredJob,
   history: History,
 ): WorkStep[] {
-  const forkPoints = forkPointsOf(history)
-  let leftLength = valuesLengthMax
+  const forkPoints = findForkPoints(history)
+  let remainingLength = valuesLengthMax
 
   /** @param at the position of the entry that holds the value. */
   function valueAt(at: number, read: () => unknown): WorkValue | undefined {
     const { length } = history.stored[at]?.value ?? ''
-    if (length > leftLength) return tooLarge
-    leftLength -= length
+    if (length > remainingLength) return tooLarge
+    remainingLength -= length
     const value = read()
-    return value === undefined ? undefined : shownValueOf(() => value)
+    return value === undefined ? undefined : toWorkValue(() => value)
   }
 
-  function stepOf(record: CallRecord): WorkStep {
+  function callToStep(record: CallRecord): WorkStep {
     const call = toCallView(history, record, hasEnded(run.status))
     const { startedAtMs, endedAtMs, child, error } = call
     const isOpen = call.status === 'running' || call.status === 'waiting'
-    const { status, dueAtMs = call.dueAtMs } = isOpen ? callStatus(around, name, run, record) : call
+    const { status, dueAtMs = call.dueAtMs } = isOpen
+      ? callStatus(snapshot, name, run, record)
+      : call
     const attemptList: WorkAttempt[] = call.errors.map(({ error: failed, ...times }) => ({
       ...{ ...times, status: 'failed' },
-      ...failureOf(failed),
+      ...formatFailure(failed),
     }))
     const attempt = call.attempts || undefined
-    if (error !== undefined) attemptList.push({ attempt, status, endedAtMs, ...failureOf(error) })
+    if (error !== undefined)
+      attemptList.push({ attempt, status, endedAtMs, ...formatFailure(error) })
     const at = record.signalAt ?? record.endAt
     return {
-      ...titleOf(record.key),
+      ...describeCall(record.key),
       ...{ status, startedAtMs, endedAtMs, dueAtMs, attemptList },
       isOpen: isOpen || undefined,
       value: at === undefined ? undefined : valueAt(at, () => call.result),
-      link: linkOf(around, child),
+      link: childLink(snapshot, child),
       fork: forkPoints.get(record.key),
     }
   }
 
-  function messageOf({ at, kind, name: label, atMs, isRead }: StoredMessage): WorkStep {
+  function messageToStep({ at, kind, name: label, atMs, isRead }: StoredMessage): WorkStep {
     const step = {
       ...{ type: kind, label, status: isRead ? 'received' : 'unread', endedAtMs: atMs },
       value: valueAt(at, () => (history.read(at) as SignalEntry).payload),
@@ -80,19 +83,19 @@ export function timelineOf(
 
   const calls = [...history.records.values()]
     .filter(({ kind }) => kind !== 'begin')
-    .map((record) => [record.startedAtMs, record.firstAt, () => stepOf(record)] as const)
+    .map((record) => [record.startedAtMs, record.firstAt, () => callToStep(record)] as const)
   const messages = [...history.messages.values()].map(
-    (message) => [message.atMs, message.at, () => messageOf(message)] as const,
+    (message) => [message.atMs, message.at, () => messageToStep(message)] as const,
   )
   return [...calls, ...messages]
-    .sort((one, other) => other[0] - one[0] || other[1] - one[1])
+    .sort((a, b) => b[0] - a[0] || b[1] - a[1])
     .slice(0, stepsMax)
     .map(([, , step]) => step())
     .reverse()
 }
 
 /** By key. `fork` takes the first call with a name and number, so a later one of another kind is no fork point. */
-function forkPointsOf({ records }: History): Map<string, ForkPoint> {
+function findForkPoints({ records }: History): Map<string, ForkPoint> {
   const points = new Map<string, ForkPoint>()
   const taken = new Set<string>()
   for (const { key, kind, isUndo, isCleanup } of records.values()) {

@@ -7,7 +7,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
 import { saga, tcc } from '../../../transactions/index.ts'
 import type { WorkFilter, WorkSource } from '../contract.ts'
-import { sagaSource } from './source.ts'
+import { openSagaSource } from './source.ts'
 
 const quick = { baseMs: 1, capMs: 1, parkAfter: 2 }
 
@@ -60,7 +60,7 @@ it(
     await order.run('flaky', { id: 'a/1' })
     await order.run('declined', { id: 'b' })
     await node.stop()
-    const source = await sagaSource(another())
+    const source = await openSagaSource(another())
     expect(await source.names()).toMatchObject([
       { name: 'order', counts: { committed: 1, 'rolled-back': 1, parked: 0 } },
     ])
@@ -125,7 +125,7 @@ it(
       if (page.limit === 1_000 && page.after?.includes('/0-')) await held
       return list(space, page)
     }
-    const source = await sagaSource(reader)
+    const source = await openSagaSource(reader)
     const status = 'rolled-back'
     expect(await idsOf(source, { status })).toEqual(['r5', 'r4', 'r3', 'r2', 'r1'])
     expect(await idsOf(source, { status, fromMs: times[1], toMs: (times[4] ?? 0) - 1 })).toEqual([
@@ -171,7 +171,7 @@ it(
     for (const id of ['p1', 'p2', 'p3']) await order.begin('stuck', { id })
     await order.run('good', { id: 'good' })
     await sleep(node.runtime.timers, 1_000)
-    const source = await sagaSource(another())
+    const source = await openSagaSource(another())
     const parked = await source.show('order', 'p1')
     expect(parked?.actions).toEqual(['retry', 'skip', 'force'])
     expect(parked?.timeline?.at(-1)).toMatchObject({
@@ -203,7 +203,7 @@ it(
     await tcc(node, 'order', { version: 1 })
       .step('card', { try: () => 'held', confirm, cancel() {} })
       .run(1, { id: 't' })
-    const source = await sagaSource(node)
+    const source = await openSagaSource(node)
     expect(await idsOf(source, { status: 'committed' })).toEqual(['t'])
     expect((await source.show('order', 't'))?.timeline).toMatchObject([
       {

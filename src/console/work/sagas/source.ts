@@ -11,12 +11,12 @@ import { runOperatorAction } from '../../../transactions/find-transactions/store
 import { createInputStore } from '../../../transactions/saga/inputs.ts'
 import { getNodeSagas } from '../../../transactions/saga/node-sagas.ts'
 import { sagaPrefix } from '../../../transactions/saga/view.ts'
-import { applyEach, inBatches } from '../batches.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
 import type { WorkAction, WorkSource, WorkStatus } from '../contract.ts'
-import { decisionLists } from '../decisions/lists.ts'
+import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
-import { storeOf } from '../stores.ts'
-import { detailOf, entryOf, transactionFamilies } from './views.ts'
+import { findStore } from '../stores.ts'
+import { toDetail, toEntry, transactionFamilies } from './views.ts'
 
 const statuses: readonly WorkStatus[] = [
   { status: 'parked', tone: 'bad', actions: ['retry'] },
@@ -28,22 +28,22 @@ const statuses: readonly WorkStatus[] = [
 
 const cancelReason = 'cancelled by an operator'
 
-export async function sagaSource(node: HoldfastNode): Promise<WorkSource> {
-  const records = await storeOf(node, 'records')
-  return records === undefined ? emptySource(statuses) : sourceOver(node, records)
+export async function openSagaSource(node: HoldfastNode): Promise<WorkSource> {
+  const records = await findStore(node, 'records')
+  return records === undefined ? emptySource(statuses) : createSource(node, records)
 }
 
-function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
-  const stored = decisions(node.runtime, records)
-  const lists = decisionLists(node, records, transactionFamilies)
+function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
+  const store = decisions(node.runtime, records)
+  const lists = createDecisionLists(node, records, transactionFamilies)
   const inputs = createInputStore(node.runtime, records, retainMsDefault)
 
   async function read(name: string, id: string): Promise<Decision<never, never> | undefined> {
     if (name.includes('/') || name.length > 100 || id.length > 200) return undefined
-    const found = transactionFamilies.map(({ prefix }) =>
-      stored.find<never, never>(`${prefix}${name}/${id}`),
+    const lookups = transactionFamilies.map(({ prefix }) =>
+      store.find<never, never>(`${prefix}${name}/${id}`),
     )
-    return (await Promise.all(found)).find((one) => one !== undefined)
+    return (await Promise.all(lookups)).find((decision) => decision !== undefined)
   }
 
   async function apply(
@@ -52,20 +52,20 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     action: WorkAction,
     reason: string | undefined,
   ): Promise<boolean> {
-    const found = await read(name, id)
+    const decision = await read(name, id)
     // Also keeps `cancel` from storing a tombstone for an id that was never used.
-    if (found === undefined || !detailOf(found).actions.includes(action)) return false
+    if (decision === undefined || !toDetail(decision).actions.includes(action)) return false
     if (action !== 'cancel') {
-      const own = action === 'roll-back' ? 'rollBack' : (action as 'retry' | 'skip' | 'force')
+      const operation = action === 'roll-back' ? 'rollBack' : (action as 'retry' | 'skip' | 'force')
       return runOperatorAction(node, {
-        action: own,
+        action: operation,
         name,
         id,
         reason,
-        step: Object(found.state).parked?.step,
+        step: Object(decision.state).parked?.step,
       })
     }
-    if (!found.key.startsWith(sagaPrefix))
+    if (!decision.key.startsWith(sagaPrefix))
       return commitOperator(node, name).cancel(id, cancelReason)
     return (await (await getNodeSagas(node).engine()).cancel(name, id, cancelReason)) === 'asked'
   }
@@ -75,15 +75,16 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     names: () => lists.names(statuses),
     async list(name, query) {
       const { found, next } = await lists.list(name, query)
-      return { entries: found.map(entryOf), next }
+      return { entries: found.map(toEntry), next }
     },
-    find: async (id) => (await lists.find(id)).map(entryOf),
+    find: async (id) => (await lists.find(id)).map(toEntry),
     async show(name, id) {
-      const found = await read(name, id)
-      if (found === undefined) return undefined
-      const input = found.state === null ? undefined : await inputs.load(found.key, found.state)
+      const decision = await read(name, id)
+      if (decision === undefined) return undefined
+      const input =
+        decision.state === null ? undefined : await inputs.load(decision.key, decision.state)
       return {
-        ...detailOf(found),
+        ...toDetail(decision),
         values: input === undefined ? [] : [{ label: 'Input', value: { json: input } }],
       }
     },
@@ -95,7 +96,7 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
         'roll-back',
         'force',
       ])
-      return inBatches(target, {
+      return applyInBatches(target, {
         list: (query) => source.list(name, query),
         apply: (ids) => applyEach(ids, (id) => apply(name, id, action, target.reason)),
       })

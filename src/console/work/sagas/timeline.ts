@@ -10,7 +10,7 @@ import type {
 } from '../../../transactions/saga/state.ts'
 import type { WorkAttempt, WorkStep } from '../contract.ts'
 
-export interface Situation {
+export interface TimelineContext {
   /** No further step will run forward. */
   readonly isOver: boolean
   readonly parkedAt: string | undefined
@@ -18,7 +18,7 @@ export interface Situation {
   readonly cause?: RollbackCause | undefined
 }
 
-function attemptOf(
+function toAttempt(
   error: StepError,
   attempt: number | undefined,
   endedAtMs: number | undefined,
@@ -33,37 +33,37 @@ function attemptOf(
   }
 }
 
-function historyOf(
+function toAttempts(
   failed: readonly FailedAttempt[] = [],
 ): (WorkAttempt & Pick<FailedAttempt, 'phase'>)[] {
   return failed.map(({ error, attempt, atMs, phase }, at) => {
     const stack = failed.slice(at).find(({ hasNextStack }) => !hasNextStack)?.error.stack
     return {
-      ...attemptOf({ ...error, ...(stack && { stack }) }, attempt, atMs),
+      ...toAttempt({ ...error, ...(stack && { stack }) }, attempt, atMs),
       ...(phase && { phase }),
     }
   })
 }
 
 /** A refusal is not in the history, and records of 0.2 have none. */
-function withLast(
+function withLastError(
   list: readonly WorkAttempt[],
   error: StepError | undefined,
   attempt: number,
   atMs: number | undefined,
 ) {
   if (error === undefined || list.at(-1)?.error === error.message) return list
-  return [...list, attemptOf(error, attempt, atMs)]
+  return [...list, toAttempt(error, attempt, atMs)]
 }
 
-function forwardError(step: StepState, { cause }: Situation): StepError | undefined {
+function forwardError(step: StepState, { cause }: TimelineContext): StepError | undefined {
   if (step.undoAttempts === undefined) return step.error
   if (cause === undefined || !('step' in cause) || cause.step !== step.name) return undefined
   if (cause.kind === 'failed') return cause.error
   return { code: 'refused', message: cause.reason, outcome: 'not-applied' }
 }
 
-function forwardStatus(step: StepState, { isOver, parkedAt }: Situation): string {
+function forwardStatus(step: StepState, { isOver, parkedAt }: TimelineContext): string {
   const { name, status, attempts, error, undoAttempts } = step
   if (undoAttempts !== undefined)
     return 'result' in step || step.doubt === undefined ? 'completed' : 'in-doubt'
@@ -76,31 +76,31 @@ function forwardStatus(step: StepState, { isOver, parkedAt }: Situation): string
 
 export function sagaTimeline(
   steps: readonly StepState[],
-  situation: Situation,
+  context: TimelineContext,
 ): readonly WorkStep[] {
   const forward = steps.map((step): WorkStep => {
     const { name, status, startedAtMs, endedAtMs, attempts } = step
-    const own = historyOf(step.failed).filter(({ phase }) => phase === undefined)
+    const history = toAttempts(step.failed).filter(({ phase }) => phase === undefined)
     return {
-      ...{ type: 'step', label: name, status: forwardStatus(step, situation), startedAtMs },
+      ...{ type: 'step', label: name, status: forwardStatus(step, context), startedAtMs },
       endedAtMs: status === 'running' ? undefined : endedAtMs,
       value: step.result === undefined ? undefined : { json: step.result },
-      attemptList: withLast(own, forwardError(step, situation), attempts, endedAtMs),
+      attemptList: withLastError(history, forwardError(step, context), attempts, endedAtMs),
     }
   })
-  const back = steps.toReversed().flatMap((step): WorkStep[] => {
+  const compensations = steps.toReversed().flatMap((step): WorkStep[] => {
     const { name, status, undoAttempts, undoStartedAtMs, undoEndedAtMs } = step
     if (undoAttempts === undefined) return []
-    const own = historyOf(step.failed).filter(({ phase }) => phase !== undefined)
-    const isRunning = status === 'undoing' && situation.parkedAt !== name
+    const history = toAttempts(step.failed).filter(({ phase }) => phase !== undefined)
+    const isRunning = status === 'undoing' && context.parkedAt !== name
     const ended = status === 'undone' ? 'completed' : status === 'skipped' ? status : 'failed'
     return [
       {
         ...{ type: 'compensation', label: name, startedAtMs: undoStartedAtMs },
         status: isRunning ? 'running' : ended,
         endedAtMs: isRunning ? undefined : undoEndedAtMs,
-        attemptList: withLast(
-          own,
+        attemptList: withLastError(
+          history,
           undoEndedAtMs === undefined ? undefined : step.error,
           undoAttempts,
           undoEndedAtMs,
@@ -108,7 +108,7 @@ export function sagaTimeline(
       },
     ]
   })
-  return [...forward, ...back]
+  return [...forward, ...compensations]
 }
 
 const branchStatuses: Readonly<Record<string, string>> = {
@@ -118,25 +118,25 @@ const branchStatuses: Readonly<Record<string, string>> = {
 
 export function commitTimeline(
   steps: readonly BranchState[],
-  { isOver, parkedAt }: Situation,
+  { isOver, parkedAt }: TimelineContext,
 ): readonly WorkStep[] {
   return steps.map(({ name, status, startedAtMs, endedAtMs, result, error, failed, attempts }) => {
-    const own =
+    const branchStatus =
       status === 'waiting'
         ? isOver
           ? 'not-run'
           : 'not-started'
         : (branchStatuses[status] ?? status)
-    const history = historyOf(failed).map(({ phase, ...one }) => ({
-      ...one,
-      error: `${phase}: ${one.error}`,
+    const history = toAttempts(failed).map(({ phase, ...attempt }) => ({
+      ...attempt,
+      error: `${phase}: ${attempt.error}`,
     }))
     const isInHistory = error?.message === failed?.at(-1)?.error.message
     return {
       ...{ type: 'participant', label: name, startedAtMs, endedAtMs },
-      status: parkedAt === name ? 'failed' : own,
+      status: parkedAt === name ? 'failed' : branchStatus,
       value: result === undefined ? undefined : { json: result },
-      attemptList: withLast(
+      attemptList: withLastError(
         history,
         isInHistory ? undefined : error,
         Math.max(1, attempts),

@@ -26,12 +26,12 @@ import {
   toDurableView,
 } from '../../../transactions/saga/view.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStep } from '../contract.ts'
-import type { Family } from '../decisions/entries.ts'
+import type { DecisionFamily } from '../decisions/entries.ts'
 import { commitTimeline, sagaTimeline } from './timeline.ts'
 
-type Stored = Decision<never, never>
+type StoredDecision = Decision<never, never>
 
-interface Particulars {
+interface Description {
   readonly way: string
   readonly timeline: readonly WorkStep[]
   /** The actions that are allowed while it is parked. */
@@ -39,12 +39,12 @@ interface Particulars {
   readonly canCancel: boolean
 }
 
-interface TransactionFamily extends Family {
-  viewOf(stored: Stored): TransactionView
-  particularsOf(stored: Stored): Particulars
+interface TransactionFamily extends DecisionFamily {
+  toView(stored: StoredDecision): TransactionView
+  describe(stored: StoredDecision): Description
 }
 
-function ofSaga({ state, epoch, outcome }: StoredSaga): Particulars {
+function describeSaga({ state, epoch, outcome }: StoredSaga): Description {
   const parked = parkedOf(state, epoch)
   const isOver = outcome !== undefined || state?.direction === 'back'
   const pivot = state?.steps[state.shape?.indexOf('p') ?? -1]
@@ -62,12 +62,12 @@ function ofSaga({ state, epoch, outcome }: StoredSaga): Particulars {
   }
 }
 
-function ofCommit(stored: StoredCommit): Particulars {
+function describeCommit(stored: StoredCommit): Description {
   const { state, outcome } = stored
-  const situation = { isOver: outcome !== undefined, parkedAt: state?.parked?.step }
+  const context = { isOver: outcome !== undefined, parkedAt: state?.parked?.step }
   return {
     way: state?.way ?? 'commit',
-    timeline: commitTimeline(state?.steps ?? [], situation),
+    timeline: commitTimeline(state?.steps ?? [], context),
     parkedActions: isBlocked(stored)
       ? ['force']
       : outcome
@@ -77,7 +77,7 @@ function ofCommit(stored: StoredCommit): Particulars {
   }
 }
 
-function ofChoreography(stored: Decision<ChoreographyState, End>): Particulars {
+function describeChoreography(stored: Decision<ChoreographyState, End>): Description {
   const timeline = toChoreographyView(stored).steps.map(({ name, endedAtMs, error }) => ({
     ...{
       type: 'event',
@@ -94,24 +94,24 @@ export const transactionFamilies: readonly TransactionFamily[] = [
   {
     prefix: sagaPrefix,
     listingOf: sagaListing,
-    viewOf: (stored) => toDurableView(stored),
-    particularsOf: ofSaga,
+    toView: (stored) => toDurableView(stored),
+    describe: describeSaga,
   },
   {
     prefix: commitPrefix,
     listingOf: commitListing,
-    viewOf: (stored) => toCommitView(stored),
-    particularsOf: ofCommit,
+    toView: (stored) => toCommitView(stored),
+    describe: describeCommit,
   },
   {
     prefix: choreographyPrefix,
     listingOf: choreographyListing,
-    viewOf: toChoreographyView,
-    particularsOf: ofChoreography,
+    toView: toChoreographyView,
+    describe: describeChoreography,
   },
 ]
 
-const familyOf = ({ key }: Stored): TransactionFamily =>
+const familyOf = ({ key }: StoredDecision): TransactionFamily =>
   transactionFamilies.find(({ prefix }) => key.startsWith(prefix)) as TransactionFamily
 
 function reasonOf({ end, reason, steps }: TransactionView): string | undefined {
@@ -119,11 +119,11 @@ function reasonOf({ end, reason, steps }: TransactionView): string | undefined {
   return reason ?? steps.findLast(({ error }) => error !== undefined)?.error
 }
 
-export function entryOf(stored: Stored): WorkEntry {
+export function toEntry(stored: StoredDecision): WorkEntry {
   const family = familyOf(stored)
-  const view = family.viewOf(stored)
+  const view = family.toView(stored)
   const { status, atMs } = family.listingOf(stored)
-  const { timeline } = family.particularsOf(stored)
+  const { timeline } = family.describe(stored)
   const current = timeline.findLast((step) =>
     ['running', 'waiting', 'failed', 'refused'].includes(step.status),
   )
@@ -142,14 +142,14 @@ export function entryOf(stored: Stored): WorkEntry {
 }
 
 /** Without the input, which may be in a record of its own. */
-export function detailOf(stored: Stored): Omit<WorkDetail, 'values'> {
+export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const family = familyOf(stored)
-  const entry = entryOf(stored)
-  const { way, timeline, parkedActions, canCancel } = family.particularsOf(stored)
+  const entry = toEntry(stored)
+  const { way, timeline, parkedActions, canCancel } = family.describe(stored)
   const { status, atMs } = entry
   const { epoch, owner, requests } = stored
   const { version, startedAtMs, traceparent, steps = [] } = Object(stored.state)
-  const reason = reasonOf(family.viewOf(stored))
+  const reason = reasonOf(family.toView(stored))
   const hasEnded = status !== 'running' && status !== 'parked'
   const facts: (WorkFact | false)[] = [
     { label: 'Kind', text: version === undefined ? way : `${way}, version ${version}` },

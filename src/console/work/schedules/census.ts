@@ -7,18 +7,18 @@ import type { Clock } from '../../../runtime/clock.ts'
 import type { WorkName } from '../contract.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
 
-type Counted = Pick<WorkName, 'counts' | 'isPartial'>
+type StatusCounts = Pick<WorkName, 'counts' | 'isPartial'>
 
-export interface Census {
+export interface StatusCounter {
   /** @param untilMs a deadline on the monotonic clock. At least one page is read. */
-  count(group: ScheduleGroup, records: RecordStore, untilMs: number): Promise<Counted>
+  count(group: ScheduleGroup, records: RecordStore, untilMs: number): Promise<StatusCounts>
   /** After an action, the next request counts again. */
-  forget(name: string): void
+  invalidate(name: string): void
 }
 
 interface State {
   /** The result of the last complete pass. */
-  last?: Counted
+  last?: StatusCounts
   restUntilMs: number
   pass?: Pass | undefined
   reading?: Promise<void> | undefined
@@ -32,9 +32,9 @@ interface Pass {
 
 const pageSize = 500
 /** The pause between passes over a group of more than one page. */
-const rest = { minMs: 10_000, factor: 20 } as const
+const pause = { minMs: 10_000, factor: 20 } as const
 
-export function census(clock: Clock): Census {
+export function createStatusCounter(clock: Clock): StatusCounter {
   const states = new Map<string, State>()
 
   async function read(group: ScheduleGroup, records: RecordStore, state: State, untilMs: number) {
@@ -44,15 +44,15 @@ export function census(clock: Clock): Census {
     do {
       const { after } = pass
       const beganMs = clock.monotonicMs()
-      const found = await records.list(group.space, { limit: pageSize, ...(after && { after }) })
-      for (const { status } of await group.entriesOf(found, Math.floor(clock.wallMs())))
+      const page = await records.list(group.space, { limit: pageSize, ...(after && { after }) })
+      for (const { status } of await group.toEntries(page, Math.floor(clock.wallMs())))
         pass.counts[status] = (pass.counts[status] ?? 0) + 1
       pass.spentMs += clock.monotonicMs() - beganMs
-      pass.after = found.at(-1)?.key ?? ''
-      if (found.length < pageSize) {
-        const restMs = after === undefined ? 0 : Math.max(rest.minMs, rest.factor * pass.spentMs)
+      pass.after = page.at(-1)?.key ?? ''
+      if (page.length < pageSize) {
+        const pauseMs = after === undefined ? 0 : Math.max(pause.minMs, pause.factor * pass.spentMs)
         state.last = { counts: pass.counts, isPartial: false }
-        state.restUntilMs = clock.monotonicMs() + restMs
+        state.restUntilMs = clock.monotonicMs() + pauseMs
         state.pass = undefined
         return
       }
@@ -70,6 +70,6 @@ export function census(clock: Clock): Census {
       await state.reading
       return state.last ?? { counts: { ...state.pass?.counts }, isPartial: true }
     },
-    forget: (name) => void states.delete(name),
+    invalidate: (name) => void states.delete(name),
   }
 }

@@ -6,11 +6,11 @@ import { createDueTimesCache } from '../../../jobs/schedules/stored-schedule.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkAttempt, WorkEntry } from '../contract.ts'
 import {
-  actionsOf,
-  controlled,
+  allowedActions,
+  applyControl,
+  deriveState,
   notesOf,
   type ScheduleGroup,
-  stateOf,
   timeFacts,
 } from './schedule-group.ts'
 
@@ -22,7 +22,7 @@ function read({ key, value }: StoredRecord, nowMs: number) {
   const { line, throughMs, open, recent = [] } = stored
   const times = line && timesOf(line, throughMs - 1)
   const last = recent.at(-1)
-  const stateFrom = (fromMs: number) => stateOf({ ...stored, throughMs: fromMs }, times, nowMs)
+  const stateFrom = (fromMs: number) => deriveState({ ...stored, throughMs: fromMs }, times, nowMs)
   // With `missed: 'skip'`, due times pass during a run or a restart by design. Two in a row without a run make it late.
   const idleSinceMs = open.length > 0 ? nowMs : Math.max(throughMs, last?.endedAtMs ?? 0)
   const { status } = stateFrom(stored.skipsMissed ? (times?.next(idleSinceMs) ?? nowMs) : throughMs)
@@ -37,13 +37,13 @@ function read({ key, value }: StoredRecord, nowMs: number) {
   return { stored, times, entry }
 }
 
-export function codeSchedules(): ScheduleGroup {
+export function createStaticGroup(): ScheduleGroup {
   return {
     name,
     space: scheduleSpace,
     facts: [{ label: 'Runs', text: 'functions of the application' }],
-    entriesOf: async (records, nowMs) => records.map((record) => read(record, nowMs).entry),
-    async detailOf(record, nowMs) {
+    toEntries: async (records, nowMs) => records.map((record) => read(record, nowMs).entry),
+    async toDetail(record, nowMs) {
       const { stored, times, entry } = read(record, nowMs)
       const ended = (stored.recent ?? []).map(
         ({ dueMs: _, ...run }): WorkAttempt => ({
@@ -55,17 +55,17 @@ export function codeSchedules(): ScheduleGroup {
       const last = entry.atMs === undefined ? [] : [{ label: 'Last run', atMs: entry.atMs }]
       return {
         ...entry,
-        actions: actionsOf(entry),
+        actions: allowedActions(entry),
         facts: [...last, ...timeFacts(entry, times)],
         values: [],
         attemptList: [...ended, ...open],
         notes: notesOf(entry, stored),
       }
     },
-    changed({ key, value }, action, nowMs) {
+    planChange({ key, value }, action, nowMs) {
       const stored = parseState(key, value)
       if (action === 'discard') return { expiresInMs: 0, wakes: true }
-      const next = controlled(stored, action, nowMs)
+      const next = applyControl(stored, action, nowMs)
       return next && { value: JSON.stringify(next), wakes: true }
     },
   }

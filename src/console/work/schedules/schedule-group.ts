@@ -13,10 +13,10 @@ export interface ScheduleGroup {
   readonly space: string
   readonly facts: readonly WorkFact[]
   /** In the order of `records`. */
-  entriesOf(records: readonly StoredRecord[], nowMs: number): Promise<WorkEntry[]>
-  detailOf(record: StoredRecord, nowMs: number): Promise<WorkDetail>
+  toEntries(records: readonly StoredRecord[], nowMs: number): Promise<WorkEntry[]>
+  toDetail(record: StoredRecord, nowMs: number): Promise<WorkDetail>
   /** @returns `undefined` if the action would change nothing. */
-  changed(record: StoredRecord, action: WorkAction, nowMs: number): Change | undefined
+  planChange(record: StoredRecord, action: WorkAction, nowMs: number): Change | undefined
   /** @returns `false` on a conflict. */
   beforeDiscard?(records: RecordStore, record: StoredRecord): Promise<boolean>
 }
@@ -31,8 +31,8 @@ export const statuses: readonly WorkStatus[] = [
   { status: 'paused', tone: 'warn', actions: ['resume', 'run-now', 'discard'] },
 ]
 
-export const actionsOf = ({ status }: WorkEntry): readonly WorkAction[] =>
-  statuses.find((one) => one.status === status)?.actions ?? []
+export const allowedActions = ({ status }: WorkEntry): readonly WorkAction[] =>
+  statuses.find((item) => item.status === status)?.actions ?? []
 
 const lateMs = 60_000
 
@@ -42,7 +42,7 @@ export interface Control extends Position {
   readonly requestedAtMs?: number | undefined
 }
 
-export function stateOf(
+export function deriveState(
   control: Control,
   times: DueTimes | undefined,
   nowMs: number,
@@ -56,7 +56,7 @@ export function stateOf(
  * Applies an operator's action. Runs that were missed during a pause are skipped.
  * @returns `undefined` if nothing changes.
  */
-export function controlled<State extends Control>(
+export function applyControl<State extends Control>(
   state: State,
   action: WorkAction,
   nowMs: number,
@@ -84,10 +84,10 @@ export function timeFacts({ status, dueAtMs }: WorkEntry, times: DueTimes | unde
 export function notesOf(
   { status }: WorkEntry,
   { requestedAtMs }: Control,
-  whyLate = 'no process runs it, or its previous run has not ended.',
+  lateReason = 'no process runs it, or its previous run has not ended.',
 ): string[] {
   return [
-    status === 'late' && `It is overdue: ${whyLate}`,
+    status === 'late' && `It is overdue: ${lateReason}`,
     requestedAtMs !== undefined &&
       'A run was requested. It begins once a process is free to run it.',
   ].filter((note) => note !== false)

@@ -15,57 +15,61 @@ import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkEntry, WorkFact } from '../contract.ts'
-import { storeOf } from '../stores.ts'
-import { intervalText, shownValueOf } from '../values.ts'
-import { type FailureOf, lastFailures } from './last-failures.ts'
+import { findStore } from '../stores.ts'
+import { formatInterval, toWorkValue } from '../values.ts'
+import { createFailureReader, type GetFailure } from './last-failures.ts'
 import {
-  actionsOf,
-  controlled,
+  allowedActions,
+  applyControl,
+  deriveState,
   notesOf,
   type ScheduleGroup,
-  stateOf,
   timeFacts,
 } from './schedule-group.ts'
 
 const timesOf = createDueTimesCache('a stored schedule')
 
-function timingText(timing: Timing): string {
+function formatTiming(timing: Timing): string {
   if ('cron' in timing) return `${timing.cron} in ${timing.timeZone}`
-  return `every ${intervalText(timing.everyMs)}`
+  return `every ${formatInterval(timing.everyMs)}`
 }
 
-export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet): ScheduleGroup {
+export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet): ScheduleGroup {
   const { to, missed, overlap } = set
   const facts = [{ label: 'Begins', text: `${to.kind} ${to.name}`, link: to }]
-  const parsed = ({ value }: StoredRecord) => parseSchedule(`schedules "${name}"`, value)
+  const parse = ({ value }: StoredRecord) => parseSchedule(`schedules "${name}"`, value)
 
   function read(record: StoredRecord, nowMs: number) {
-    const stored = parsed(record)
+    const stored = parse(record)
     const { timing, throughMs, lastId = '' } = stored
     const times = timesOf(timing, throughMs - 1)
     const entry: WorkEntry = {
-      ...{ kind: 'schedule', name, id: record.key, summary: timingText(timing) },
-      ...stateOf(stored, times, nowMs),
+      ...{ kind: 'schedule', name, id: record.key, summary: formatTiming(timing) },
+      ...deriveState(stored, times, nowMs),
       atMs: parseDueMs(lastId) || undefined,
     }
     return { stored, times, entry }
   }
 
-  const failuresOf = lastFailures(node, to)
+  const readFailures = createFailureReader(node, to)
 
-  function judged({ stored, entry }: ReturnType<typeof read>, failureOf: FailureOf): WorkEntry {
-    const error = failureOf(stored)
+  function withFailure(
+    { stored, entry }: ReturnType<typeof read>,
+    getFailure: GetFailure,
+  ): WorkEntry {
+    const error = getFailure(stored)
     return error === undefined || stored.isPaused ? entry : { ...entry, status: 'failing', error }
   }
 
-  const jobOf = async (id: string) => (await (await storeOf(node, 'jobs'))?.get(to.name, [id]))?.[0]
+  const readJob = async (id: string) =>
+    (await (await findStore(node, 'jobs'))?.get(to.name, [id]))?.[0]
 
-  const lastRunOf = (job: StoredJob | undefined): WorkFact[] =>
+  const lastRunFacts = (job: StoredJob | undefined): WorkFact[] =>
     job === undefined
       ? []
       : [{ label: 'Its status', text: job.status, link: { ...to, id: job.id } }]
 
-  const whyLate = (last: StoredJob | undefined): string =>
+  const explainLate = (last: StoredJob | undefined): string =>
     last === undefined || hasEnded(last.status) || overlap === 'allow'
       ? 'no process runs it. Start one that defines this set of schedules.'
       : `its last run is still ${last.status}, and runs must not overlap. Open that run to see why, or cancel it.`
@@ -74,8 +78,8 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     name,
     space: `schedules/${name}`,
     facts,
-    async entriesOf(records, nowMs) {
-      const all = records.map((record): ReturnType<typeof read> | WorkEntry => {
+    async toEntries(records, nowMs) {
+      const rows = records.map((record): ReturnType<typeof read> | WorkEntry => {
         try {
           return read(record, nowMs)
         } catch (cause) {
@@ -83,23 +87,25 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           return { kind: 'schedule', name, id: record.key, status: 'failing', error }
         }
       })
-      const failureOf = await failuresOf(all.flatMap((one) => ('stored' in one ? one.stored : [])))
-      return all.map((one) => ('stored' in one ? judged(one, failureOf) : one))
+      const getFailure = await readFailures(
+        rows.flatMap((row) => ('stored' in row ? row.stored : [])),
+      )
+      return rows.map((row) => ('stored' in row ? withFailure(row, getFailure) : row))
     },
-    async detailOf(record, nowMs) {
-      const found = read(record, nowMs)
-      const { stored, times } = found
-      const entry = judged(found, await failuresOf([stored]))
+    async toDetail(record, nowMs) {
+      const row = read(record, nowMs)
+      const { stored, times } = row
+      const entry = withFailure(row, await readFailures([stored]))
       const { lastId, group, priority, input, version } = stored
-      const last = lastId === undefined ? undefined : await jobOf(lastId)
+      const last = lastId === undefined ? undefined : await readJob(lastId)
       return {
         ...entry,
-        actions: actionsOf(entry),
+        actions: allowedActions(entry),
         facts: [
           ...facts,
           ...(lastId === undefined
             ? []
-            : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunOf(last)]),
+            : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunFacts(last)]),
           ...timeFacts(entry, times),
           { label: 'Missed runs', text: missed },
           { label: 'Overlap', text: overlap },
@@ -107,17 +113,17 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           ...(priority === undefined ? [] : [{ label: 'Priority', text: String(priority) }]),
           ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
         ],
-        values: [{ label: 'Input', value: shownValueOf(() => decodeValue(input)) }],
+        values: [{ label: 'Input', value: toWorkValue(() => decodeValue(input)) }],
         notes: [
           ...(entry.error ? [`Failing: ${entry.error}`] : []),
-          ...notesOf(entry, stored, whyLate(last)),
+          ...notesOf(entry, stored, explainLate(last)),
         ],
       }
     },
-    beforeDiscard: (records, record) => rememberLastJob(records, name, record, jobOf),
-    changed(record, action, nowMs) {
+    beforeDiscard: (records, record) => rememberLastJob(records, name, record, readJob),
+    planChange(record, action, nowMs) {
       if (action === 'discard') return { expiresInMs: 0 }
-      const next = controlled(parsed(record), action, nowMs)
+      const next = applyControl(parse(record), action, nowMs)
       // A runner takes it at once, and sets the due time that follows from the change.
       return next && { value: JSON.stringify(next), dueInMs: 0, wakes: true }
     },

@@ -4,11 +4,12 @@ import { job } from '../../../jobs/job/job.ts'
 import { schedules } from '../../../jobs/schedules/schedules.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { storedWork } from '../stored-work.ts'
-import { scheduleSource } from './source.ts'
+import { createStoredWork } from '../stored-work.ts'
+import { createScheduleSource } from './source.ts'
 
 /** Not the default sources: loading a module takes real time. */
-const workOf = (node) => storedWork(node, { schedule: async (one) => scheduleSource(one) })
+const workOf = (node) =>
+  createStoredWork(node, { schedule: async (one) => createScheduleSource(one) })
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
 const timing = { cron: '* * * * *', timeZone: 'UTC' }

@@ -7,7 +7,7 @@ import { parseSet, setsSpace } from '../../../jobs/schedules/stored-schedule.ts'
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
-import { applyEach, inBatches } from '../batches.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
 import type {
   WorkAction,
   WorkEntry,
@@ -16,11 +16,11 @@ import type {
   WorkQuery,
   WorkSource,
 } from '../contract.ts'
-import { readEach, storeOf } from '../stores.ts'
-import { census } from './census.ts'
-import { codeSchedules } from './in-code.ts'
+import { findStore, readEach } from '../stores.ts'
+import { createStatusCounter } from './census.ts'
+import { createStaticGroup } from './in-code.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
-import { setOfSchedules } from './sets.ts'
+import { createSetGroup } from './sets.ts'
 
 const pageSize = 200
 const pagesMax = 10
@@ -29,27 +29,28 @@ const countingMs = 300
 const setsMax = 1_000
 const conflictsMax = 100
 
-type Opened = ScheduleGroup & { readonly records: RecordStore }
+type OpenGroup = ScheduleGroup & { readonly records: RecordStore }
 
-export function scheduleSource(node: HoldfastNode): WorkSource {
+export function createScheduleSource(node: HoldfastNode): WorkSource {
   const nowMs = (): number => Math.floor(node.runtime.clock.wallMs())
-  const counting = census(node.runtime.clock)
+  const counter = createStatusCounter(node.runtime.clock)
 
-  async function groups(): Promise<Opened[]> {
-    const records = await storeOf(node, 'records')
+  async function listGroups(): Promise<OpenGroup[]> {
+    const records = await findStore(node, 'records')
     if (records === undefined) return []
     const sets = await records.list(setsSpace, { limit: setsMax })
-    const all = sets.map(({ key, value }) => setOfSchedules(node, key, parseSet(value)))
-    return [codeSchedules(), ...all].map((group) => ({ ...group, records }))
+    const all = sets.map(({ key, value }) => createSetGroup(node, key, parseSet(value)))
+    return [createStaticGroup(), ...all].map((group) => ({ ...group, records }))
   }
 
-  const groupOf = async (name: string) => (await groups()).find((one) => one.name === name)
+  const findGroup = async (name: string) =>
+    (await listGroups()).find((group) => group.name === name)
 
   async function names(): Promise<WorkName[]> {
     const untilMs = node.runtime.clock.monotonicMs() + countingMs
-    const all = await readEach(await groups(), async (group) => {
+    const all = await readEach(await listGroups(), async (group) => {
       const { name, records, facts } = group
-      return { name, ...(await counting.count(group, records, untilMs)), actions: [], facts }
+      return { name, ...(await counter.count(group, records, untilMs)), actions: [], facts }
     })
     // An empty set is listed, so that its first schedule can be created.
     return all.filter(
@@ -58,14 +59,14 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
     )
   }
 
-  async function pageOf(group: Opened, query: WorkQuery): Promise<WorkPage> {
+  async function readPage(group: OpenGroup, query: WorkQuery): Promise<WorkPage> {
     const { status, fromMs = 0, toMs = Number.POSITIVE_INFINITY, limit } = query
     const entries: WorkEntry[] = []
     let after = query.after
     for (let pages = 0; pages < pagesMax; pages += 1) {
       const page = { limit: pageSize, ...(after === undefined ? {} : { after }) }
-      const found = await group.records.list(group.space, page)
-      for (const entry of await group.entriesOf(found, nowMs())) {
+      const rows = await group.records.list(group.space, page)
+      for (const entry of await group.toEntries(rows, nowMs())) {
         if (entries.length === limit) return { entries, next: after }
         const isInTime =
           entry.atMs === undefined
@@ -74,56 +75,56 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
         if (entry.status === status && isInTime) entries.push(entry)
         after = entry.id
       }
-      if (found.length < pageSize) return { entries }
+      if (rows.length < pageSize) return { entries }
     }
     return { entries, next: after }
   }
 
   /** Applies the action with a compare-and-set, and retries on a conflict. */
-  async function change(group: Opened, key: string, action: WorkAction): Promise<boolean> {
+  async function change(group: OpenGroup, key: string, action: WorkAction): Promise<boolean> {
     const { records, space } = group
-    for (let round = 0; round < conflictsMax; round += 1) {
+    for (let attempt = 0; attempt < conflictsMax; attempt += 1) {
       const record = await records.get(space, key)
-      const write = record && group.changed(record, action, nowMs())
+      const write = record && group.planChange(record, action, nowMs())
       if (record === undefined || write === undefined) return false
       if (action === 'discard' && (await group.beforeDiscard?.(records, record)) === false) continue
       const version = await records.put({ space, key, expected: record.version, ...write })
       if (version === undefined) continue
-      counting.forget(group.name)
+      counter.invalidate(group.name)
       return true
     }
     throw new StoreBusyError(`the schedule "${key}" keeps being changed by other processes`)
   }
 
-  const recordOf = (group: Opened, id: string): Promise<StoredRecord | undefined> =>
+  const readRecord = (group: OpenGroup, id: string): Promise<StoredRecord | undefined> =>
     group.records.get(group.space, id)
 
   return {
     statuses,
     names,
     async list(name, query) {
-      const group = await groupOf(name)
-      return group === undefined ? { entries: [] } : pageOf(group, query)
+      const group = await findGroup(name)
+      return group === undefined ? { entries: [] } : readPage(group, query)
     },
     async find(id) {
-      const found = await readEach(await groups(), async (group) => {
-        const record = await recordOf(group, id)
-        return record === undefined ? [] : group.entriesOf([record], nowMs())
+      const rows = await readEach(await listGroups(), async (group) => {
+        const record = await readRecord(group, id)
+        return record === undefined ? [] : group.toEntries([record], nowMs())
       })
-      return found.flat()
+      return rows.flat()
     },
     async show(name, id) {
-      const group = await groupOf(name)
-      const record = group && (await recordOf(group, id))
-      return record && group?.detailOf(record, nowMs())
+      const group = await findGroup(name)
+      const record = group && (await readRecord(group, id))
+      return record && group?.toDetail(record, nowMs())
     },
     async act(name, action, target) {
       requireOneOf('action on a schedule', action, ['pause', 'resume', 'run-now', 'discard'])
-      const group = await groupOf(name)
+      const group = await findGroup(name)
       if (group === undefined)
         throw new InvalidArgumentError(`the store has no schedules named "${name}"`)
-      return inBatches(target, {
-        list: (query) => pageOf(group, query),
+      return applyInBatches(target, {
+        list: (query) => readPage(group, query),
         apply: (ids) => applyEach(ids, (id) => change(group, id, action)),
       })
     },

@@ -14,21 +14,21 @@ export interface SearchProgress {
   readonly reachedMs?: number | undefined
 }
 
-export interface Counted {
+export interface Occurrences {
   readonly count: number
   /** The least and the greatest `atMs`. */
   readonly firstMs?: number | undefined
   readonly lastMs?: number | undefined
 }
 
-export interface ErrorGroup extends Counted {
+export interface ErrorGroup extends Occurrences {
   /** The value for a filter's `error`. */
   readonly pattern: string
   /** The start of one of its errors. */
   readonly example: string
 }
 
-export interface Tally extends Counted {
+export interface Tally extends Occurrences {
   /** Most frequent first. Entries without an error are in none. */
   readonly groups: readonly ErrorGroup[]
 }
@@ -41,11 +41,9 @@ export interface SearchReport {
 /** The rarest groups beyond these are dropped. Their entries stay in the tally's `count`. */
 export const groupsMax = 2_000
 
-export function addCounts(one: Counted, other: Counted): Counted {
-  const times = [one.firstMs, one.lastMs, other.firstMs, other.lastMs].filter(
-    (atMs) => atMs !== undefined,
-  )
-  const count = one.count + other.count
+export function addCounts(a: Occurrences, b: Occurrences): Occurrences {
+  const times = [a.firstMs, a.lastMs, b.firstMs, b.lastMs].filter((atMs) => atMs !== undefined)
+  const count = a.count + b.count
   if (times.length === 0) return { count }
   return { count, firstMs: Math.min(...times), lastMs: Math.max(...times) }
 }
@@ -53,29 +51,29 @@ export function addCounts(one: Counted, other: Counted): Counted {
 export function mergeGroups(groups: readonly ErrorGroup[]): ErrorGroup[] {
   const byPattern = new Map<string, ErrorGroup>()
   for (const group of groups) {
-    const known = byPattern.get(group.pattern)
-    byPattern.set(group.pattern, known ? { ...known, ...addCounts(known, group) } : group)
+    const existing = byPattern.get(group.pattern)
+    byPattern.set(group.pattern, existing ? { ...existing, ...addCounts(existing, group) } : group)
   }
-  return [...byPattern.values()].sort((one, other) => other.count - one.count).slice(0, groupsMax)
+  return [...byPattern.values()].sort((a, b) => b.count - a.count).slice(0, groupsMax)
 }
 
 export function addReports(earlier: SearchReport, later: SearchReport): SearchReport {
-  const progress = both(earlier.progress, later.progress, (one, other) => ({
-    read: one.read + other.read,
-    unsearched: one.unsearched + other.unsearched,
-    reachedMs: other.reachedMs ?? one.reachedMs,
+  const progress = combine(earlier.progress, later.progress, (a, b) => ({
+    read: a.read + b.read,
+    unsearched: a.unsearched + b.unsearched,
+    reachedMs: b.reachedMs ?? a.reachedMs,
   }))
-  const tally = both(earlier.tally, later.tally, (one, other) => ({
-    ...addCounts(one, other),
-    groups: mergeGroups([...one.groups, ...other.groups]),
+  const tally = combine(earlier.tally, later.tally, (a, b) => ({
+    ...addCounts(a, b),
+    groups: mergeGroups([...a.groups, ...b.groups]),
   }))
   return { ...(progress && { progress }), ...(tally && { tally }) }
 }
 
-function both<Part>(
-  one: Part | undefined,
-  other: Part | undefined,
-  add: (one: Part, other: Part) => Part,
+function combine<Part>(
+  a: Part | undefined,
+  b: Part | undefined,
+  add: (a: Part, b: Part) => Part,
 ): Part | undefined {
-  return one === undefined || other === undefined ? (one ?? other) : add(one, other)
+  return a === undefined || b === undefined ? (a ?? b) : add(a, b)
 }

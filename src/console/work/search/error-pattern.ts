@@ -15,19 +15,21 @@ const randomId = /^[a-f]{8,}$|^[a-z]+_(?=.*[a-z])(?:[a-z]*[A-Z]){4}/
 /** 404 and 503 are different errors. */
 const beforeStatus = /\b(?:status|code|http|answered|responded|returned)(?: with)?[ :=(]{1,3}$/i
 /** A decimal, a time, an address or a list. */
-const several = /\*(?:[.,:/+ ]{1,2}\*)+/g
+const wildcardRun = /\*(?:[.,:/+ ]{1,2}\*)+/g
 
 export function errorPattern({ error, id, group, tags }: WorkEntry): string | undefined {
   if (error === undefined) return undefined
   // These can be ordinary words, which no pattern would recognize as identifiers.
-  const own = [id, group ?? '', ...Object.values(tags ?? {})].filter(({ length }) => length > 2)
+  const identifiers = [id, group ?? '', ...Object.values(tags ?? {})].filter(
+    ({ length }) => length > 2,
+  )
   const text = error.slice(0, 2_000).replace(email, '*').replace(queryString, '?*')
-  const pattern = text.replace(word, (found, at: number) => {
-    if (errorName.test(found)) return found
+  const pattern = text.replace(word, (token, at: number) => {
+    if (errorName.test(token)) return token
     const before = (): string => text.slice(Math.max(0, at - 20), at)
-    if (/^[45]\d\d$/.test(found) && beforeStatus.test(before())) return found
-    return /\d/.test(found) || randomId.test(found) || own.includes(found) ? '*' : found
+    if (/^[45]\d\d$/.test(token) && beforeStatus.test(before())) return token
+    return /\d/.test(token) || randomId.test(token) || identifiers.includes(token) ? '*' : token
   })
-  const line = pattern.replace(/[\s\0]+/g, ' ').replace(several, '*')
+  const line = pattern.replace(/[\s\0]+/g, ' ').replace(wildcardRun, '*')
   return line.slice(0, patternLengthMax).toWellFormed().trim() || '*'
 }

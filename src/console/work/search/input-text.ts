@@ -12,21 +12,25 @@ export interface InputText {
 const depthMax = 100
 
 /** @param lengthMax also ends cycles, and shared references that would make a huge tree. */
-export function inputText(input: unknown, lengthMax: number): InputText {
+export function toSearchText(input: unknown, lengthMax: number): InputText {
   const ancestors = new Set<object>()
   let text = ''
   let isCut = false
 
-  function each<Item>(ends: string, items: Iterable<Item>, writeItem: (item: Item) => void): void {
+  function writeList<Item>(
+    brackets: string,
+    items: Iterable<Item>,
+    writeItem: (item: Item) => void,
+  ): void {
     let separator = ''
-    text += ends[0]
+    text += brackets[0]
     for (const item of items) {
       if (text.length > lengthMax) return
       text += separator
       separator = ', '
       writeItem(item)
     }
-    text += ends[1]
+    text += brackets[1]
   }
 
   function writeField([name, value]: readonly [unknown, unknown]): void {
@@ -36,11 +40,12 @@ export function inputText(input: unknown, lengthMax: number): InputText {
   }
 
   function writeObject(value: object): void {
-    if (value instanceof Map) each('{}', value, writeField)
-    else if (value instanceof Set) each('[]', value, write)
-    else if (!Array.isArray(value)) each('{}', Object.entries(value), writeField)
+    if (value instanceof Map) writeList('{}', value, writeField)
+    else if (value instanceof Set) writeList('[]', value, write)
+    else if (!Array.isArray(value)) writeList('{}', Object.entries(value), writeField)
     // Headers are often a list of pairs.
-    else each('[]', value.length === 2 && isSecret(value[0]) ? [value[0], '***'] : value, write)
+    else
+      writeList('[]', value.length === 2 && isSecret(value[0]) ? [value[0], '***'] : value, write)
   }
 
   function write(value: unknown): void {

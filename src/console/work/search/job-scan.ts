@@ -9,20 +9,20 @@ import type { JobPosition } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
 import type { WorkEntry, WorkPage, WorkQuery, WorkValue } from '../contract.ts'
-import { statusesOf } from '../jobs/actions.ts'
-import { entryOf, entryWithError, type Reading, unreadable } from '../jobs/stored-entry.ts'
+import { workStatuses } from '../jobs/actions.ts'
+import { type ReadContext, readEntry, toEntry, unreadableText } from '../jobs/stored-entry.ts'
 import { anyStatus } from './contract.ts'
-import { inputText } from './input-text.ts'
-import { matching } from './search.ts'
+import { toSearchText } from './input-text.ts'
+import { createMatcher } from './search.ts'
 
 /** The store returns each row with its input and result, which can have a megabyte each, and cannot cut a read short. */
-const reads = { firstRows: 8, rowsMax: 64, lengthMax: 4_000_000 }
+const readLimits = { firstRows: 8, rowsMax: 64, lengthMax: 4_000_000 }
 const requestMax = { rows: 20_000, length: 12_000_000 }
 const previewLength = 160
 const searchedLengthMax = 4_000_000
 
 /** The rows of one status that were read and not yet used, and where the next read begins. */
-interface Lane {
+interface StatusCursor {
   readonly status: StoredStatus
   jobs: StoredJob[]
   after: JobPosition | undefined
@@ -31,51 +31,52 @@ interface Lane {
 }
 
 export async function scanJobs(
-  reading: Reading,
+  context: ReadContext,
   query: WorkQuery,
   isLate: () => boolean,
 ): Promise<WorkPage> {
-  const { store, kind, name } = reading
+  const { store, kind, name } = context
   const { fromMs = 0, toMs = neverMs, tags, limit } = query
   requireTagSupport(store, name, tags)
   const range = { fromMs: Math.min(fromMs, neverMs), toMs: Math.min(toMs, neverMs), tags }
   const start = query.after === undefined ? undefined : parseListCursor(query.after)
-  const statuses = statusesOf[kind]
+  const statuses = workStatuses[kind]
     .map(({ status }) => status as StoredStatus)
     .filter((status) => query.status === anyStatus || query.status === status)
-  const rows = Math.ceil(reads.firstRows / statuses.length)
-  const lanes = statuses.map(
-    (status): Lane => ({ status, jobs: [], after: start, rows, hasMore: true }),
+  const rows = Math.ceil(readLimits.firstRows / statuses.length)
+  const cursors = statuses.map(
+    (status): StatusCursor => ({ status, jobs: [], after: start, rows, hasMore: true }),
   )
-  const select = selector(reading, query)
+  const select = createSelector(context, query)
   const entries: WorkEntry[] = []
   let [position, read, unsearched, length] = [start, 0, 0, 0]
 
-  async function fill(lane: Lane): Promise<void> {
-    const { status, after, rows } = lane
+  async function fill(cursor: StatusCursor): Promise<void> {
+    const { status, after, rows } = cursor
     const page = { ...range, status, after, isNewestFirst: true, limit: rows }
     const { jobs, next } = await store.list(name, page)
     const lengths = jobLengths(jobs)
-    for (const each of lengths) length += each
-    const fitting = Math.ceil(reads.lengthMax / Math.max(1, ...lengths))
-    lane.rows = Math.min(reads.rowsMax, 8 * rows, fitting)
-    lane.jobs = [...jobs]
-    lane.after = next
-    lane.hasMore = next !== undefined
+    for (const jobLength of lengths) length += jobLength
+    const fitting = Math.ceil(readLimits.lengthMax / Math.max(1, ...lengths))
+    cursor.rows = Math.min(readLimits.rowsMax, 8 * rows, fitting)
+    cursor.jobs = [...jobs]
+    cursor.after = next
+    cursor.hasMore = next !== undefined
   }
 
-  for (let lane = newest(lanes); ; lane = newest(lanes)) {
-    const job = lane?.jobs.shift()
+  for (let cursor = pickNewest(cursors); ; cursor = pickNewest(cursors)) {
+    const job = cursor?.jobs.shift()
     // Every status has been read up to here, including one whose read returned nothing.
-    if (job === undefined) position = lane?.after
-    const isSpent = job === undefined && (length >= requestMax.length || read >= requestMax.rows)
-    const isOver = position !== start && (entries.length >= limit || isSpent || isLate())
-    if (lane === undefined || isOver) {
+    if (job === undefined) position = cursor?.after
+    const isOverBudget =
+      job === undefined && (length >= requestMax.length || read >= requestMax.rows)
+    const isDone = position !== start && (entries.length >= limit || isOverBudget || isLate())
+    if (cursor === undefined || isDone) {
       const progress = { read, unsearched, reachedMs: position?.changedAtMs }
       return { entries, next: position && toCursor(position), progress }
     }
     if (job === undefined) {
-      await fill(lane)
+      await fill(cursor)
       continue
     }
     const selected = await select(job)
@@ -87,29 +88,29 @@ export async function scanJobs(
 }
 
 /** Picks the cursor that may hold the newest remaining row. An unread cursor comes first. */
-function newest(lanes: readonly Lane[]): Lane | undefined {
-  let best: { readonly lane: Lane; readonly at: JobPosition } | undefined
-  for (const lane of lanes) {
-    if (lane.jobs.length === 0 && !lane.hasMore) continue
-    const at = lane.jobs[0] ?? lane.after
-    if (at === undefined) return lane
+function pickNewest(cursors: readonly StatusCursor[]): StatusCursor | undefined {
+  let best: { readonly lane: StatusCursor; readonly at: JobPosition } | undefined
+  for (const cursor of cursors) {
+    if (cursor.jobs.length === 0 && !cursor.hasMore) continue
+    const at = cursor.jobs[0] ?? cursor.after
+    if (at === undefined) return cursor
     const order = best === undefined ? 1 : comparePositions(at, best.at)
     // `after` is excluded, so a row at that very position is newer.
-    if (order > 0 || (order === 0 && lane.jobs.length > 0)) best = { lane, at }
+    if (order > 0 || (order === 0 && cursor.jobs.length > 0)) best = { lane: cursor, at }
   }
   return best?.lane
 }
 
-function selector(reading: Reading, query: WorkQuery) {
+function createSelector(context: ReadContext, query: WorkQuery) {
   const { group, input, text, error, tally, hasPreviews } = query
-  const isWanted = matching(query)
+  const isWanted = createMatcher(query)
   const contains = input === undefined ? undefined : textMatcher(input)
   const needsErrors = tally !== 'count' || (text ?? error) !== undefined
 
   function search(job: StoredJob): boolean | 'unsearched' {
     if (contains === undefined) return true
     try {
-      const { text, isCut } = inputText(reading.values.decodeInput(job), searchedLengthMax)
+      const { text, isCut } = toSearchText(context.values.decodeInput(job), searchedLengthMax)
       return contains(text) || (isCut && 'unsearched')
     } catch {
       return 'unsearched' // The list shows their number, and the job's page shows the error.
@@ -117,22 +118,22 @@ function selector(reading: Reading, query: WorkQuery) {
   }
 
   return async (job: StoredJob): Promise<WorkEntry | 'unsearched' | undefined> => {
-    const found = (group === undefined || job.group === group) && search(job)
-    if (found === false) return undefined
-    const entry = needsErrors ? await entryWithError(reading, job) : entryOf(reading, job)
+    const match = (group === undefined || job.group === group) && search(job)
+    if (match === false) return undefined
+    const entry = needsErrors ? await readEntry(context, job) : toEntry(context, job)
     if (!isWanted(entry)) return undefined
-    if (found === 'unsearched') return found
-    return hasPreviews ? { ...entry, preview: previewOf(reading, job) } : entry
+    if (match === 'unsearched') return match
+    return hasPreviews ? { ...entry, preview: toPreview(context, job) } : entry
   }
 }
 
-function previewOf({ values }: Reading, job: StoredJob): WorkValue | undefined {
+function toPreview({ values }: ReadContext, job: StoredJob): WorkValue | undefined {
   try {
     const input = values.decodeInput(job)
     if (input === undefined) return undefined
-    const { text, isCut } = inputText(input, previewLength)
+    const { text, isCut } = toSearchText(input, previewLength)
     return { json: text.toWellFormed() + (isCut ? '…' : '') }
   } catch (error) {
-    return { hidden: unreadable(error) }
+    return { hidden: unreadableText(error) }
   }
 }

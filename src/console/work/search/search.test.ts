@@ -3,13 +3,13 @@ import { job } from '../../../jobs/job/job.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { answerWork } from '../../server/work/work-routes.ts'
-import { jobSource } from '../jobs/source.ts'
-import { storedWork } from '../stored-work.ts'
+import { handleWorkRequest } from '../../server/work/work-routes.ts'
+import { createJobSource } from '../jobs/source.ts'
+import { createStoredWork } from '../stored-work.ts'
 import { errorPattern } from './error-pattern.ts'
-import { inputText } from './input-text.ts'
+import { toSearchText } from './input-text.ts'
 
-const workOf = (node) => storedWork(node, { job: async (one) => jobSource(one, 'job') })
+const workOf = (node) => createStoredWork(node, { job: async (one) => createJobSource(one, 'job') })
 const test = (name, body) => it(name, withNode(body, { observe: [] }))
 const ofExport = { kind: 'job', name: 'export' }
 
@@ -73,11 +73,11 @@ it('writes an input without its credentials, and bounds one that would explode',
     stripe: { secretKey: 'hunter2' },
     path: 'C:\\"a"',
   }
-  expect(inputText(input, 500).text).not.toContain('hunter2')
-  expect(inputText(input, 500).text).toContain('C:\\"a"')
+  expect(toSearchText(input, 500).text).not.toContain('hunter2')
+  expect(toSearchText(input, 500).text).toContain('C:\\"a"')
   let shared = []
   for (let depth = 0; depth < 60; depth += 1) shared = [shared, shared]
-  expect(inputText(shared, 1_000).isCut).toBe(true)
+  expect(toSearchText(shared, 1_000).isCut).toBe(true)
 })
 
 test('pages through all statuses newest first, and filters exactly', async ({ node }) => {
@@ -151,7 +151,9 @@ test('gives a viewer no preview, no search in inputs, and no searched text', asy
   const work = workOf(node)
   const get = async (access, route, more = '') => {
     const query = new URLSearchParams(`kind=job&name=export&status=all&${more}`)
-    return JSON.stringify(await answerWork(work, { what: `GET work/${route}`, query }, { access }))
+    return JSON.stringify(
+      await handleWorkRequest(work, { what: `GET work/${route}`, query }, { access }),
+    )
   }
   expect(await get('act', 'list', 'input=ann')).toContain('ann')
   expect(await get('view', 'list', 'hasPreviews=true')).not.toContain('ann')

@@ -14,13 +14,13 @@ const pageSize = 500
 const exampleLengthMax = 300
 
 /** @returns a function that reports whether the request's time budget is spent. */
-export function requestDeadline(clock: Clock): () => boolean {
+export function startDeadline(clock: Clock): () => boolean {
   const endMs = clock.monotonicMs() + requestMs
   return () => clock.monotonicMs() >= endMs
 }
 
 /** The test for `text` and `error` of a filter. */
-export function matching({ text, error }: WorkFilter): (entry: WorkEntry) => boolean {
+export function createMatcher({ text, error }: WorkFilter): (entry: WorkEntry) => boolean {
   const contains = text === undefined ? () => true : textMatcher(text)
   return (entry) =>
     [entry.id, entry.summary ?? '', entry.error ?? ''].some(contains) &&
@@ -34,21 +34,23 @@ export async function searchPage(
   clock: Clock,
 ): Promise<WorkPage> {
   const { text, error, tally } = query
-  const asked = tally === undefined ? query : { ...query, limit: groupsMax, hasPreviews: false }
+  const request = tally === undefined ? query : { ...query, limit: groupsMax, hasPreviews: false }
   const isDirect = source.isSearchable || (text ?? error ?? tally) === undefined
-  const page = await (isDirect ? source.list(name, asked) : filtered(source, name, asked, clock))
+  const page = await (isDirect
+    ? source.list(name, request)
+    : listFiltered(source, name, request, clock))
   if (tally === undefined) return page
-  return { ...page, entries: [], tally: tallyOf(page.entries, tally === 'errors') }
+  return { ...page, entries: [], tally: countEntries(page.entries, tally === 'errors') }
 }
 
 /** Returns whole pages of the source, so it can return more than `limit`. */
-async function filtered(
+async function listFiltered(
   source: WorkSource,
   name: string,
   query: WorkQuery,
   clock: Clock,
 ): Promise<WorkPage> {
-  const [isLate, isWanted] = [requestDeadline(clock), matching(query)]
+  const [isLate, isWanted] = [startDeadline(clock), createMatcher(query)]
   const entries: WorkEntry[] = []
   let [next, read] = [query.after, 0]
   for (let pages = 0; pages < pagesMax && entries.length < query.limit; pages += 1) {
@@ -63,7 +65,7 @@ async function filtered(
   return { entries, next, progress: { read, unsearched: 0 } }
 }
 
-function tallyOf(entries: readonly WorkEntry[], hasGroups: boolean): Tally {
+function countEntries(entries: readonly WorkEntry[], hasGroups: boolean): Tally {
   const countOf = ({ atMs }: WorkEntry) => ({ count: 1, firstMs: atMs, lastMs: atMs })
   const groups = (hasGroups ? entries : []).flatMap((entry) => {
     const pattern = errorPattern(entry)

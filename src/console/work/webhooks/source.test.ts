@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { webhook } from '../../../messaging/webhook/webhook.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import { webhookSource } from './source.ts'
+import { openWebhookSource } from './source.ts'
 
 it(
   'lists webhooks with their attempts, keeps the path among the values, and retries, hastens and discards',
@@ -22,7 +22,7 @@ it(
       await Promise.all([send('gone'), send('junk')])
       await pass(100)
 
-      const source = await webhookSource(another())
+      const source = await openWebhookSource(another())
       expect((await source.names())[0]?.counts).toEqual({ 'given-up': 2, waiting: 1, delivered: 0 })
       const { values, ...waits } = (await source.show('shipped', 'waits')) ?? {}
       const error = 'the receiver answered 503'

@@ -10,16 +10,16 @@ import { decisionSpace } from '../../../primitives/decision/conditional-write.ts
 import { decisions } from '../../../primitives/decision/decision.ts'
 import { redriveRequest } from '../../../primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
-import { applyEach, inBatches } from '../batches.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkSource, WorkStatus } from '../contract.ts'
-import { nameAndId } from '../decisions/entries.ts'
-import { decisionLists } from '../decisions/lists.ts'
-import { readable } from '../decisions/scan.ts'
+import { parseKey } from '../decisions/entries.ts'
+import { createDecisionLists } from '../decisions/lists.ts'
+import { tryParseDecision } from '../decisions/scan.ts'
 import { emptySource } from '../empty-source.ts'
-import { storeOf } from '../stores.ts'
-import { shownValueOf } from '../values.ts'
+import { findStore } from '../stores.ts'
+import { toWorkValue } from '../values.ts'
 
-type Stored = Decision<WebhookState, WebhookEnd>
+type StoredWebhook = Decision<WebhookState, WebhookEnd>
 
 const prefix = 'webhook/'
 const statuses: readonly WorkStatus[] = [
@@ -28,7 +28,7 @@ const statuses: readonly WorkStatus[] = [
   { status: 'delivered', tone: 'good', actions: [] },
 ]
 
-function entryOf(stored: Stored): WorkEntry {
+function toEntry(stored: StoredWebhook): WorkEntry {
   const { to, attempts, reason, history, answer } = stored.state
   const { status, atMs } = webhookListing(stored)
   const last =
@@ -36,7 +36,7 @@ function entryOf(stored: Stored): WorkEntry {
   const error = status === 'delivered' ? undefined : (reason ?? last)
   return {
     kind: 'webhook',
-    ...nameAndId(stored.key),
+    ...parseKey(stored.key),
     status,
     atMs,
     attempts,
@@ -45,18 +45,18 @@ function entryOf(stored: Stored): WorkEntry {
   }
 }
 
-function actionsOf({ status, state, owner, requests }: Stored): readonly WorkAction[] {
+function allowedActions({ status, state, owner, requests }: StoredWebhook): readonly WorkAction[] {
   if (status !== 'open') return state.reason === undefined ? [] : ['discard']
   if (owner !== undefined || requests.length > 0) return []
   return state.reason === undefined ? ['run-now'] : ['retry', 'discard']
 }
 
-function detailOf(stored: Stored): WorkDetail {
+function toDetail(stored: StoredWebhook): WorkDetail {
   const { to, body, sinceMs, answer, attempts, reason, traceparent, history = [] } = stored.state
   const canRetry = stored.status === 'open'
   return {
-    ...entryOf(stored),
-    actions: actionsOf(stored),
+    ...toEntry(stored),
+    actions: allowedActions(stored),
     facts: [
       { label: 'Receiver', text: new URL(to).host },
       { label: 'Sent or last retried', atMs: sinceMs },
@@ -68,7 +68,7 @@ function detailOf(stored: Stored): WorkDetail {
     ],
     values: [
       { label: 'URL', value: { json: to } },
-      { label: 'Body', value: shownValueOf(() => JSON.parse(body)) },
+      { label: 'Body', value: toWorkValue(() => JSON.parse(body)) },
     ],
     attemptList: history.map(({ attempt, atMs, error }) => ({
       attempt,
@@ -89,14 +89,14 @@ function detailOf(stored: Stored): WorkDetail {
   }
 }
 
-export async function webhookSource(node: HoldfastNode): Promise<WorkSource> {
-  const records = await storeOf(node, 'records')
-  return records === undefined ? emptySource(statuses) : sourceOver(node, records)
+export async function openWebhookSource(node: HoldfastNode): Promise<WorkSource> {
+  const records = await findStore(node, 'records')
+  return records === undefined ? emptySource(statuses) : createSource(node, records)
 }
 
-function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
-  const stored = decisions(node.runtime, records)
-  const lists = decisionLists(node, records, [{ prefix, listingOf: webhookListing }])
+function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
+  const store = decisions(node.runtime, records)
+  const lists = createDecisionLists(node, records, [{ prefix, listingOf: webhookListing }])
   const keyOf = (name: string, id: string): string | undefined =>
     name.includes('/') || name.length > 100 || id.length > 200
       ? undefined
@@ -104,8 +104,8 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
 
   async function apply(key: string | undefined, action: WorkAction): Promise<boolean> {
     const record = key === undefined ? undefined : await records.get(decisionSpace, key)
-    const found = record && readable(record)
-    if (record === undefined || found === undefined || !actionsOf(found).includes(action))
+    const webhook = record && tryParseDecision(record)
+    if (record === undefined || webhook === undefined || !allowedActions(webhook).includes(action))
       return false
     if (action === 'discard') {
       const deletion = {
@@ -118,7 +118,7 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     }
     // Any request makes it due. Only a redrive also restarts its time limit.
     const id = action === 'retry' ? redriveRequest : action
-    return (await stored.request(record.key, { id, body: null })) === 'stored'
+    return (await store.request(record.key, { id, body: null })) === 'stored'
   }
 
   const source: WorkSource = {
@@ -126,17 +126,18 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     names: () => lists.names(statuses),
     async list(name, query) {
       const { found, next } = await lists.list(name, query)
-      return { entries: found.map(entryOf), next }
+      return { entries: found.map(toEntry), next }
     },
-    find: async (id) => (await lists.find(id)).map(entryOf),
+    find: async (id) => (await lists.find(id)).map(toEntry),
     async show(name, id) {
       const key = keyOf(name, id)
-      const found = key === undefined ? undefined : await stored.find<WebhookState, WebhookEnd>(key)
-      return found && detailOf(found)
+      const webhook =
+        key === undefined ? undefined : await store.find<WebhookState, WebhookEnd>(key)
+      return webhook && toDetail(webhook)
     },
     async act(name, action, target) {
       requireOneOf('action on a webhook', action, ['retry', 'discard', 'run-now'])
-      return inBatches(target, {
+      return applyInBatches(target, {
         list: (query) => source.list(name, query),
         apply: (ids) => applyEach(ids, (id) => apply(keyOf(name, id), action)),
       })
