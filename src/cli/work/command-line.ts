@@ -1,7 +1,7 @@
 /**
  * The command lines of `holdfast work …`.
  */
-import type { WorkAction } from '../../console/work/contract.ts'
+import type { WorkAction } from '../../console/work/types.ts'
 import { type Command, command, type Operand } from '../command-line/command.ts'
 import { flag, type OptionTable, optional, required, withDefault } from '../command-line/option.ts'
 import { text, wholeNumber } from '../command-line/value-kinds.ts'

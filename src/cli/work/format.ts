@@ -8,7 +8,7 @@ import type {
   WorkFact,
   WorkRef,
   WorkValue,
-} from '../../console/work/contract.ts'
+} from '../../console/work/types.ts'
 import type { LiveWorker } from '../../jobs/core/types.ts'
 
 const formatTime = (atMs: number | undefined): string =>

@@ -2,9 +2,9 @@
  * `holdfast work …`: the console's view of the store on the command line. Each function returns the exit code.
  */
 import process from 'node:process'
-import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/contract.ts'
 import { createStoredWork, type StoredWork } from '../../console/work/stored-work.ts'
 import { findStore } from '../../console/work/stores.ts'
+import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/types.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireAdmin } from '../../jobs/core/options.ts'
 import { listLiveWorkers } from '../../jobs/core/worker/presence.ts'

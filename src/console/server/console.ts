@@ -11,7 +11,7 @@ import { resolveAsset, serveAsset } from './assets.ts'
 import type { SendCommand } from './commands.ts'
 import { createLiveViews, type LiveViewOptions, type LiveViews } from './live-views.ts'
 import { sendResponse, toFetchRequest } from './node-handler.ts'
-import { createRemoteWork } from './work/lent-work.ts'
+import { createRemoteWork } from './work/remote-work.ts'
 
 export interface Console extends Pick<LiveViews, 'refresh' | 'close'> {
   /** Handles the request and returns `true` if its path belongs to the console. */

@@ -7,8 +7,8 @@ import { CapabilityMissingError, type Outcome } from '../../errors.ts'
 import { isEncrypted, type TolerantPage } from '../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { StoredRecord } from '../../ports/record-store.ts'
-import type { WorkFilter, WorkKind } from './contract.ts'
 import { findStore } from './stores.ts'
+import type { WorkFilter, WorkKind } from './types.ts'
 
 export interface ActionIntent {
   readonly user?: string | undefined

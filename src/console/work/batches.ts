@@ -3,8 +3,8 @@
  */
 import { InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import { commandFailure } from '../../observability/publications.ts'
-import type { WorkActResult, WorkPage, WorkQuery, WorkTarget } from './contract.ts'
 import { createMatcher } from './search/search.ts'
+import type { WorkActResult, WorkPage, WorkQuery, WorkTarget } from './types.ts'
 
 export interface BatchOptions {
   list(query: WorkQuery): Promise<WorkPage>

@@ -1,7 +1,7 @@
 /**
  * The source of a kind for which the node has no engine.
  */
-import type { WorkSource, WorkStatus } from './contract.ts'
+import type { WorkSource, WorkStatus } from './types.ts'
 
 export const emptySource = (statuses: readonly WorkStatus[]): WorkSource => ({
   statuses,

@@ -2,7 +2,7 @@
  * The source of each kind of work. A source, and the feature behind it, is loaded when it is first used.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { WorkKind, WorkSource } from './contract.ts'
+import type { WorkKind, WorkSource } from './types.ts'
 
 export type WorkSources = Partial<Record<WorkKind, (node: HoldfastNode) => Promise<WorkSource>>>
 

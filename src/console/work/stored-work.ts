@@ -15,6 +15,13 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type ActionLog, type ActionResult, createActionLog } from './action-log.ts'
+import type { WorkForms } from './forms/types.ts'
+import type { WorkWorker } from './health/types.ts'
+import type { HistoryQuery, WorkHistory } from './history.ts'
+import { patternLengthMax } from './search/error-pattern.ts'
+import { anyStatus } from './search/report.ts'
+import { searchPage } from './search/search.ts'
+import { type WorkSources, workSources } from './sources.ts'
 import type {
   WorkAction,
   WorkActResult,
@@ -28,14 +35,7 @@ import type {
   WorkSource,
   WorkStatus,
   WorkTarget,
-} from './contract.ts'
-import type { WorkForms } from './forms/contract.ts'
-import type { WorkWorker } from './health/contract.ts'
-import type { HistoryQuery, WorkHistory } from './history.ts'
-import { anyStatus } from './search/contract.ts'
-import { patternLengthMax } from './search/error-pattern.ts'
-import { searchPage } from './search/search.ts'
-import { type WorkSources, workSources } from './sources.ts'
+} from './types.ts'
 
 export interface KindNames {
   readonly kind: WorkKind

@@ -8,7 +8,7 @@ import {
   formatErrorText,
 } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { WorkAttempt, WorkValue } from './contract.ts'
+import type { WorkAttempt, WorkValue } from './types.ts'
 
 /** Shared references are written out each time, so a small value can be a huge tree. */
 const partsMax = 200_000

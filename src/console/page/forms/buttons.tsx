@@ -2,8 +2,8 @@
  * The buttons that open forms. Viewers get none.
  */
 import type { JSX } from 'preact'
-import type { WorkDetail, WorkKind, WorkName } from '../../work/contract.ts'
-import type { ForkPoint } from '../../work/runs/contract.ts'
+import type { ForkPoint } from '../../work/runs/types.ts'
+import type { WorkDetail, WorkKind, WorkName } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { kinds } from '../work/kinds.ts'
 import { EntryForm } from './entry-form.tsx'

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { FormRequest, FormState, SubmitResult } from '../../work/forms/contract.ts'
+import type { FormRequest, FormState, SubmitResult } from '../../work/forms/types.ts'
 import { workHref } from '../frame/route.ts'
 import { notify } from '../parts/dialog.tsx'
 import { kinds } from '../work/kinds.ts'

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkDetail } from '../../work/contract.ts'
-import type { ForkPoint } from '../../work/runs/contract.ts'
+import type { ForkPoint } from '../../work/runs/types.ts'
+import type { WorkDetail } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { notify } from '../parts/dialog.tsx'
 import { Field, FormBody, FormDialog, sentence, useFormState, useSubmission } from './form.tsx'

@@ -4,7 +4,7 @@
 import { type Signal, signal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { FormFields, FormRequest, FormState, SubmitResult } from '../../work/forms/contract.ts'
+import type { FormFields, FormRequest, FormState, SubmitResult } from '../../work/forms/types.ts'
 import { Failure } from '../work/parts.tsx'
 import { request, revision } from '../work/requests.ts'
 import { type Errors, partialTime, type Texts } from './texts.ts'

@@ -2,8 +2,8 @@
  * A form keeps what was typed as text. These functions turn stored values into such texts, and the texts into a request.
  */
 
-import type { FormFields, FormTiming } from '../../work/forms/contract.ts'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
+import type { FormFields, FormTiming } from '../../work/forms/types.ts'
 import { day } from '../parts/when.tsx'
 
 /** By field. `repeat` is `cron` or `interval`. */

@@ -2,7 +2,7 @@
  * The timing of a schedule, with its next due times as one types. The server computes them, as it will for the schedule.
  */
 import type { JSX } from 'preact'
-import type { FormRequest, FormTiming } from '../../work/forms/contract.ts'
+import type { FormRequest, FormTiming } from '../../work/forms/types.ts'
 import { distance } from '../parts/when.tsx'
 import { type Draft, Field, sentence, useFormState } from './form.tsx'
 import { ownZone, timingOf, units } from './texts.ts'

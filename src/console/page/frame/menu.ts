@@ -2,7 +2,7 @@
  * Which pages the menu lists: those that the application uses. The others keep their addresses and keys.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { WorkKind } from '../../work/contract.ts'
+import type { WorkKind } from '../../work/types.ts'
 import { type ConsoleView, session, view } from '../data/view.ts'
 import { knownKinds, namesByKind } from '../work/requests.ts'
 import { type Place, places, route } from './route.ts'

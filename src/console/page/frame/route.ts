@@ -3,7 +3,7 @@
  * `#/work/job/export/42?status=failed` is stored work by kind, name and id, with the filter of its list.
  */
 import { type Signal, signal } from '@preact/signals'
-import type { WorkKind, WorkRef } from '../../work/contract.ts'
+import type { WorkKind, WorkRef } from '../../work/types.ts'
 import type { IconName } from '../parts/icon.tsx'
 import { kinds } from '../work/kinds.ts'
 import { type Parameters, queryOf } from '../work/requests.ts'

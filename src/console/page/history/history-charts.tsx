@@ -2,8 +2,8 @@
  * The charts on the page of a job or workflow: throughput, failures and waiting time, from the store's history.
  */
 import type { JSX } from 'preact'
-import type { WorkKind } from '../../work/contract.ts'
 import type { Measure, WorkHistory } from '../../work/history.ts'
+import type { WorkKind } from '../../work/types.ts'
 import { changeQuery, route } from '../frame/route.ts'
 import { Chart, type Line } from '../parts/chart.tsx'
 import { scaleTime, whole } from '../parts/quantity.tsx'

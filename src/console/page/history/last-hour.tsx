@@ -2,8 +2,8 @@
  * The small chart of each name in a list of names: completed and failed per minute over the last hour.
  */
 import type { JSX } from 'preact'
-import type { WorkKind } from '../../work/contract.ts'
 import type { WorkHistory } from '../../work/history.ts'
+import type { WorkKind } from '../../work/types.ts'
 import { whole } from '../parts/quantity.tsx'
 import { useWork } from '../work/requests.ts'
 import { hasHistory, sum } from './history-charts.tsx'

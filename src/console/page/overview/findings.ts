@@ -3,7 +3,7 @@
  * them: a paused process before the queue that waits for it.
  */
 
-import type { WorkRef } from '../../work/contract.ts'
+import type { WorkRef } from '../../work/types.ts'
 import { newest, published, unreadable } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { clusterOf } from '../locks/lock-list.ts'

@@ -1,7 +1,7 @@
 /**
  * One list of the findings from the processes and from the store, and what the overview may say if it is empty.
  */
-import type { WorkKind } from '../../work/contract.ts'
+import type { WorkKind } from '../../work/types.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { queuesOf } from '../queues/queue-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'

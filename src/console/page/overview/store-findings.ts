@@ -1,9 +1,10 @@
 /**
  * Findings from the store, each with its remedy. They need no running process.
  */
-import type { WorkKind, WorkName } from '../../work/contract.ts'
-import { type Outcomes, recentMs, type WorkHealth } from '../../work/health/contract.ts'
+
+import { type Outcomes, recentMs, type WorkHealth } from '../../work/health/types.ts'
 import type { KindNames } from '../../work/stored-work.ts'
+import type { WorkKind, WorkName } from '../../work/types.ts'
 import { counted, spoken, whole } from '../parts/quantity.tsx'
 import { kinds } from '../work/kinds.ts'
 import type { Finding } from './findings.ts'

@@ -2,7 +2,7 @@
  * The overview's part of the store: the load of jobs and workflows.
  */
 import type { JSX } from 'preact'
-import type { WorkKind, WorkName } from '../../work/contract.ts'
+import type { WorkKind, WorkName } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'

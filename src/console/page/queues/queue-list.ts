@@ -2,7 +2,7 @@
  * Queues and their consumers, merged from what all processes publish; the one that waits longest comes first.
  */
 import type { Activity } from '../../publishing/sections.ts'
-import type { WorkName } from '../../work/contract.ts'
+import type { WorkName } from '../../work/types.ts'
 import { grouped, newest, perView, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { byName } from '../parts/rows.tsx'

@@ -2,8 +2,8 @@
  * The parts of a workflow run: what it is doing, how the code differs from its history, and its streams.
  */
 import type { JSX } from 'preact'
-import type { WorkValue } from '../../work/contract.ts'
-import type { RunActivity, RunDifference, RunStreams } from '../../work/runs/contract.ts'
+import type { RunActivity, RunDifference, RunStreams } from '../../work/runs/types.ts'
+import type { WorkValue } from '../../work/types.ts'
 import { view } from '../data/view.ts'
 import { workHref } from '../frame/route.ts'
 import { Panel } from '../parts/panel.tsx'

@@ -3,7 +3,7 @@
  */
 import type { JSX, TargetedKeyboardEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkEntry, WorkFilter } from '../../work/contract.ts'
+import type { WorkEntry, WorkFilter } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { changeQuery } from '../frame/route.ts'
 import { Icon } from '../parts/icon.tsx'

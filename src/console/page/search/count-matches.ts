@@ -1,8 +1,9 @@
 /**
  * Counts what an action on a filter would change, and narrows its target to that.
  */
-import type { WorkFilter, WorkKind, WorkPage, WorkTarget } from '../../work/contract.ts'
-import { addReports, type SearchReport } from '../../work/search/contract.ts'
+
+import { addReports, type SearchReport } from '../../work/search/report.ts'
+import type { WorkFilter, WorkKind, WorkPage, WorkTarget } from '../../work/types.ts'
 import { view } from '../data/view.ts'
 import { request } from '../work/requests.ts'
 import { parametersOf } from './filter-parameters.ts'

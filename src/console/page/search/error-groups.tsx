@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkAction } from '../../work/contract.ts'
+import type { WorkAction } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { route, workHref } from '../frame/route.ts'
 import { Nothing } from '../parts/panel.tsx'

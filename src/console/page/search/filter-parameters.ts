@@ -1,7 +1,7 @@
 /**
  * A filter as the parameters of an address or a request. Each tag is one of them: `tag.customer=c7`.
  */
-import type { WorkFilter } from '../../work/contract.ts'
+import type { WorkFilter } from '../../work/types.ts'
 import type { Parameters } from '../work/requests.ts'
 
 export const tagParameter = (name: string): string => `tag.${name}`

@@ -2,8 +2,8 @@
  * How far a search has got, with the button that stops or continues it.
  */
 import type { JSX } from 'preact'
-import type { WorkFilter, WorkKind, WorkName } from '../../work/contract.ts'
-import { anyStatus } from '../../work/search/contract.ts'
+import { anyStatus } from '../../work/search/report.ts'
+import type { WorkFilter, WorkKind, WorkName } from '../../work/types.ts'
 import { counted, whole } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { kinds } from '../work/kinds.ts'

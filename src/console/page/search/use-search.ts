@@ -2,8 +2,8 @@
  * A search that takes many requests. It keeps what it has found, and can be stopped and continued.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkPage } from '../../work/contract.ts'
-import { addReports } from '../../work/search/contract.ts'
+import { addReports } from '../../work/search/report.ts'
+import type { WorkPage } from '../../work/types.ts'
 import { type Parameters, queryOf, request, revision } from '../work/requests.ts'
 
 export interface Search extends WorkPage {

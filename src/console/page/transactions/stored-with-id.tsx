@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkEntry } from '../../work/contract.ts'
 import type { FindResult } from '../../work/stored-work.ts'
+import type { WorkEntry } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'

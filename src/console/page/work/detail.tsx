@@ -2,7 +2,7 @@
  * The page of one entry: its facts, values, attempts, timeline and log, and the actions that its status allows.
  */
 import type { JSX } from 'preact'
-import type { WorkDetail, WorkKind, WorkLogLine } from '../../work/contract.ts'
+import type { WorkDetail, WorkKind, WorkLogLine } from '../../work/types.ts'
 import { apiUrl } from '../data/view.ts'
 import { EntryForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'

@@ -2,7 +2,7 @@
  * One page of a list, kept fresh. The server bounds each request, so a page of large entries takes several.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkEntry, WorkPage } from '../../work/contract.ts'
+import type { WorkEntry, WorkPage } from '../../work/types.ts'
 import { type Parameters, poll, queryOf, request, revision } from './requests.ts'
 
 export interface Entries extends Partial<WorkPage> {

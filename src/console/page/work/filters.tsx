@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { WorkFilter, WorkName, WorkStatus } from '../../work/contract.ts'
+import type { WorkFilter, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct, view } from '../data/view.ts'
 import { changeQuery, route } from '../frame/route.ts'
 import { clock, whole } from '../parts/quantity.tsx'

@@ -1,7 +1,7 @@
 /**
  * The words and the place in the navigation of each kind of stored work, and the words of each action.
  */
-import type { WorkAction, WorkKind } from '../../work/contract.ts'
+import type { WorkAction, WorkKind } from '../../work/types.ts'
 
 export interface KindWords {
   readonly page:

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkEntry, WorkKind, WorkName, WorkStatus } from '../../work/contract.ts'
-import { anyStatus } from '../../work/search/contract.ts'
+import { anyStatus } from '../../work/search/report.ts'
+import type { WorkEntry, WorkKind, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { changeQuery, route, workHref } from '../frame/route.ts'
 import { Nothing } from '../parts/panel.tsx'

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkKind, WorkName } from '../../work/contract.ts'
+import type { WorkKind, WorkName } from '../../work/types.ts'
 import { NameForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { HistoryCharts, hasHistory } from '../history/history-charts.tsx'

@@ -2,7 +2,7 @@
  * The overview's findings on why work does not start, repeated on the pages of a name and of its waiting entries.
  */
 import type { JSX } from 'preact'
-import type { WorkKind } from '../../work/contract.ts'
+import type { WorkKind } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { obstacles } from '../overview/store-findings.ts'
 import { Icon } from '../parts/icon.tsx'

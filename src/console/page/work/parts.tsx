@@ -2,7 +2,7 @@
  * The small parts of the pages of stored work: a status, facts, a value and attempts.
  */
 import { Fragment, type JSX } from 'preact'
-import type { WorkAttempt, WorkFact, WorkKind, WorkStatus, WorkValue } from '../../work/contract.ts'
+import type { WorkAttempt, WorkFact, WorkKind, WorkStatus, WorkValue } from '../../work/types.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { Copy, JsonView } from '../parts/copy.tsx'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'

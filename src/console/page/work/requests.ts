@@ -3,8 +3,8 @@
  */
 import { type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkKind } from '../../work/contract.ts'
 import type { KindNames } from '../../work/stored-work.ts'
+import type { WorkKind } from '../../work/types.ts'
 import type { Answer } from '../data/ask.ts'
 import { apiUrl } from '../data/view.ts'
 

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkDetail, WorkStep } from '../../work/contract.ts'
+import type { WorkDetail, WorkStep } from '../../work/types.ts'
 import { view } from '../data/view.ts'
 import { ForkButton } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'

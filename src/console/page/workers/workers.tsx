@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkWorker } from '../../work/health/contract.ts'
+import type { WorkWorker } from '../../work/health/types.ts'
 import { view } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'

@@ -1,9 +1,10 @@
 /**
  * The history in the stores of several services. A store that services share counts once.
  */
-import type { WorkKind } from '../../work/contract.ts'
+
 import { type HistoryQuery, mergeHistories, type WorkHistory } from '../../work/history.ts'
-import { type Provider, queryAll, type StoreDirectory } from './holders.ts'
+import type { WorkKind } from '../../work/types.ts'
+import { type Provider, queryAll, type StoreDirectory } from './store-directory.ts'
 
 export async function readMergedHistory(
   { distinct, locate }: Pick<StoreDirectory, 'distinct' | 'of'>,

@@ -7,7 +7,7 @@ import { holdfast } from '../../../index.ts'
 import { job } from '../../../jobs/job/job.ts'
 import { createJobSource } from '../../work/jobs/source.ts'
 import { createStoredWork } from '../../work/stored-work.ts'
-import { createRemoteWork } from './lent-work.ts'
+import { createRemoteWork } from './remote-work.ts'
 
 /** `web` and `mail` share a store, and `order` has its own. Both stores have jobs named `send`. */
 async function system() {

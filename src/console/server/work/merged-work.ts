@@ -4,14 +4,14 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import type { ActionLog } from '../../work/action-log.ts'
-import type { WorkActResult, WorkEntry, WorkKind } from '../../work/contract.ts'
-import type { FormRequest } from '../../work/forms/contract.ts'
-import { addReports, type SearchReport } from '../../work/search/contract.ts'
+import type { FormRequest } from '../../work/forms/types.ts'
+import { addReports, type SearchReport } from '../../work/search/report.ts'
 import { workSources } from '../../work/sources.ts'
 import type { ActRequest, FindResult, StoredWork } from '../../work/stored-work.ts'
 import { readEach } from '../../work/stores.ts'
-import { createStoreDirectory, type Provider, queryAll } from './holders.ts'
+import type { WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
 import { readMergedHistory } from './merged-history.ts'
+import { createStoreDirectory, type Provider, queryAll } from './store-directory.ts'
 
 /** @param providers returns the ready services in a fixed order, and at least one. */
 export function createMergedWork(providers: () => readonly Provider[]): StoredWork {

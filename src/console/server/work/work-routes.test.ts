@@ -5,7 +5,7 @@ import { withNode } from '../../../testing/with-node.ts'
 import { createJobSource } from '../../work/jobs/source.ts'
 import { createStoredWork } from '../../work/stored-work.ts'
 import { handleApiRequest } from '../api.ts'
-import { createRemoteWork } from './lent-work.ts'
+import { createRemoteWork } from './remote-work.ts'
 
 /** Not the default sources: loading a module takes real time. */
 const workOf = (node) =>

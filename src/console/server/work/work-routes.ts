@@ -6,10 +6,10 @@ import { HoldfastError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
 import type { LoggedAction } from '../../work/action-log.ts'
-import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/contract.ts'
-import type { FormRequest } from '../../work/forms/contract.ts'
+import type { FormRequest } from '../../work/forms/types.ts'
 import type { HistoryQuery } from '../../work/history.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
+import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/types.ts'
 import type { Session } from '../view.ts'
 
 export interface WorkRequest {

@@ -16,7 +16,7 @@ import {
 } from '../../../primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
-import type { WorkName, WorkQuery, WorkStatus } from '../contract.ts'
+import type { WorkName, WorkQuery, WorkStatus } from '../types.ts'
 import {
   comparePointers,
   type DecisionFamily,

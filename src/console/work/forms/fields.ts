@@ -9,8 +9,8 @@ import { encodeValue } from '../../../jobs/core/values.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { fromPlainJson, toPlainJson } from '../values.ts'
-import type { FormFields, FormRefusal, FormRequest, FormState, SubmitResult } from './contract.ts'
 import { parseExactJson } from './exact-json.ts'
+import type { FormFields, FormRefusal, FormRequest, FormState, SubmitResult } from './types.ts'
 
 export interface CheckedRequest extends FormRequest {
   /** Empty in a form that creates something. */

@@ -7,11 +7,11 @@ import { commandFailure } from '../../../observability/publications.ts'
 import { requireObject, requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ActionLog } from '../action-log.ts'
-import type { WorkKind } from '../contract.ts'
-import type { FormName, FormRequest, WorkForms } from './contract.ts'
+import type { WorkKind } from '../types.ts'
 import { type CheckedRequest, checkFields, type Form, toRefusal } from './fields.ts'
 import { begin, fork, reschedule } from './job-forms.ts'
 import { schedule } from './schedule-forms.ts'
+import type { FormName, FormRequest, WorkForms } from './types.ts'
 
 const forms: Readonly<Record<FormName, readonly [Form, ...WorkKind[]]>> = {
   begin: [begin, 'job', 'workflow'],

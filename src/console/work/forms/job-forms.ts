@@ -15,9 +15,8 @@ import { requireInteger, requireText } from '../../../ports/arguments.ts'
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { ForkPoint } from '../runs/contract.ts'
 import { forkIds, forksMax } from '../runs/forks.ts'
-import type { FormFields } from './contract.ts'
+import type { ForkPoint } from '../runs/types.ts'
 import {
   checkInput,
   inferDefinition,
@@ -39,6 +38,7 @@ import {
   parseInput,
   requireNewId,
 } from './fields.ts'
+import type { FormFields } from './types.ts'
 
 export const begin: Form = {
   async open(node, { kind, name }) {

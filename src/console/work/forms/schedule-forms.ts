@@ -22,7 +22,6 @@ import {
 import type { ScheduleTiming } from '../../../jobs/schedules/types.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { findStore } from '../stores.ts'
-import type { FormFields, FormState, SubmitResult } from './contract.ts'
 import {
   checkInput,
   type InferredDefinition,
@@ -44,6 +43,7 @@ import {
   parseInput,
   requireNewId,
 } from './fields.ts'
+import type { FormFields, FormState, SubmitResult } from './types.ts'
 
 const timesCount = 5
 const conflictsMax = 100

@@ -9,8 +9,8 @@ import { type HistoryBucket, minuteMs, quarterHourMs } from '../../../ports/jobs
 import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './contract.ts'
 import { describeLimits, findStrandedJob } from './obstacles.ts'
+import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './types.ts'
 
 export type ReadHealth = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
 

@@ -3,7 +3,7 @@
  */
 import { parseProcessName } from '../../../jobs/core/worker/lease-format.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { WorkDetail, WorkEntry } from '../contract.ts'
+import type { WorkDetail, WorkEntry } from '../types.ts'
 
 const expiredMessage =
   'The lease has expired: its worker crashed, is blocked, or has lost its connection.'

@@ -6,7 +6,7 @@ import { type ListedWorker, skippedAgainWithinMs } from '../../../jobs/core/work
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import { formatInterval } from '../values.ts'
-import type { WorkHealth, WorkLimits } from './contract.ts'
+import type { WorkHealth, WorkLimits } from './types.ts'
 
 /** A rolling deploy may take this long to start the first process that has the version. */
 const strandedMs = 15_000

@@ -7,7 +7,7 @@ import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobName } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { findStore, readEach } from '../stores.ts'
-import type { WorkWorker } from './contract.ts'
+import type { WorkWorker } from './types.ts'
 
 const idsMax = 20
 /** Stands for all workers of release 0.3, whose leases do not tell them apart. */

@@ -22,12 +22,12 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import { currentKeyId, keyIdOf } from '../../../primitives/encryption/keyring.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { applyEach } from '../batches.ts'
-import type { WorkAction, WorkStatus, WorkTarget } from '../contract.ts'
 import {
   type InferredDefinition,
   inferDefinition,
   requireSameEncryption,
 } from '../forms/definition.ts'
+import type { WorkAction, WorkStatus, WorkTarget } from '../types.ts'
 import { runAgain } from './run-again.ts'
 
 export const workStatuses: Readonly<Record<JobKind, readonly WorkStatus[]>> = {

@@ -9,8 +9,8 @@ import type { JobEntry } from '../../../jobs/job/journal.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { LabelledValue, WorkEntry, WorkFact } from '../contract.ts'
 import { expiryOf } from '../health/leases.ts'
+import type { LabelledValue, WorkEntry, WorkFact } from '../types.ts'
 import { toWorkValue } from '../values.ts'
 
 /** The context for reading the jobs of one name. */

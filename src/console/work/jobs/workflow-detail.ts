@@ -7,8 +7,6 @@ import { type ParkedEntry, parseCallKey } from '../../../jobs/workflow/replay/en
 import { History } from '../../../jobs/workflow/replay/history.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { WorkAction, WorkDetail, WorkStep } from '../contract.ts'
-import type { RunDifference } from '../runs/contract.ts'
 import { readForkFacts } from '../runs/forks.ts'
 import {
   childrenMax,
@@ -19,6 +17,8 @@ import {
 } from '../runs/open-calls.ts'
 import { readStreams } from '../runs/streams.ts'
 import { buildTimeline, stepsMax } from '../runs/timeline.ts'
+import type { RunDifference } from '../runs/types.ts'
+import type { WorkAction, WorkDetail, WorkStep } from '../types.ts'
 import { formatFailure } from '../values.ts'
 import { allowedActions } from './actions.ts'
 import {

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { markRedriven, reasonHeader } from '../../../messaging/topic/dead-letters/dead-queue.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueInspection } from '../../../ports/queue-store.ts'
-import type { WorkPage, WorkQuery } from '../contract.ts'
+import type { WorkPage, WorkQuery } from '../types.ts'
 import { fromDeadLetter, toEntry } from './views.ts'
 
 /**

@@ -8,10 +8,10 @@ import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueStore } from '../../../ports/queue-store.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
-import type { WorkName, WorkPage, WorkQuery, WorkSource } from '../contract.ts'
 import { emptySource } from '../empty-source.ts'
-import { withNamespaceFilter } from '../own-names.ts'
+import { withNamespaceFilter } from '../namespace-filter.ts'
 import { findStore, readEach } from '../stores.ts'
+import type { WorkName, WorkPage, WorkQuery, WorkSource } from '../types.ts'
 import { listOldestFirst, redrive } from './dead-letters.ts'
 import {
   fromDeadLetter,

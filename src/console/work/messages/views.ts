@@ -11,7 +11,7 @@ import type {
   WorkFact,
   WorkStatus,
   WorkValue,
-} from '../contract.ts'
+} from '../types.ts'
 
 /** A broker does not tell when a dead letter was published. */
 export type MessageView = Omit<ListedMessage, 'publishedAtMs'> & { readonly publishedAtMs?: number }

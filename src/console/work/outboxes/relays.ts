@@ -2,8 +2,8 @@
  * The running relays of outboxes, by their leases. They make an outbox without rows visible.
  */
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { WorkFact } from '../contract.ts'
 import { findStore } from '../stores.ts'
+import type { WorkFact } from '../types.ts'
 
 export interface Relays {
   names(): Promise<readonly string[]>

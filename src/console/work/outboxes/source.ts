@@ -9,6 +9,9 @@ import { requireOneOf } from '../../../ports/arguments.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
+import { emptySource } from '../empty-source.ts'
+import { withNamespaceFilter } from '../namespace-filter.ts'
+import { findStore } from '../stores.ts'
 import type {
   WorkDetail,
   WorkEntry,
@@ -18,10 +21,7 @@ import type {
   WorkQuery,
   WorkSource,
   WorkStatus,
-} from '../contract.ts'
-import { emptySource } from '../empty-source.ts'
-import { withNamespaceFilter } from '../own-names.ts'
-import { findStore } from '../stores.ts'
+} from '../types.ts'
 import { toWorkValue } from '../values.ts'
 import { trackRelays } from './relays.ts'
 import { countedMax, createOutboxTable, type OutboxTable, type RowFilter } from './rows.ts'

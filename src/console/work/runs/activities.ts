@@ -5,9 +5,9 @@
 import { History } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { WorkEntry } from '../contract.ts'
 import type { ReadContext } from '../jobs/stored-entry.ts'
 import { readEach } from '../stores.ts'
+import type { WorkEntry } from '../types.ts'
 import { deriveActivity, listOpenCalls, type RunPosition, readSnapshot } from './open-calls.ts'
 
 const rowsMax = 100

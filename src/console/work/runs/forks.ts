@@ -6,7 +6,7 @@ import { parseMeta } from '../../../jobs/core/values.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { WorkFact } from '../contract.ts'
+import type { WorkFact } from '../types.ts'
 
 export const forksMax = 20
 

@@ -12,7 +12,7 @@ import type { History } from '../../../jobs/workflow/replay/history.ts'
 import type { JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { readEach } from '../stores.ts'
-import type { RunActivity } from './contract.ts'
+import type { RunActivity } from './types.ts'
 
 export type OpenCall = Pick<
   CallRecord,

@@ -5,10 +5,10 @@
 import type { StreamRecord } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { WorkValue } from '../contract.ts'
 import type { ReadContext } from '../jobs/stored-entry.ts'
+import type { WorkValue } from '../types.ts'
 import { toWorkValue } from '../values.ts'
-import type { RunStreams, StreamValue } from './contract.ts'
+import type { RunStreams, StreamValue } from './types.ts'
 
 const itemsMax = 50
 const valueLengthMax = 20_000

@@ -11,10 +11,10 @@ import {
 } from '../../../jobs/workflow/replay/entries.ts'
 import type { History, StoredMessage } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { WorkAttempt, WorkStep, WorkValue } from '../contract.ts'
+import type { WorkAttempt, WorkStep, WorkValue } from '../types.ts'
 import { formatFailure, toWorkValue } from '../values.ts'
-import type { ForkPoint } from './contract.ts'
 import { callStatus, childLink, describeCall, type StoreSnapshot } from './open-calls.ts'
+import type { ForkPoint } from './types.ts'
 
 export const stepsMax = 2_000
 /** The size limit for all step results together, in stored characters. The latest steps have priority. */

@@ -6,7 +6,7 @@ import { indexSpace } from '../../../primitives/decision/status-index/format.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
 import { saga, tcc } from '../../../transactions/index.ts'
-import type { WorkFilter, WorkSource } from '../contract.ts'
+import type { WorkFilter, WorkSource } from '../types.ts'
 import { openSagaSource } from './source.ts'
 
 const quick = { baseMs: 1, capMs: 1, parkAfter: 2 }

@@ -12,10 +12,10 @@ import { createInputStore } from '../../../transactions/saga/inputs.ts'
 import { getNodeSagas } from '../../../transactions/saga/node-sagas.ts'
 import { sagaPrefix } from '../../../transactions/saga/view.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
-import type { WorkAction, WorkSource, WorkStatus } from '../contract.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
 import { findStore } from '../stores.ts'
+import type { WorkAction, WorkSource, WorkStatus } from '../types.ts'
 import { toDetail, toEntry, transactionFamilies } from './views.ts'
 
 const statuses: readonly WorkStatus[] = [

@@ -8,7 +8,7 @@ import type {
   StepError,
   StepState,
 } from '../../../transactions/saga/state.ts'
-import type { WorkAttempt, WorkStep } from '../contract.ts'
+import type { WorkAttempt, WorkStep } from '../types.ts'
 
 export interface TimelineContext {
   /** No further step will run forward. */

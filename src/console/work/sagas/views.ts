@@ -25,8 +25,8 @@ import {
   sagaPrefix,
   toDurableView,
 } from '../../../transactions/saga/view.ts'
-import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStep } from '../contract.ts'
 import type { DecisionFamily } from '../decisions/entries.ts'
+import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStep } from '../types.ts'
 import { commitTimeline, sagaTimeline } from './timeline.ts'
 
 type StoredDecision = Decision<never, never>

@@ -5,7 +5,7 @@
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
 import { advancePosition, cursorOf, type Position } from '../../../primitives/cron/clock-gaps.ts'
 import type { DueTimes } from '../../../primitives/cron/due-times.ts'
-import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../contract.ts'
+import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../types.ts'
 
 /** The schedules in one space of the record store. */
 export interface ScheduleGroup {

@@ -14,8 +14,8 @@ import {
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
-import type { WorkEntry, WorkFact } from '../contract.ts'
 import { findStore } from '../stores.ts'
+import type { WorkEntry, WorkFact } from '../types.ts'
 import { formatInterval, toWorkValue } from '../values.ts'
 import { createFailureReader, type GetFailure } from './last-failures.ts'
 import {

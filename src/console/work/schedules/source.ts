@@ -8,19 +8,12 @@ import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
-import type {
-  WorkAction,
-  WorkEntry,
-  WorkName,
-  WorkPage,
-  WorkQuery,
-  WorkSource,
-} from '../contract.ts'
 import { findStore, readEach } from '../stores.ts'
-import { createStatusCounter } from './census.ts'
-import { createStaticGroup } from './in-code.ts'
+import type { WorkAction, WorkEntry, WorkName, WorkPage, WorkQuery, WorkSource } from '../types.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
 import { createSetGroup } from './sets.ts'
+import { createStaticGroup } from './static-schedules.ts'
+import { createStatusCounter } from './status-counter.ts'
 
 const pageSize = 200
 const pagesMax = 10

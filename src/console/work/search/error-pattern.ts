@@ -1,7 +1,7 @@
 /**
  * Normalizes an error for grouping, by replacing ids, numbers and addresses with `*`.
  */
-import type { WorkEntry } from '../contract.ts'
+import type { WorkEntry } from '../types.ts'
 
 export const patternLengthMax = 600
 

@@ -8,11 +8,11 @@ import { jobLengths } from '../../../jobs/core/store/page-size.ts'
 import type { JobPosition } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
-import type { WorkEntry, WorkPage, WorkQuery, WorkValue } from '../contract.ts'
 import { workStatuses } from '../jobs/actions.ts'
 import { type ReadContext, readEntry, toEntry, unreadableText } from '../jobs/stored-entry.ts'
-import { anyStatus } from './contract.ts'
+import type { WorkEntry, WorkPage, WorkQuery, WorkValue } from '../types.ts'
 import { toSearchText } from './input-text.ts'
+import { anyStatus } from './report.ts'
 import { createMatcher } from './search.ts'
 
 /** The store returns each row with its input and result, which can have a megabyte each, and cannot cut a read short. */

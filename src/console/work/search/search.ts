@@ -3,9 +3,9 @@
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
-import type { WorkEntry, WorkFilter, WorkPage, WorkQuery, WorkSource } from '../contract.ts'
-import { addCounts, groupsMax, mergeGroups, type Tally } from './contract.ts'
+import type { WorkEntry, WorkFilter, WorkPage, WorkQuery, WorkSource } from '../types.ts'
 import { errorPattern } from './error-pattern.ts'
+import { addCounts, groupsMax, mergeGroups, type Tally } from './report.ts'
 
 /** A request reads no more after this time, which leaves the rest of a second for its last read. */
 const requestMs = 300

@@ -11,12 +11,12 @@ import { decisions } from '../../../primitives/decision/decision.ts'
 import { redriveRequest } from '../../../primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
-import type { WorkAction, WorkDetail, WorkEntry, WorkSource, WorkStatus } from '../contract.ts'
 import { parseKey } from '../decisions/entries.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { tryParseDecision } from '../decisions/scan.ts'
 import { emptySource } from '../empty-source.ts'
 import { findStore } from '../stores.ts'
+import type { WorkAction, WorkDetail, WorkEntry, WorkSource, WorkStatus } from '../types.ts'
 import { toWorkValue } from '../values.ts'
 
 type StoredWebhook = Decision<WebhookState, WebhookEnd>

@@ -4,7 +4,7 @@
 import { parseState, scheduleSpace } from '../../../compute/schedule/schedule-record.ts'
 import { createDueTimesCache } from '../../../jobs/schedules/stored-schedule.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
-import type { WorkAttempt, WorkEntry } from '../contract.ts'
+import type { WorkAttempt, WorkEntry } from '../types.ts'
 import {
   allowedActions,
   applyControl,

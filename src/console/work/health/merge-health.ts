@@ -1,7 +1,7 @@
 /**
  * The health of a name that is in the stores of several services.
  */
-import type { Outcomes, WorkHealth } from './contract.ts'
+import type { Outcomes, WorkHealth } from './types.ts'
 
 export function mergeHealth(a: WorkHealth, b: WorkHealth): WorkHealth {
   const isUnserved = ({ ready, workers, hasUnlistedWorker }: WorkHealth): boolean =>

@@ -2,7 +2,7 @@
  * Hides the work of other namespaces. A store that lists the queues of `shop` also finds those of `shop:eu`.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { WorkSource } from './contract.ts'
+import type { WorkSource } from './types.ts'
 
 export function withNamespaceFilter(
   node: HoldfastNode,

@@ -2,7 +2,7 @@
  * The forms that create or change one job, run or schedule. Only operators get them, because they hold inputs.
  */
 import type { JobTags } from '../../../ports/jobs/stored-job.ts'
-import type { WorkKind } from '../contract.ts'
+import type { WorkKind } from '../types.ts'
 
 export type FormName = 'begin' | 'reschedule' | 'fork' | 'create' | 'edit'
 

@@ -6,10 +6,10 @@
  */
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
-import type { WorkHealth } from './health/contract.ts'
+import type { WorkHealth } from './health/types.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
-import type { ForkPoint, RunActivity, RunDifference, RunStreams } from './runs/contract.ts'
-import type { SearchReport } from './search/contract.ts'
+import type { ForkPoint, RunActivity, RunDifference, RunStreams } from './runs/types.ts'
+import type { SearchReport } from './search/report.ts'
 
 export type WorkKind = 'job' | 'workflow' | 'schedule' | 'message' | 'saga' | 'webhook' | 'outbox'
 

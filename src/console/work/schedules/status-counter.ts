@@ -4,7 +4,7 @@
  */
 import type { RecordStore } from '../../../ports/record-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import type { WorkName } from '../contract.ts'
+import type { WorkName } from '../types.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
 
 type StatusCounts = Pick<WorkName, 'counts' | 'isPartial'>

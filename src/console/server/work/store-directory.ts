@@ -2,9 +2,10 @@
  * Finds the services whose stores hold a name. Drivers have no identity that could be compared, so two services count as
  * sharing a store when both show the same entry.
  */
-import type { WorkEntry, WorkKind, WorkName } from '../../work/contract.ts'
-import { mergeHealth } from '../../work/health/added-health.ts'
+
+import { mergeHealth } from '../../work/health/merge-health.ts'
 import type { KindNames, StoredWork } from '../../work/stored-work.ts'
+import type { WorkEntry, WorkKind, WorkName } from '../../work/types.ts'
 
 export interface Provider {
   readonly service: string

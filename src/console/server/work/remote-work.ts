@@ -3,13 +3,13 @@
  */
 import { HoldfastError, UnavailableError } from '../../../errors.ts'
 import { type WorkCall, workCommand } from '../../publishing/work-command.ts'
-import type { WorkKind } from '../../work/contract.ts'
 import { workSources } from '../../work/sources.ts'
 import type { StoredWork } from '../../work/stored-work.ts'
+import type { WorkKind } from '../../work/types.ts'
 import type { SendCommand } from '../commands.ts'
 import type { ProcessView, ViewSource } from '../view.ts'
-import type { Provider } from './holders.ts'
 import { createMergedWork } from './merged-work.ts'
+import type { Provider } from './store-directory.ts'
 
 const timeoutMs = 30_000
 const offersTtlMs = 5_000
