@@ -1,5 +1,5 @@
 /**
- * The world as users see it: the simulator's, with a store to stand in it and programs that have a node.
+ * The public `World`, which extends the simulator's with a shared store and processes that have a node.
  */
 
 import { byFirstArgument } from '../compat/dispatch.ts'
@@ -26,11 +26,11 @@ import type {
 
 export interface World extends SimulatedWorld {
   /**
-   * A program with a node, on a machine of its own. Faults strike it, and it starts again with a new node; so it
-   * does when it gives up with an error that says `not-applied` or `unknown`. Any other error fails the run.
+   * Runs a program with a node on its own machine. It is subject to faults, and restarts with a new node after a crash or
+   * after throwing an error whose outcome is `not-applied` or `unknown`. Any other error fails the run.
    *
-   * The run waits until `main` has returned. Then the process ends and its node is stopped, unless something of
-   * the node runs by itself (a consumer, a service, a saga): that goes on, under faults, until the world ends.
+   * The run waits until `main` returns. The node then stops and the process ends, unless the node has background work (a
+   * consumer, a service or a saga), which continues under faults until the run ends.
    */
   process(
     name: string,
@@ -64,9 +64,9 @@ export interface WorldProcessOptions extends WorldNodeOptions {
 export type Scenario = (world: World) => void | Promise<void>
 
 /**
- * Runs the scenario in a fresh world per seed. It returns a report whatever happens in the worlds.
+ * Runs the scenario once per seed, each time in a new simulation. Failures are returned in the report, not thrown.
  * @throws {InvalidArgumentError} an option is out of range.
- * @throws {ConfigurationError} the scenario opens SQL, and there is no SQLite to be had.
+ * @throws {ConfigurationError} the scenario uses SQL, and no SQLite library is available.
  */
 export function simulate(options: SimulateOptions, scenario: Scenario): Promise<SimulationReport> {
   return simulateWorld(options, (world) => scenario(furnished(world, createGuards(world))))
@@ -111,7 +111,7 @@ function furnished(simulated: SimulatedWorld, guards?: ProgramGuards): World {
       worldNode(simulated),
     ),
     process(name, main, { optional = false, ...options } = {}) {
-      // The store is there before the first who asks for it.
+      // Creates the store before the first process that uses it.
       const given = { process: name, ...options, otherwise: options.otherwise ?? world.embedded() }
       const program = async (runtime: Runtime): Promise<void> => {
         const { node, running, isStarted } = watched(world.node(runtime, given))
@@ -135,7 +135,7 @@ function furnished(simulated: SimulatedWorld, guards?: ProgramGuards): World {
 const named = (runtime: Runtime, process?: string): Runtime =>
   process === undefined ? runtime : { ...runtime, identity: { ...runtime.identity, process } }
 
-/** The node, and which of its parts run by themselves and have not ended. */
+/** Wraps a node to track whether it has started and which of its background parts are running. */
 function watched(node: HoldfastNode): {
   node: HoldfastNode
   running(): readonly Part[]

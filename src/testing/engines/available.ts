@@ -10,9 +10,9 @@ interface Program {
   readonly file: string
   /** Debian and Ubuntu; `scripts/install-engines.sh` installs the same. */
   readonly packages: readonly string[]
-  /** The command, where the packages alone do not bring it. */
+  /** The install command, if `apt-get install` is not enough. */
   readonly install?: string
-  /** Where it lies when it is not on the `PATH`. */
+  /** Folders to search before the `PATH`. */
   readonly folders?: () => readonly string[]
 }
 
@@ -186,15 +186,15 @@ function find({ file, folders }: Program): string | undefined {
     .find((path) => existsSync(path))
 }
 
-/** A server that already runs, from `HOLDFAST_TEST_REDIS=redis://…` and the like. */
+/** The URL of an external server, from a variable such as `HOLDFAST_TEST_REDIS=redis://…`. */
 export const runningUrl = (name: EngineName): string | undefined =>
   process.env[`HOLDFAST_TEST_${name.toUpperCase().replace('.', '_')}`]
 
 export interface Availability {
   readonly available: boolean
-  /** For people: what is missing, and the command that installs it. */
+  /** Says what is missing, and which command installs it. */
   readonly reason: string | undefined
-  /** Of Debian and Ubuntu. */
+  /** The package names on Debian and Ubuntu. */
   readonly packages: readonly string[]
 }
 
@@ -208,7 +208,7 @@ export function engineAvailable(name: EngineName): Availability {
   return { available, reason, packages }
 }
 
-/** The path of the engine's server program. Throws the command that installs it. */
+/** Returns the path of the engine's server program, or throws an error with the install command. */
 export function enginePath(name: EngineName): string {
   const path = find(programs[name])
   if (path !== undefined) return path
@@ -221,13 +221,13 @@ export type Verdict =
 
 export interface SuiteNeeds {
   readonly engines: readonly EngineName[]
-  /** The suite kills or pauses its servers, so it leaves those of `HOLDFAST_TEST_…=URL` alone. */
+  /** The suite kills or pauses its servers, so it cannot use those of `HOLDFAST_TEST_…=URL`. */
   readonly controlled: boolean
 }
 
 /**
- * Without `HOLDFAST_TEST_ENGINES` a suite runs if its engines are there. With it (`redis,postgres`), those
- * named must be there, and suites that need others are skipped. `all` names them all.
+ * By default, a suite runs if its engines are installed. If `HOLDFAST_TEST_ENGINES` is set (to `redis,postgres` or `all`, for
+ * example), the listed engines must be installed, and suites that need others are skipped.
  */
 export function suiteVerdict(
   { engines, controlled }: SuiteNeeds,

@@ -1,8 +1,8 @@
 /**
- * Fault-injecting TCP proxy, in this process: it cuts, delays and half-opens the connections between a client and a
- * real server. The server needs no privileges and knows nothing of it.
+ * An in-process TCP proxy that injects faults: it cuts, delays and half-opens the connections between a client and a real
+ * server. It needs no privileges and no change to the server.
  *
- * Clients that learn addresses from their server (Redis Cluster, Sentinel, Kafka) go round it.
+ * Clients that discover addresses from their server (Redis Cluster, Sentinel, Kafka) bypass it.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { freePort } from './ports.ts'
@@ -14,24 +14,24 @@ export interface Cutter extends AsyncDisposable {
   readonly url: string
   readonly host: string
   readonly port: number
-  /** Connections that pass through now. */
+  /** The number of open connections. */
   readonly connections: number
   /** Resets all connections and refuses new ones, until `heal()`. */
   cut(): void
-  /** Resets the connections that there are; new ones pass. */
+  /** Resets the open connections, but accepts new ones. */
   reset(): void
   /**
-   * Half-open connections: they stay up, but nothing arrives. What was sent meanwhile arrives after `heal()`, as after a
-   * network partition. `hold('replies')`, then `reset()`: the server has done it, and the client never hears.
+   * Keeps connections open but buffers their data until `heal()`, as a network partition does. To lose the response to a
+   * request that took effect, call `hold('replies')` and then `reset()`.
    */
   hold(direction?: Direction): void
-  /** Adds this to the way of each byte, there and back. 0 ends it. */
+  /** Adds this latency in each direction. 0 removes it. */
   delay(oneWayMs: number): void
-  /** Ends `cut` and `hold`, and the delay of what comes from now on. */
+  /** Ends `cut` and `hold`, and removes the delay for new data. */
   heal(): void
   /**
-   * Leads to another server from now on, as a virtual address does after a failover. It resets the open connections,
-   * unless `keepsConnections` is set: then they stay with the old server, as after a change in DNS.
+   * Forwards to another server from now on, as a virtual IP does after a failover. Open connections are reset, unless
+   * `keepsConnections` leaves them on the old server, as a DNS change does.
    */
   moveTo(serverUrl: string, options?: { readonly keepsConnections?: boolean }): void
   close(): Promise<void>
@@ -146,7 +146,7 @@ function joinSockets(client: Socket, target: URL, network: Network, ended: () =>
   }
 }
 
-/** Bytes in flight one way, in order, each with the moment from which it may arrive. */
+/** Forwards one direction of a connection in order, applying the current delay and hold. */
 function carry(source: Socket, sink: Socket, network: Network, direction: Direction) {
   const inFlight: { readonly bytes: Buffer | 'end'; readonly dueMs: number }[] = []
   let timer: NodeJS.Timeout | undefined

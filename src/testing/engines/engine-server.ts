@@ -1,9 +1,9 @@
 /**
- * A real server as a child process: started on a loopback port with temporary data, killed, paused, restarted.
- * It ends when this process ends, in whatever way.
+ * A real server in a child process, with a loopback port and temporary data. Tests can kill, pause and restart it. It ends
+ * when this process ends, for whatever reason.
  *
- * Not promised: that `kill` loses what the server had not yet forced to disk. The kernel keeps the written pages, so
- * it proves recovery and the order of acknowledgements, not `fsync`.
+ * `kill` does not lose unsynced writes, because the kernel keeps the written pages. It tests recovery and the order of
+ * acknowledgements, but not `fsync`.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -22,9 +22,12 @@ export interface EngineServer extends AsyncDisposable {
   readonly controlled: boolean
   /** `kill -9` for the server and all its processes; the data stays. Returns when they are gone. */
   kill(): Promise<void>
-  /** Starts it again on the same port with the same data, and waits until it answers. One that runs ends properly first. */
+  /**
+   * Restarts the server with the same port and data, and waits until it is ready. A running server is shut down gracefully
+   * first.
+   */
   restart(): Promise<void>
-  /** Freezes it as a long garbage collection would: connections stay open, nothing answers. */
+  /** Freezes the server, as a long garbage collection would. Connections stay open but get no response. */
   pause(): Promise<void>
   resume(): void
   /** Ends it and deletes its data. Safe to repeat. */
@@ -42,11 +45,11 @@ export interface ServerCommand {
   readonly args: readonly string[]
   readonly env?: Readonly<Record<string, string>>
   readonly owner?: Owner
-  /** Ends the server properly and soon, also with clients connected. Default: `SIGTERM`. */
+  /** The signal for a prompt graceful shutdown, even with clients connected. Default: `SIGTERM`. */
   readonly stopSignal?: NodeJS.Signals
-  /** Asks in the server's own protocol whether it does its work. */
+  /** A readiness probe in the server's own protocol. */
   answers(): Promise<boolean>
-  /** A busy machine is no failure. Default: 60 seconds. */
+  /** Should be generous, to allow for a busy machine. Default: 60 seconds. */
   readonly startWithinMs?: number
 }
 
@@ -88,7 +91,7 @@ export async function startServer(command: ServerCommand): Promise<EngineServer>
     },
     async pause() {
       paused = await pauseTree(running.pid)
-      // A stopped process does not notice that its parent is gone, so each is named to the watchdog.
+      // A stopped process cannot notice its parent's death, so each is registered with the watchdog.
       const { watchdog } = openWorkspace()
       for (const pid of paused) if (pid !== running.pid) watchdog.add(pid)
     },
@@ -101,7 +104,7 @@ export async function startServer(command: ServerCommand): Promise<EngineServer>
 
 interface RunningProcess {
   readonly pid: number
-  /** With a signal the server may end by itself; without one, or if it takes too long, it is killed. */
+  /** Sends the signal, and kills the server if it does not exit in time. Without a signal, kills it at once. */
   end(signal?: NodeJS.Signals): Promise<void>
 }
 
@@ -165,7 +168,7 @@ function spawnServer(command: ServerCommand, log: string): ChildProcess {
         ...command.env,
       },
       stdio: ['ignore', output, output],
-      detached: true, // a group of its own: Ctrl-C is for us, and helpers end with the server
+      detached: true, // its own process group: it gets no Ctrl-C, and its children end with it
       ...command.owner,
     })
   } finally {
@@ -173,7 +176,7 @@ function spawnServer(command: ServerCommand, log: string): ChildProcess {
   }
 }
 
-/** The server that `HOLDFAST_TEST_…=URL` names, if it does. Others may use it too: bring names of your own. */
+/** Returns the server that `HOLDFAST_TEST_…=URL` names, if any. It may be shared, so use unique names. */
 export function runningServer(name: EngineName): EngineServer | undefined {
   const url = runningUrl(name)
   if (url === undefined) return undefined

@@ -30,7 +30,7 @@ export async function etcdServer(options: EtcdServerOptions = {}): Promise<Engin
   return server as EngineServer
 }
 
-/** A single server that wants certificates of its clients. Its own must name `127.0.0.1`. */
+/** Starts one etcd server that requires client certificates. Its certificate must name `127.0.0.1`. */
 export async function etcdServerWithTls(
   tls: Required<Tls>,
   options: EtcdServerOptions = {},
@@ -41,7 +41,7 @@ export async function etcdServerWithTls(
   return startMember({ ...member, tls }, `holdfast=${peerUrl}`, options)
 }
 
-/** Members of one cluster. Each answers while a majority lives. */
+/** Starts an etcd cluster, which is available while a majority of its members is running. */
 export async function etcdCluster(
   size = 3,
   options: EtcdServerOptions = {},
@@ -112,7 +112,7 @@ function startMember(
   })
 }
 
-/** Waits until one of the members leads. */
+/** Waits for a leader and returns it. */
 export function etcdLeader(members: readonly EngineServer[]): Promise<EngineServer> {
   return untilOne('an etcd member leads', members, async ({ url }) => {
     const response = await fetch(`${url}/metrics`, { signal: AbortSignal.timeout(2_000) })

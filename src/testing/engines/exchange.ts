@@ -1,6 +1,6 @@
 /**
- * One short conversation over TCP, for readiness probes in a server's own protocol. An open port proves nothing:
- * the kernel accepts connections for a server that is loading, or paused.
+ * A short exchange over TCP, for readiness probes in a server's own protocol. An open port proves nothing, because the kernel
+ * accepts connections for a server that is loading or paused.
  */
 import { connect } from 'node:net'
 
@@ -8,7 +8,7 @@ export interface Conversation<T> {
   readonly port: number
   /** Sent first. */
   readonly request: string | Uint8Array
-  /** Called with all that was received so far; `undefined` waits for more. Answers go through `send`. */
+  /** Parses all bytes received so far, and may `send` more. Return `undefined` to keep waiting. */
   read(received: Buffer, send: (bytes: Uint8Array) => void): T | undefined
   readonly timeoutMs?: number
 }
@@ -30,7 +30,7 @@ export function exchange<T>(conversation: Conversation<T>): Promise<T> {
     )
     socket.on('connect', () => socket.write(request))
     socket.on('error', fail)
-    // Some servers close without a word while they change their role.
+    // Some servers close the connection without a response while they change roles.
     socket.on('close', () => fail(new Error(`port ${port} closed without a full answer`)))
     socket.on('data', (bytes: Buffer) => {
       received = Buffer.concat([received, bytes])

@@ -1,5 +1,5 @@
 /**
- * `holdfast/testing/engines`: real servers for tests, which start, crash and fail over when they are told to.
+ * `holdfast/testing/engines`: real servers that tests can start, crash and fail over.
  */
 export {
   type Availability,

@@ -12,7 +12,7 @@ import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
 export interface MemcachedServerOptions {
-  /** From which on it evicts. Default: 64. */
+  /** The memory limit, above which the server evicts entries. Default: 64. */
   readonly memoryMegabytes?: number
   /** The server's certificate, which must name `127.0.0.1`. Clients need no certificate. */
   readonly tls?: Required<Tls>
@@ -53,7 +53,7 @@ export async function memcachedServer(options: MemcachedServerOptions = {}): Pro
         : []),
       ...(args ?? []),
     ],
-    stopSignal: 'SIGKILL', // it has nothing to save, and takes a second to do so
+    stopSignal: 'SIGKILL', // a graceful stop takes a second and saves nothing
     answers: () =>
       exchange({
         port: tls ? probePort : port,

@@ -19,7 +19,7 @@ export async function natsServer(settings: object = {}): Promise<EngineServer> {
   return runningServer('nats') ?? startMember(settings)
 }
 
-/** Three servers. Each answers while two live. */
+/** Starts a cluster of three NATS servers, which is available while two are running. */
 export async function natsCluster(): Promise<readonly EngineServer[]> {
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
   const routes = addresses.map((address) => `nats://${address}`)

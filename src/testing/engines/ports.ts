@@ -1,9 +1,9 @@
 /**
- * Free loopback ports, reserved for as long as this process lives, so that a server finds its port again
- * after a restart although other test processes look for ports at the same time.
+ * Allocates loopback ports and reserves them for the lifetime of this process, so that other test processes cannot take a
+ * server's port during its restart.
  *
- * Ports lie below the kernel's ephemeral range (32768 and up). In it, any outgoing connection could take the
- * port while the server is down, and a client that tries a dead port there can connect to itself.
+ * The ports are below the kernel's ephemeral range (32768 and up). In that range, an outgoing connection could take the port
+ * while the server is down, and a client could connect to itself.
  */
 import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
@@ -27,8 +27,8 @@ export const freePorts = async (count: number): Promise<number[]> => {
 }
 
 /**
- * The reservation is a UDP socket with the same number. It is in the way of no TCP server, and the kernel frees it when
- * we end.
+ * Reserves a port by binding the UDP port with the same number. That does not block a TCP server, and the kernel releases it
+ * when this process ends.
  */
 function reserve(port: number): Promise<boolean> {
   return new Promise((resolve) => {
@@ -39,7 +39,7 @@ function reserve(port: number): Promise<boolean> {
   })
 }
 
-/** On every address: some servers look at all of them before they take one. */
+/** Checks all interfaces, because some servers do so before they bind to one. */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer()

@@ -49,8 +49,8 @@ export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void
 }
 
 /**
- * Stops a tree and waits until every thread of it stands still: `kill()` returns before they do, and a parent
- * may have started another child meanwhile.
+ * Stops a process tree and waits until all of its threads have stopped. `kill()` returns earlier, and a parent may have
+ * started another child in the meantime.
  *
  * @returns the stopped processes, for `signalAll(…, 'SIGCONT')`.
  */
@@ -69,7 +69,7 @@ const standsStill = (pid: number) =>
     ['T', 't', 'Z', 'X', undefined].includes(stateOf(readText(`/proc/${pid}/task/${thread}/stat`))),
   )
 
-/** A zombie has ended: whether it is still listed is up to the system's first process. */
+/** A zombie counts as ended, because only the init process decides when it is reaped. */
 export function hasEnded(pid: number): boolean {
   try {
     process.kill(pid, 0)

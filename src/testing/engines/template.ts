@@ -21,7 +21,7 @@ export interface Template {
 
 const execute = promisify(execFile)
 
-/** Runs a program to its end; one that fails is an error with what it has written. */
+/** Runs a program to completion. If it fails, the error includes its output. */
 export function run(
   file: string,
   args: readonly string[],

@@ -4,8 +4,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /**
- * Asks until the answer is neither `undefined` nor `false`. An error counts as "not yet"; the last one is the
- * cause of the failure.
+ * Polls until the result is neither `undefined` nor `false`. Errors are retried, and the last one becomes the cause of the
+ * timeout error.
  */
 export async function until<T>(
   what: string,
@@ -27,12 +27,12 @@ export async function until<T>(
       throw new Error(`waited ${withinMs} ms until ${what}`, { cause })
     }
     await sleep(everyMs)
-    // A server that takes seconds to start needs the processor more than we need to ask.
+    // Backs off, to leave the CPU to a server that is still starting.
     everyMs = Math.min(everyMs * 1.2, 100)
   }
 }
 
-/** Asks all servers, for up to a minute, until one says yes. Those that are down say no. */
+/** Polls all servers for up to a minute, and returns the first that passes. An error counts as `false`. */
 export function untilOne<Server>(
   what: string,
   servers: readonly Server[],

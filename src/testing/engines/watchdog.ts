@@ -22,9 +22,9 @@ for pid in $pids; do kill -9 -- "-$pid"; kill -9 "$pid"; done 2>/dev/null
 for attempt in 1 2 3 4 5; do rm -rf -- "$folder" 2>/dev/null && break; sleep 0.2; done`
 
 export interface Watchdog {
-  /** From now on this process and its group end with ours. */
+  /** Registers a process and its group to be killed when this process ends. */
   add(pid: number): void
-  /** The process has ended: its number may soon belong to somebody else. */
+  /** Unregisters a process that has ended, because its pid may be reused. */
   remove(pid: number): void
 }
 

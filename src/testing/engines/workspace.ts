@@ -20,7 +20,7 @@ export function openWorkspace(): Workspace {
   if (workspace === undefined) {
     // Short: a Unix socket's path has at most 107 bytes, and some servers put one beside their data.
     const folder = mkdtempSync(join(tmpdir(), 'hf-engines-'))
-    chmodSync(folder, 0o755) // servers that run as a user of their own pass through
+    chmodSync(folder, 0o755) // servers that run as another user must be able to traverse it
     mkdirSync(join(folder, 'logs'))
     workspace = { folder, watchdog: startWatchdog(folder) }
   }

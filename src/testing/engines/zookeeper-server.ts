@@ -15,7 +15,7 @@ const javaOptions = [
   '-Xms32m',
   '-Xmx128m',
   '-XX:+UseSerialGC',
-  '-XX:TieredStopAtLevel=1', // ready sooner, and nobody measures it
+  '-XX:TieredStopAtLevel=1', // starts faster, at the cost of peak performance
   '-Djava.net.preferIPv4Stack=true',
   '-Dzookeeper.forceSync=no', // the kernel has each write before it is acknowledged: enough for `kill`
   '-Dzookeeper.4lw.commands.whitelist=*',
@@ -42,7 +42,7 @@ export async function zookeeperServer({
   return startMember(await freePort(), 1, settings ?? {})
 }
 
-/** A single server that speaks TLS at `securePort`, and wants certificates of its clients there. */
+/** Starts one ZooKeeper server that serves TLS on `securePort`, where it requires client certificates. */
 export function zookeeperServerWithTls(
   tls: Required<Tls>,
   securePort: number,
@@ -61,7 +61,7 @@ export function zookeeperServerWithTls(
   return freePort().then((port) => startMember(port, 1, settings, folder))
 }
 
-/** Servers of one ensemble. Each answers while a majority lives. */
+/** Starts a ZooKeeper ensemble, which is available while a majority of its servers is running. */
 export async function zookeeperEnsemble(size = 3): Promise<readonly EngineServer[]> {
   const ports = await freePorts(size * 3)
   const numbers = Array.from({ length: size }, (_, index) => index + 1)
@@ -82,7 +82,7 @@ async function startMember(
 ): Promise<EngineServer> {
   const file = join(folder, 'zoo.cfg')
   const settings = {
-    tickTime: 200, // sessions last 2 to 20 ticks, unless the next line says more
+    tickTime: 200, // sessions last 2 to 20 ticks, but the next line raises the maximum
     maxSessionTimeout: 120_000_000,
     initLimit: 50,
     syncLimit: 10,
@@ -126,7 +126,7 @@ async function startMember(
   })
 }
 
-/** Waits until one of the servers leads. */
+/** Waits for a leader and returns it. */
 export function zookeeperLeader(servers: readonly EngineServer[]): Promise<EngineServer> {
   const read = (received: Buffer) => received.includes('Mode: leader') || undefined
   return untilOne('a ZooKeeper server leads', servers, ({ port }) =>

@@ -1,9 +1,9 @@
 /**
- * The isolation matrix: runs the schedule of each anomaly at each level on a real database.
+ * The isolation matrix runs the schedule of each anomaly at each level on a real database.
  *
- * `possible` is a proof: all statements ran, and both transactions ended as planned. `prevented` speaks of this one
- * schedule: a read saw something else, or the engine refused a statement or made it wait. One statement runs at a
- * time, so a wait can only end by its lock timeout, and a slow machine changes no answer.
+ * `possible` is a proof: all statements ran, and both transactions ended as planned. `prevented` applies only to this
+ * schedule: a read saw another value, or the engine rejected or blocked a statement. Statements run one at a time, so a
+ * blocked one always hits its lock timeout, and the machine's speed does not affect the result.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
@@ -30,7 +30,8 @@ const beginnings: Readonly<Record<SqlDialect, (level: string) => readonly string
 }
 
 /**
- * Takes two connections, makes the table `holdfast_isolation`, and drops it again.
+ * Measures which anomalies each isolation level allows. It uses two connections, and creates and drops the table
+ * `holdfast_isolation`.
  * @param second for SQLite: another connection to the same file.
  */
 export async function isolationMatrix<Tx>(
@@ -87,7 +88,7 @@ async function happens(sessions: Sessions, steps: readonly ScheduleStep[]): Prom
     if (isSqlConflict(error)) return false
     throw error
   } finally {
-    // SQLite refuses it where the transaction has ended.
+    // SQLite rejects a ROLLBACK if the transaction has already ended.
     await Promise.allSettled([sessions.a.ask('ROLLBACK'), sessions.b.ask('ROLLBACK')])
   }
 }

@@ -1,9 +1,8 @@
 /**
- * A world is a small universe made from a seed: machines with disks and clocks, a network between
- * them, processes that live, pause and die on them, and faults. Time is virtual: an hour passes as fast
- * as the events in it can be run, and nothing happens that the seed did not decide.
+ * A world is one deterministic simulation: machines with disks and clocks, a network, processes and faults. Time is virtual,
+ * so it passes as fast as its events can run, and the seed decides everything that is random.
  *
- * These are the types a scenario sees; `simulate` makes the world and runs it.
+ * These are the types that a scenario uses. `simulate` creates the world and runs it.
  */
 
 import type { NameAnswer, RecordsByType } from '../../runtime/network.ts'
@@ -17,25 +16,24 @@ export interface World {
   readonly seed: number
   /** Virtual milliseconds since the world began. */
   nowMs(): number
-  /** The machine of this name, made on first use. */
+  /** Returns the machine with this name, and creates it on first use. */
   machine(name: string): Machine
   /**
    * A client that never crashes or pauses, on a machine of its own, for the workload and the history.
    * The run lasts until all clients have ended (or `durationMs` is over).
    */
   client(name: string, main: (runtime: Runtime) => Promise<void>, options?: ClientOptions): void
-  /** A record of who asked for what, and of what came back. Each name is a history of its own. */
+  /** Returns the history with this name, which records calls and their results. */
   history<Input = unknown, Output = unknown>(name?: string): History<Input, Output>
   /**
-   * Lets a checker read a history (`world.history()`, or the one named) when all else is over. A violation
-   * fails the run under the checker's name; a seed that a checker cannot decide does not count, and is
-   * reported as `undecided`.
+   * Runs a checker on a history (`world.history()`, or the named one) at the end of the run. A violation fails the run under
+   * the checker's name. A seed that the checker cannot decide does not count, and is reported as `undecided`.
    */
   check(judge: HistoryJudge, options?: { readonly history?: string }): void
   /**
-   * Runs after faults have been healed and all clients have ended: what must be true in the end. May
-   * wait. It runs as a process of its own, on `machine` if named (to see that machine's files). It fails
-   * the run by throwing, or by returning `false` or a message.
+   * Adds a final check, which runs after all faults have healed and all clients have ended. It may be async. It runs as a
+   * separate process; set `machine` to give it access to that machine's files. It fails the run by throwing, or by returning
+   * `false` or a message.
    */
   afterHealing(
     name: string,
@@ -44,27 +42,24 @@ export interface World {
   ): void
   /** Checked after every event: throw, or return `false` or a message, to fail the run. Keep it cheap and synchronous. */
   invariant(name: string, holds: () => boolean | string | undefined): void
-  /** Fails the run at once: the verdict class is `name`, the rest is for people. */
+  /** Fails the run at once. `name` classifies the failure, and `message` explains it. */
   fail(name: string, message: string): void
-  /**
-   * From now on name servers give this answer, on all machines; `undefined`: they cannot say. A name of which nothing
-   * was said does not exist.
-   */
+  /** Sets the DNS response for a name on all machines. `undefined` makes lookups time out. An unregistered name has no records. */
   resolves<Type extends keyof RecordsByType>(
     name: string,
     type: Type,
     answer: NameAnswer<RecordsByType[Type]> | undefined,
   ): void
   /**
-   * From now on this receiver answers requests over HTTP to `93.184.215.14:443`, from all machines. No server listens at an
-   * address of which nothing was said.
+   * Registers a receiver for HTTP requests from any machine to an address such as `93.184.215.14:443`. An unregistered address
+   * refuses connections.
    */
   receives(address: string, receiver: HttpReceiver): void
-  /** Records that something worth reaching was reached; reported over all seeds. */
+  /** Marks a coverage point. The report says how many seeds reached each label. */
   reached(label: string): void
   /**
-   * Says that something was made durable. SQL commits and disk syncs count by themselves; a world that
-   * keeps its truth elsewhere calls this, so that `seedsThatCount` can ask for progress after a fault.
+   * Reports a durable write, so that `seedsThatCount` sees progress after a fault. SQL commits and disk syncs are counted
+   * automatically; call this if the scenario keeps its state elsewhere.
    */
   committed(): void
   readonly faults: FaultControl
@@ -82,25 +77,25 @@ export interface Machine {
     options?: ProcessOptions,
   ): Process
   /**
-   * A client like `World.client`, but on this machine, where it sees the machine's files. Random
-   * faults do not crash a machine that has one; a crash by hand starts it again with the machine.
+   * Like `World.client`, but on this machine and with access to its files. Random faults never crash a machine that has a
+   * client. After a manual crash, the client restarts with the machine.
    */
   client(name: string, main: (runtime: Runtime) => Promise<void>, options?: ClientOptions): void
   /** Power cut: all processes die, unsynced writes may be lost or torn, the boot id changes at restart. */
   crash(): void
-  /** Power back: every process that was alive starts again. */
+  /** Restores power, and restarts every process that was running. */
   restart(): void
 }
 
 export interface ProcessOptions {
-  /** Do random faults leave it alone? Default `false`. */
+  /** Exempts the process from random faults. Default `false`. */
   readonly protected?: boolean
   /**
-   * What it throws is no failure of the run, and it is started again: always, or (`misfortune`) after an error
-   * of Holdfast that says `not-applied` or `unknown`. Default `false`.
+   * Restarts the process when it throws, instead of failing the run. With `'misfortune'`, this applies only to Holdfast errors
+   * whose outcome is `not-applied` or `unknown`. Default `false`.
    */
   readonly mayThrow?: boolean | 'misfortune'
-  /** The run lasts until it has come to its end, as with a client. Default `false`. */
+  /** Makes the run wait for the process to end, as it does for a client. Default `false`. */
   readonly awaited?: boolean
   /** The scenario makes sense without it: shrinking tries to leave it out. Default `false`. */
   readonly optional?: boolean
@@ -114,35 +109,35 @@ export interface ClientOptions {
 export interface Process {
   readonly name: string
   readonly alive: boolean
-  /** It is up: the run, if it waits for this process, waits no longer. A new incarnation says so again. */
+  /** Marks the process as ready, so that the run stops waiting for it. Call it again after a restart. */
   ready(): void
   /** SIGKILL: timers, sockets and pending calls freeze for ever; the machine's page cache survives. */
   kill(): void
-  /** A new incarnation of the same program. Does nothing while it lives. */
+  /** Starts a new incarnation of the program. Does nothing while the process is alive. */
   restart(): void
   /** SIGSTOP for that long: the process does nothing while its clocks run on. */
   pause(durationMs: number): void
 }
 
-/** Faults by hand, for scenarios that need one at the worst moment. */
+/** Injects faults manually, for scenarios that need one at an exact moment. */
 export interface FaultControl {
   /** Cuts traffic between two machines, one-way if asked, until healed. */
   partition(source: string, target: string, options?: { readonly oneWay?: boolean }): void
   heal(): void
-  /** Share of datagrams lost and of hints lost, 0 to 1. */
+  /** Sets the share of datagrams and change notifications that are lost, from 0 to 1. */
   loss(share: number): void
   /** Moves a machine's wall clock. */
   stepWallClock(machine: string, byMs: number): void
 }
 
-/** One planned fault: data, so that it can be shrunk, saved and drawn. */
+/** A planned fault. It is plain data, so that it can be shrunk, saved and displayed. */
 export interface Fault {
   readonly id: string
   readonly kind: FaultKind
-  /** Virtual time at which it strikes. */
+  /** The virtual time at which it is injected. */
   readonly atMs: number
   readonly durationMs: number
-  /** What it strikes: names of machines or processes, resolved when it strikes. */
+  /** The machines or processes that it affects, resolved when it is injected. */
   readonly target: string
   readonly amount?: number
 }
@@ -153,11 +148,11 @@ export interface SimulateOptions {
   readonly firstSeed?: number
   /** `none` for plain tests in virtual time. Default `none`. */
   readonly faults?: 'all' | 'none' | readonly FaultKind[]
-  /** How long faults may strike before the world is healed. Default 60_000 virtual ms. */
+  /** How long faults are injected before all of them heal. Default 60_000 virtual ms. */
   readonly durationMs?: number
   /** Faults per run, at most. Default 20. */
   readonly faultsMax?: number
-  /** A run that has not ended this long after healing made no progress: it fails. Default 600_000. */
+  /** A run fails if it has not ended this long after healing. Default 600_000. */
   readonly livenessMs?: number
   /** Runs every failing seed, and one in `twiceEvery` (default 50) passing ones, twice. */
   readonly twiceEvery?: number
@@ -170,24 +165,20 @@ export interface SimulateOptions {
   readonly shrink?: boolean
   /** Real time for shrinking. With `Infinity` the result does not depend on the machine's speed. Default 10_000. */
   readonly shrinkMs?: number
-  /** A run of more events than this never ends: it fails. Default 20_000_000. */
+  /** A run fails as endless after this many events. Default 20_000_000. */
   readonly eventsMax?: number
-  /** Writes the picture of each failing seed there, as `SEED.html`; the folder must exist. */
+  /** An existing folder in which the timeline of each failing seed is written, as `SEED.html`. */
   readonly timelineFolder?: string
-  /**
-   * Replays exactly these faults instead of drawing them; or a whole fixture, whose seed and times then
-   * count instead of the options here.
-   */
+  /** Replays these faults instead of generating a plan. A fixture also overrides the seed and the durations. */
   readonly plan?: readonly Fault[] | Fixture
 }
 
 export interface SimulationReport {
   readonly seeds: number
   /**
-   * Seeds that prove something: the liveness phase finished, all clients and final checks ended (or, if
-   * there are none, 10,000 events happened), and, where faults were asked for, three hit something and
-   * something was committed after the first. Where nothing is ever committed, a client or check that
-   * ended after a fault stands for it.
+   * The number of seeds that tested something. A seed counts if its liveness phase finished, and all clients and final checks
+   * ended (without any, it needs 10,000 events). With faults, three must also have hit a target, and a commit must have
+   * followed the first. In a run without commits, a client or check that ends after a fault takes the commit's place.
    */
   readonly seedsThatCount: number
   /** Why the other seeds do not count, and how many for each reason. */
@@ -201,7 +192,7 @@ export interface SimulationReport {
   readonly reached: Readonly<Record<string, number>>
   /** Errors of handlers and other callbacks that a node caught, and in how many seeds. */
   readonly errors?: Readonly<Record<string, number>>
-  /** How often each kind of fault struck. */
+  /** How often each kind of fault was injected. */
   readonly struck: Readonly<Partial<Record<FaultKind, number>>>
   /** Hash over all traces: equal on every machine for the same code and options. */
   readonly traceHash: string
@@ -213,18 +204,18 @@ export interface Fixture {
   readonly seed: number
   readonly durationMs: number
   readonly livenessMs: number
-  /** Was it a world with rough edges (late timers, split streams), as with any random fault? */
+  /** Whether minor irregularities such as late timers were enabled, as they are with random faults. */
   readonly rough: boolean
   readonly faults: readonly Fault[]
   /** Optional processes that were left out. */
   readonly absent: readonly string[]
 }
 
-/** A run drawn in space and time. */
+/** A space-time diagram of a run. */
 export interface Timeline {
-  /** The last `lines` (default 40) happenings, one column per process. */
+  /** The last `lines` events (default 40), with one column per process. */
   text(lines?: number): string
-  /** One page that needs nothing else: lanes, arrows, faults, a window of time to zoom. */
+  /** A self-contained, zoomable HTML page that shows processes, messages and faults. */
   html(): string
 }
 
@@ -232,18 +223,18 @@ export interface SimulationFailure {
   readonly seed: number
   /** The invariant, checker or client that failed; `nondeterminism` if two runs of the seed differ. */
   readonly name: string
-  /** What sort of failure under that name: of an error its code, of a checker what it says. */
+  /** The code or name of an error, or the kind of violation that a checker reported. */
   readonly kind?: string
   readonly message: string
   readonly error?: unknown
   readonly faults: readonly Fault[]
   /** The fewest faults found that still fail, with `shrink`. */
   readonly shrunkFaults?: readonly Fault[]
-  /** All that is needed to see it again, shrunk if asked for: save it as JSON, replay it as `plan`. */
+  /** Reproduces the failure, shrunk if `shrink` was set. Save it as JSON and pass it as `plan`. */
   readonly fixture?: Fixture
-  /** Runs the fixture once more and draws it. */
+  /** Replays the fixture and returns its timeline. */
   readonly timeline?: () => Promise<Timeline>
-  /** Where its picture was written, with `timelineFolder`. */
+  /** The path of the timeline, if `timelineFolder` was set. */
   readonly timelineFile?: string
   /** The last lines of the trace. */
   readonly trace: readonly string[]

@@ -1,5 +1,5 @@
 /**
- * Follows the calls that user code makes on the features of a test node, so that virtual time moves while the test awaits one.
+ * Tracks the calls that user code makes on the features of a test node, so that virtual time moves while the test awaits one.
  */
 import type { Pacer, Wait } from './pacer.ts'
 import type { Scope, Scopes } from './scopes.ts'
@@ -8,7 +8,7 @@ export interface CallSite {
   readonly scopes: Scopes
   readonly pacer: Pacer
   isAlive(): boolean
-  /** Whether the test still gets answers from this process. */
+  /** Whether the test's calls to this process still settle. */
   isConnected(): boolean
   /** Runs user code that a call was given, such as the work under a lock. */
   handle(name: string, work: () => unknown): unknown
@@ -23,7 +23,7 @@ const waiting = /^(run|ask|wait|result|acquire|with|take|next|call|enter|arrive|
 /** Methods of jobs and workflows that return an async iterable which waits. */
 const streaming = /^(watch|watchAll|stream)$/
 const storing = /^(send|sendAll|begin|beginAll|signal|signalOrBegin)$/
-/** Their writes are part of the caller's transaction. */
+/** Features whose writes are part of the caller's transaction. */
 const joining = /^(outbox|inbox)/
 /** `start` imports modules, which can take long under a test runner on a loaded machine. */
 const startGraceMs = 30_000
@@ -32,7 +32,7 @@ const never = new Promise<never>(() => {})
 export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as { then?: unknown } | null | undefined)?.then === 'function'
 
-/** Tells when a caller waits for its value. `await` calls `then` of a subclass. */
+/** A promise that reports when it is awaited. This works because `await` calls a subclass's `then`. */
 class WatchedPromise<Value> extends Promise<Value> {
   static override get [Symbol.species](): PromiseConstructor {
     return Promise
@@ -76,7 +76,7 @@ export function paced<Value>(
   return watched
 }
 
-/** Replaces the methods of `part` in place, because features know each other by identity. */
+/** Replaces the methods of `part` in place, because features refer to each other by identity. */
 export function followCalls(site: CallSite, subject: string, part: object): void {
   const methods = part as Record<string, Method>
   for (const [name, { value, writable }] of Object.entries(

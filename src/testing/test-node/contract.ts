@@ -54,7 +54,7 @@ export interface CrashScenario<App, Result = unknown> {
 }
 
 export interface CrashOptions extends TestNodeOptions {
-  /** Runs only this point, as a failure names it. */
+  /** Runs only this crash point. A failure's message gives the value. */
   readonly only?: string
 }
 

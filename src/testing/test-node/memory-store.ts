@@ -62,7 +62,7 @@ export class MemoryStore {
   onRequest: () => void = () => {}
   readonly #files = new Map<string, DatabaseFile>()
 
-  /** The engine of one process. After its death nothing is written or answered. */
+  /** Returns the SQL engine of one process. Once that is dead, its calls have no effect and never settle. */
   engine(isAlive: () => boolean, defer: (callback: () => void) => void): SqlEngine {
     const hints = topicSubscribers()
     const handleOf = (file: DatabaseFile, path: string): SqlFile => {

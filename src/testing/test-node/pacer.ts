@@ -8,15 +8,15 @@ import type { Backlog, MemoryStore } from './memory-store.ts'
 import { realMs, type Scopes } from './scopes.ts'
 import { pollMsMax, type Timeline } from './timeline.ts'
 
-// Taken now, so that fake timers of the test runner do not stop the node.
+// Captured on load, so that a test runner's fake timers do not stop the node.
 const { setImmediate, setTimeout } = timers
 
 /** A call of the node that the test awaits. */
 export interface Wait {
   readonly what: string
-  /** It is no wait by nature, like `send`, so it gets no more virtual time than a poll takes. */
+  /** Set for calls that do not block, such as `send`. They get one poll interval of virtual time. */
   readonly isShort: boolean
-  /** Real time for which it may seem stuck, if that must be longer than usual. */
+  /** Overrides how long, in real time, the call may appear stuck before it fails. */
   readonly graceMs?: number
   /** Called at each instant, when all its work is done. */
   look?(): void
@@ -30,19 +30,19 @@ interface Waiting {
 }
 
 interface Goal {
-  /** Virtual time; it may move on until it is reached. */
+  /** The virtual time to reach. The result may change between calls. */
   atMs(backlog: Backlog): number
   end(error?: unknown): void
 }
 
-/** So many instants may pass for one wait. */
+/** The maximum number of time steps for one wait. */
 const stepsMax = 10_000
-/** Real time before a wait with nothing left to end it fails: work that cannot be seen here may still end it. */
+/** The real time after which a wait that appears stuck fails. Until then, work that the pacer cannot see may still end it. */
 const graceMs = { wait: 1_000, short: 3_000 } as const
 const shortHoldMs = 20
 /** A waiting job may be held by a rate limit, whose due time is not stored. */
 const waitingJobMsMax = 32 * 86_400_000
-/** A run that is parked because of its code is tried again for ever, at least daily. That counts as pending work for so long. */
+/** How long a run that is parked because of its code counts as pending work. Such a run is retried for ever, at least daily. */
 const parkedMsMax = 2 * 86_400_000
 const never = Number.POSITIVE_INFINITY
 
@@ -53,9 +53,9 @@ export class Pacer {
   handledAtMs = 0
   /** The next due time of each `schedule()`, on the wall clock. */
   readonly scheduled: Map<string, number> = new Map()
-  /** Says what else may explain a wait that does not end. */
+  /** Returns further hints for the error of a wait that does not end. */
   explain: () => readonly string[] = () => []
-  /** Called when all work of an instant is done. If it calls `stir`, time does not move yet. */
+  /** Called when all work of an instant is done. If it calls `wake`, time does not move yet. */
   onIdle: () => void = () => {}
   readonly #timeline: Timeline
   readonly #scopes: Scopes
@@ -67,7 +67,7 @@ export class Pacer {
   #isPlanned = false
   #isPausing = false
   #isClosed = false
-  /** Real times since which the test's own work has held virtual time, and since which nothing was left to happen. */
+  /** The real times at which the test's own work began to hold virtual time, and at which the node ran out of events. */
   #heldSinceMs: number | undefined
   #stuckSinceMs: number | undefined
 
@@ -87,7 +87,7 @@ export class Pacer {
     })
   }
 
-  /** Something has changed that may let time move. */
+  /** Signals a change that may allow time to move. */
   stir(): void {
     this.#isStirred = true
     this.#plan()
@@ -99,7 +99,7 @@ export class Pacer {
     this.stir()
   }
 
-  /** @returns ends the wait. */
+  /** Registers a wait, and returns a function that ends it. */
   await(wait: Wait): () => void {
     if (this.#waits.size === 0) this.#heldSinceMs = undefined
     this.#waits.set(wait, { sinceMs: this.#timeline.nowMs, sinceRealMs: realMs(), steps: 0 })
@@ -174,7 +174,7 @@ export class Pacer {
     this.#scopes.detached(() => setImmediate(() => this.#turn()))
   }
 
-  /** Looks again after a moment of real time. */
+  /** Ticks again after a millisecond of real time. */
   #pause(): void {
     if (this.#isPausing) return
     this.#isPausing = true
@@ -301,8 +301,8 @@ export class Pacer {
   }
 
   /**
-   * Moves to the next timer, or past polls to the next known event. A stride is at most as long as the node has been idle, so
-   * what only a poll can find is late by no more than that.
+   * Moves to the next timer, or skips polls up to the next known event. A step is no longer than the node has been idle, which
+   * bounds the delay of work that only a poll can find.
    */
   #move(backlog: Backlog, limitMs: number): void {
     const timeline = this.#timeline

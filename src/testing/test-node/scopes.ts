@@ -1,6 +1,6 @@
 /**
- * Whose code is running: the test's, a handler's, or the node's own. That decides whether a timer is a poll, and whether
- * virtual time must wait for real timers and I/O.
+ * Tracks whether the running code belongs to the test, a handler or the node. That decides whether a timer is a poll, and
+ * whether virtual time must wait for real timers and I/O.
  */
 import { AsyncLocalStorage, AsyncResource, createHook } from 'node:async_hooks'
 import { performance } from 'node:perf_hooks'
@@ -36,11 +36,11 @@ interface RealTimer {
   hasRef?(): boolean
 }
 
-/** A longer real timer is taken for a timeout, such as that of the test runner. */
+/** A longer real timer is assumed to be a timeout, such as the test runner's. */
 const realTimerMsMax = 3_000
-/** A handler that waits for nothing visible is taken for blocked after this time. */
+/** A handler with no visible pending work is assumed to be blocked after this time. */
 const blockedAfterMs = 250
-/** Real work holds virtual time for at most so long. A socket may be open because it waits for this very node. */
+/** How long real work may hold back virtual time. An open socket may be waiting for this node. */
 const holdMsMax = { handlerTimers: 10_000, work: 3_000, sockets: 1_000 } as const
 
 const requestType = /Req|ConnectWrap|ProcessWrap|QueryWrap/
@@ -84,7 +84,7 @@ export class Scopes {
     return scope
   }
 
-  /** Counts a virtual wait of the scope. @returns ends it. */
+  /** Counts a wait in virtual time, and returns a function that ends it. */
   waiting(scope: Scope): () => void {
     if (scope.kind !== 'handler') return () => {}
     scope.waits += 1

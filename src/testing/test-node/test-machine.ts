@@ -7,10 +7,10 @@ import { Pacer } from './pacer.ts'
 import { Scopes } from './scopes.ts'
 import { Timeline } from './timeline.ts'
 
-/** Long enough for the leases of a dead process to expire, and short of the time for which topics remember ids. */
+/** Long enough for a dead process's leases to expire, but shorter than topics' deduplication window. */
 const downtimeMs = 120_000
 
-/** 12 letters and digits that no seed and no clock can repeat. */
+/** Returns 12 random letters and digits, independent of any seed or clock. */
 export const newSalt = (): string =>
   (randomBytes(8).readBigUInt64BE() % 36n ** 12n).toString(36).padStart(12, '0')
 

@@ -20,7 +20,7 @@ import { testRuntimes } from './test-runtime.ts'
 
 export interface TestProcessOptions extends Omit<TestNodeOptions, 'now'> {
   readonly seed?: number
-  /** The process is at a point at which it could die. */
+  /** Called at each crash point. */
   reached?(point: string): void
   stopped?(): void
   wrapRuntime?(runtime: Runtime): Runtime
@@ -123,14 +123,14 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
   }
 }
 
-/** What an event says about work that cannot go on. */
+/** Describes the error or blocked work that an event reports, if any. */
 function problemOf(event: string, { error, workflow, id, version }: Fields): string | undefined {
   if (event === 'workflowVersionMissing')
     return `run "${id}" of workflow "${workflow}" needs version ${version}, which is not defined`
   return typeof error === 'string' ? error.split('\n', 1)[0] : undefined
 }
 
-/** Runs user code in a scope of its own. If the process dies meanwhile, the node never gets the answer. */
+/** Runs user code in a new scope. If the process dies meanwhile, the promise never settles. */
 function handle(
   { scopes, pacer }: TestMachine,
   isAlive: () => boolean,
@@ -151,7 +151,7 @@ function handle(
     })
 }
 
-/** As `handle`, but a synchronous callback stays synchronous, as `decide` of an aggregate must. */
+/** Like `runHandler`, but keeps a synchronous callback synchronous, as an aggregate's `decide` requires. */
 function handleCallback(
   machine: TestMachine,
   isAlive: () => boolean,
@@ -265,7 +265,7 @@ function followWorkflow(
   followCalls(site, `workflow "${made.name}"`, made)
 }
 
-/** A saga is no part of the node. Its `run` and `wait` end in the `wait` of the engine that all sagas share. */
+/** A saga is not a `Part`. Its `run` and `wait` both call `wait` on the engine that all sagas share. */
 function followSagas(site: CallSite, part: object): void {
   type Engine = { wait(name: string, ...rest: unknown[]): unknown }
   const sagas = part as { engine(): Promise<Engine> }

@@ -12,9 +12,12 @@ import { dataFolder } from '../workspace.ts'
 
 /** The first listener accepts all clients, with all rights. */
 export interface KafkaServerOptions {
-  /** The port that the second listener advertises. A client connects to what is advertised, so only thus it stays behind a `cutter`. */
+  /**
+   * The port that the second listener advertises. Clients connect to the advertised port, so set this to keep them behind a
+   * `cutter`.
+   */
   readonly proxyPort?: number
-  /** The second listener asks for this user, by SCRAM-SHA-512. */
+  /** Makes the second listener require this login, with SCRAM-SHA-512. */
   readonly login?: { readonly user: string; readonly password: string }
   /** Turns ACLs on. The user of `login` has no rights until a client of the first listener grants them. */
   readonly authorizer?: boolean
@@ -130,13 +133,13 @@ async function startBroker(
   return { ...server, secondUrl: `kafka://127.0.0.1:${secondPort}` }
 }
 
-/** Metadata, version 4, of no topic: length, key, version, correlation, no client, no topics, create none. */
+/** A Metadata v4 request: length, API key, version, correlation id, no client id, no topics, and no auto-creation. */
 const metadataRequest = Buffer.from(
   '0000000f 0003 0004 00000001 ffff 00000000 00'.replaceAll(' ', ''),
   'hex',
 )
 
-/** A broker names its own address only when the controller lets it work. */
+/** A broker lists its own address only once the controller has unfenced it. */
 function isListed(port: number): Promise<boolean> {
   const address = Buffer.concat([
     Buffer.from('127.0.0.1'),

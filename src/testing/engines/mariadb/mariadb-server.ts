@@ -19,7 +19,7 @@ const PROTOCOL_VERSION = 10
 /** The server runs as root only with this option. */
 export const asUser = (): string[] => (process.getuid?.() === 0 ? ['--user=root'] : [])
 
-/** The server speaks first: a greeting, or an error with 255 in the place of the protocol version. */
+/** The server sends the first packet: a greeting, or an error with 255 as its protocol version. */
 export const greets = (port: number): Promise<boolean> =>
   exchange({
     port,
@@ -34,7 +34,7 @@ export async function mariadbServer(options: MariadbServerOptions = {}): Promise
   const [port, folder] = [await freePort(), await mariadbData()]
   const settings = {
     datadir: folder,
-    tmpdir: folder, // a server that starts deletes the temporary tables in its folder, also those of others
+    tmpdir: folder, // not shared, because a starting server deletes all temporary tables in it
     port: String(port),
     'bind-address': '127.0.0.1',
     socket: join(folder, 's.sock'),
@@ -72,7 +72,7 @@ function mariadbData(): Promise<string> {
         '--skip-name-resolve',
         '--innodb-log-file-size=8M',
       ]
-      // Its packages may put it in /usr/bin, beside no server.
+      // Packages may install this in /usr/bin and the server elsewhere.
       const installer = join(dirname(dirname(server)), 'bin', 'mariadb-install-db')
       await run(installer, [...options, ...asUser()])
     },

@@ -12,9 +12,9 @@ import { postgresOwner } from './postgres-data.ts'
 import { postgresQuery } from './postgres-query.ts'
 
 export interface PgbouncerOptions {
-  /** When a client gives its session back. Default: `transaction`. */
+  /** When a client's session returns to the pool. Default: `transaction`. */
   readonly poolMode?: 'session' | 'transaction' | 'statement'
-  /** Connections to Postgres. With two or more, clients meet sessions of others. Default: 2. */
+  /** The number of connections to Postgres. With two or more, a client's session varies. Default: 2. */
   readonly poolSize?: number
   /** The role as which it logs in to Postgres, for every client. Default: `postgres`. */
   readonly role?: string
@@ -42,7 +42,7 @@ export async function pgbouncer(
     `pool_mode = ${options.poolMode ?? 'transaction'}`,
     `default_pool_size = ${options.poolSize ?? 2}`,
     'max_client_conn = 500',
-    'server_round_robin = 1', // by turns, so that the breakage shows at once
+    'server_round_robin = 1', // exposes any reliance on session state at once
     'ignore_startup_parameters = extra_float_digits',
   ]
   writeFileSync(file, `${lines.join('\n')}\n`)

@@ -1,6 +1,6 @@
 /**
- * One SQL statement over Postgres' own protocol, version 3: enough to ask a server how it is. No client: tests
- * bring the one that their driver supports.
+ * Runs one SQL statement over version 3 of the Postgres protocol, which is enough to probe a server. It is not a full client:
+ * tests use the client that their driver supports.
  */
 import { exchange } from '../exchange.ts'
 

@@ -18,7 +18,7 @@ const defaults = {
   max_prepared_transactions: '64',
   wal_level: 'logical',
   shared_buffers: '16MB',
-  // A standby that was away finds what it missed, without a slot that somebody has to drop.
+  // Lets a standby catch up after downtime, without a replication slot that needs cleanup.
   wal_keep_size: '512MB',
   max_wal_size: '512MB',
   wal_retrieve_retry_interval: '100ms',

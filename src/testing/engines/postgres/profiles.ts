@@ -39,7 +39,7 @@ export interface PostgresProfiles {
    */
   readonly 'least-privilege': PostgresProfile
   readonly 'busy-pool': PostgresProfile & {
-    /** Blocks every connection of the pool with a query. @returns ends those queries. */
+    /** Blocks every connection of the pool with a query. Returns a function that cancels those queries. */
     occupy(pool: OccupiedPool): Promise<() => Promise<void>>
   }
   /** A primary and an asynchronous standby behind one address. */

@@ -24,7 +24,10 @@ export interface PrometheusSample {
 }
 
 export interface PrometheusServer extends EngineServer {
-  /** The present value of a PromQL expression that gives a vector. @throws it is no such expression. */
+  /**
+   * Runs an instant PromQL query that returns a vector.
+   * @throws if Prometheus rejects the query.
+   */
   query(expression: string): Promise<readonly PrometheusSample[]>
 }
 

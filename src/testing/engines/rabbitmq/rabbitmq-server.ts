@@ -66,7 +66,7 @@ export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promi
     HOME: folder,
     LC_ALL: 'C.UTF-8',
     RABBITMQ_CTL_ERL_ARGS: '-kernel inet_dist_use_interface {127,0,0,1} +S 1:1 +sbwt none',
-    RUNNING_UNDER_SYSTEMD: 'true', // its shell script then becomes the server instead of starting it
+    RUNNING_UNDER_SYSTEMD: 'true', // makes the shell script exec the server instead of forking it
     RABBITMQ_NODENAME: `holdfast-${port}@localhost`,
     RABBITMQ_NODE_IP_ADDRESS: '127.0.0.1',
     RABBITMQ_NODE_PORT: String(port),
@@ -107,8 +107,8 @@ export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promi
 let names: Promise<EngineServer> | undefined
 
 /**
- * Erlang's name server, `epmd`, one for all RabbitMQ servers of this process. Without one of ours they would leave the
- * system's behind, open to the network.
+ * Starts one `epmd` (Erlang's port mapper) for all RabbitMQ servers of this process. Otherwise they would start one that
+ * listens on the network and outlives the tests.
  */
 function nameServer(path: string): Promise<EngineServer> {
   names ??= freePort().then((port) =>
@@ -120,7 +120,7 @@ function nameServer(path: string): Promise<EngineServer> {
       file: 'epmd',
       env: { PATH: path },
       args: ['-address', '127.0.0.1', '-port', String(port)],
-      // "Which names are there?" is answered with the port and a text, empty so far.
+      // The response to a NAMES request starts with epmd's port.
       answers: () =>
         exchange({
           port,

@@ -12,7 +12,7 @@ import { type RedisServerOptions, startRedis } from './redis-server.ts'
 export interface RedisClusterOptions extends RedisServerOptions {
   /** 1 to 16. Default: 3. */
   readonly primaries?: number
-  /** Of each primary. Default: 1. */
+  /** The number of replicas per primary. Default: 1. */
   readonly replicas?: 0 | 1
   /** How long a primary may be silent before it counts as down. Default: 15_000, as Redis has it. */
   readonly downAfterMs?: number

@@ -1,6 +1,6 @@
 /**
- * A few Redis commands over one connection, in RESP2: enough to ask a server how it is. No client: tests bring
- * the one that their driver supports.
+ * Runs Redis commands over one RESP2 connection, which is enough to probe a server. It is not a full client: tests use the
+ * client that their driver supports.
  */
 import { exchange } from '../exchange.ts'
 
@@ -33,7 +33,7 @@ export async function redisCommand(port: number, ...command: string[]): Promise<
   return reply
 }
 
-/** A reply that lists names and values in turn, as an object. */
+/** Converts a reply of alternating names and values to an object. */
 export function fieldsOf(reply: RedisReply | undefined): Record<string, string> {
   const fields: Record<string, string> = {}
   if (!Array.isArray(reply)) return fields

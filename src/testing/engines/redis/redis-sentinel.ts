@@ -1,6 +1,6 @@
 /**
- * A Redis primary with replicas, and three Sentinels that fail over. An old primary that comes back says for up to
- * ten seconds that it is one: a real split brain, to be tested against.
+ * A Redis primary with replicas and three Sentinels. A former primary that restarts acts as a primary for up to ten seconds,
+ * which gives tests a real split brain.
  */
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ export interface RedisSentinelOptions extends RedisServerOptions {
 }
 
 export interface RedisSentinelGroup extends AsyncDisposable {
-  /** What clients ask the Sentinels for. */
+  /** The master name that clients pass to the Sentinels. */
   readonly name: string
   readonly sentinels: readonly EngineServer[]
   /** The first primary, then its replicas. */
@@ -107,8 +107,8 @@ async function startReplicated(replicas: number, options: RedisServerOptions) {
 }
 
 /**
- * Sentinels find each other by messages that they send every two seconds. Ours start as if they had met before: each
- * has the others in its file, which is where a Sentinel notes them down.
+ * Sentinels discover each other through messages sent every two seconds. To skip that delay, each one's configuration file
+ * already lists the others.
  */
 async function startSentinels(servers: readonly EngineServer[], downAfterMs: number) {
   const ports = await freePorts(SENTINELS)
@@ -147,7 +147,7 @@ async function startSentinels(servers: readonly EngineServer[], downAfterMs: num
 
 const list = (reply: RedisReply | undefined) => (Array.isArray(reply) ? reply : [])
 
-/** Sees the primary, a quorum of Sentinels, and every replica in step: able to fail over now. */
+/** Whether this Sentinel has a quorum, and sees all other Sentinels and all replicas connected. */
 async function isWatching(port: number, servers: number): Promise<boolean> {
   const [quorum, others, replicas] = await redisCommands(
     port,

@@ -22,7 +22,7 @@ export async function redisServer(options: RedisServerOptions = {}): Promise<Eng
   return runningServer('redis') ?? startRedis(await freePort(), options)
 }
 
-/** Valkey keeps Redis' protocol and settings; from version 9 it has commands that Redis lacks. */
+/** Starts a Valkey server for tests. Valkey has the protocol and settings of Redis, and further commands from version 9. */
 export async function valkeyServer(options: RedisServerOptions = {}): Promise<EngineServer> {
   return runningServer('valkey') ?? startRedis(await freePort(), options, 'valkey')
 }

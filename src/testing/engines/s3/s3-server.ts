@@ -27,7 +27,7 @@ export async function s3Server(): Promise<EngineServer> {
       MINIO_ROOT_USER: 'holdfast',
       MINIO_ROOT_PASSWORD: 'only-for-tests',
       MINIO_BROWSER: 'off',
-      MINIO_UPDATE: 'off', // it would ask its makers for a newer version
+      MINIO_UPDATE: 'off', // disables the online update check
     },
     async answers() {
       const health = `http://127.0.0.1:${port}/minio/health/cluster`

@@ -10,7 +10,10 @@ import { join } from 'node:path'
 import type { Tls } from '../../../runtime/tls/credentials.ts'
 
 export interface CertificateAuthority {
-  /** For clients and servers. Names are DNS names or IP addresses; `validUntil` may have passed, and is tomorrow by default. */
+  /**
+   * Issues a certificate for a client or server. Names are DNS names or IP addresses. `validUntil` may be in the past, and
+   * defaults to tomorrow.
+   */
   issue(names: readonly string[], options?: { readonly validUntil?: Date }): Required<Tls>
 }
 

@@ -1,5 +1,6 @@
 /**
- * One Zipkin server that keeps its spans in memory. It accepts spans before they can be read, so ask until they are there.
+ * One Zipkin server that keeps its spans in memory. It acknowledges spans before they are readable, so tests must poll for
+ * them.
  */
 import { enginePath } from '../available.ts'
 import { type EngineServer, runningServer, startServer } from '../engine-server.ts'

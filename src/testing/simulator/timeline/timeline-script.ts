@@ -1,6 +1,6 @@
 /**
- * What draws the picture in the browser, as text: the page carries it along. It reads the recording from
- * the page, shows one window of time, and redraws when the window moves.
+ * The browser script that the timeline page embeds. It reads the recording from the page, draws one window of time, and
+ * redraws when the window moves.
  */
 export const timelineScript: string = `
 'use strict'

@@ -1,6 +1,6 @@
 /**
- * The end of a run for a terminal: one line per happening, one column per process. An arrow runs from the
- * sender's column to the receiver's in the line of its arrival; what never came is dotted.
+ * Renders the end of a run for a terminal, with one line per event and one column per process. A message is an arrow on the
+ * line of its arrival, and is dotted if it never arrived.
  */
 import type { Mark, MarkKind, Message, Recording, RoleSpan, TimelineOperation } from './recorder.ts'
 
@@ -8,7 +8,7 @@ interface Line {
   readonly atUs: number
   readonly cells: readonly string[]
   readonly text: string
-  /** Shown however long ago it was. */
+  /** Part of the violation, so it is shown regardless of its age. */
   readonly blamed?: boolean
   readonly fault?: boolean
 }
@@ -63,8 +63,8 @@ export function timelineText(recording: Recording, title: string, linesMax: numb
 }
 
 /**
- * The end of the run; or, where a judge blames something, what led to the last of it, with all that is
- * blamed and every fault in between.
+ * Selects the last lines of the run. If a checker reported conflicting operations, it selects those, the faults between them,
+ * and the lines that lead up to the last one.
  */
 function shown(lines: readonly Line[], linesMax: number): readonly Line[] {
   const first = lines.findIndex(({ blamed }) => blamed === true)
@@ -94,11 +94,11 @@ function draw(
   return `${time}  ${drawn.join('')}${text}`.trimEnd()
 }
 
-/** Nothing happens in this lane just now. */
+/** The cell of a lane without an event. */
 const idle = '│  '
 const roleSigns: Readonly<Record<string, string>> = { leader: '┃', follower: '│' }
 
-/** What the process takes itself for, and the last two digits of its term. */
+/** Shows the process's role and the last two digits of its term. */
 function roleCell(lane: string, atUs: number, roles: readonly RoleSpan[]): string {
   const span = roles.findLast(
     (each) => each.lane === lane && each.fromUs <= atUs && (each.untilUs ?? atUs) >= atUs,
@@ -121,7 +121,7 @@ function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): L
   return { atUs, cells, text: `${lane === undefined ? '' : `${lane}: `}${label}${text}`, fault }
 }
 
-/** A call and its answer; what the judge blames is said to be part of the violation. */
+/** Returns the lines for a call and its result, marked if they are part of the violation. */
 function operationLines(operation: TimelineOperation, lanes: readonly string[]): readonly Line[] {
   const { lane, text, fromUs, untilUs, answer, blamed } = operation
   const at = laneOf(lane, lanes)

@@ -1,5 +1,5 @@
 /**
- * A run drawn in space and time: as text for a terminal, as a page for a browser.
+ * A space-time diagram of a run, as text or as an HTML page.
  */
 
 import type { Timeline } from '../world.ts'

@@ -1,13 +1,13 @@
 /**
- * The trace is the proof that a seed replays: a running hash over everything that happened, in two
- * lanes of 32 bits, and the last lines in words for whoever reads a failure.
+ * The trace shows whether a seed replays exactly. It keeps a running 64-bit hash of all events, and the last lines as text for
+ * failure reports.
  */
 import { hashText, mix } from '../seeded-random.ts'
 
 export interface Trace {
-  /** Adds an event to the hash; a quiet event (a timer) leaves no line. */
+  /** Adds an event to the hash. Quiet kinds, such as timers, add no line. */
   event(atUs: number, owner: string, ownerKey: number, kind: string, digest: number): void
-  /** Adds a line in words. */
+  /** Adds a line of text, which is also hashed. */
   note(atUs: number, owner: string, kind: string, text: string): void
   /** 16 hex digits over all that was added so far. */
   hash(): string
@@ -17,7 +17,7 @@ export interface Trace {
 const linesMax = 200
 const quietKinds: ReadonlySet<string> = new Set(['timer', 'sql locked', 'sql answered'])
 
-/** Written over and over: most lines are forgotten before anybody reads them. */
+/** Mutable, because the ring buffer reuses its entries. */
 interface Line {
   atUs: number
   owner: string

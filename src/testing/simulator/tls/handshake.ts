@@ -1,6 +1,6 @@
 /**
- * The TLS handshake of a world: it refuses wrong credentials as a real one does, and encrypts nothing. A certificate is a
- * description of one, since X.509 cannot be read on every platform that worlds run on.
+ * A simulated TLS handshake. It rejects wrong credentials as a real one does, but encrypts nothing. Certificates are JSON
+ * descriptions, because not every platform of the simulator can parse X.509.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import {
@@ -21,15 +21,15 @@ import {
 } from '../../../runtime/tls/refusals.ts'
 
 export interface SimulatedCertificateOptions {
-  /** Signs it, and is the one that its holder trusts. Default `authority`. */
+  /** The authority that signs the certificate, and that its holder trusts. Default `authority`. */
   readonly authority?: string
-  /** By the wall clock of the machine that looks at it. Default: for ever. */
+  /** The expiry time, by the wall clock of the verifying machine. Default: no expiry. */
   readonly validUntilMs?: number
 }
 
 const prefix = 'simulated '
 
-/** What `tls` takes in a world. The first name is the caller's name. */
+/** Creates the `tls` option for a simulation. The first name is the caller's identity. */
 export function simulatedCertificate(
   names: readonly string[],
   {
@@ -44,14 +44,13 @@ export function simulatedCertificate(
 interface Certified extends CertificateInfo {
   readonly authority: string
   readonly trusted: readonly string[]
-  /** Of its holder. */
+  /** The holder's wall time. */
   readonly nowMs: number
 }
 
-/** What one side brings to a handshake. */
 export type Presented = PreSharedKeys | Certified
 
-/** @throws {ConfigurationError} the own certificates are of no use. */
+/** @throws {ConfigurationError} the local certificate is invalid. */
 export async function present(tls: NetworkTls, wallMs: () => number): Promise<Presented> {
   if (isPreShared(tls)) return tls
   const { ca, cert = '' } = await loadTls(tls, 'mutual')
@@ -72,11 +71,11 @@ export async function present(tls: NetworkTls, wallMs: () => number): Promise<Pr
 
 export interface Side {
   readonly address: string
-  /** `undefined`: it does not speak TLS. */
+  /** `undefined` if the peer does not use TLS. */
   readonly presented: Presented | undefined
 }
 
-/** What each side learns: the names of the other, or an error. */
+/** For each side, the names of its peer or an error. */
 export type Verdict = Readonly<Record<'client' | 'server', readonly string[] | Error>>
 
 export function handshake(client: Side, server: Side, serverName: string): Verdict {

@@ -69,14 +69,14 @@ const telemetryFrame = new RegExp(
 )
 const framesMax = 50
 
-/** Of all tests in this process. */
+/** The active turns of all tests in this process. */
 const turns = new Set<Turn>()
 let restoreGlobals: Restore | undefined
 let restoreModules: Restore | undefined
 let guardsOpen = 0
 let exemptCalls = 0
 
-/** For Holdfast's own work inside a flow call. */
+/** Exempts Holdfast's own work inside a flow call from the guard. */
 function exempted<Values extends unknown[], Result>(
   call: (...values: Values) => Result,
 ): (...values: Values) => Result {

@@ -5,11 +5,11 @@ import type { Observer } from '../../../observability/observer.ts'
 import { findTransactions } from '../../../transactions/find-transactions/find-transactions.ts'
 import type { TestProcess } from '../test-process.ts'
 
-/** Of each workflow, and of all transactions. */
+/** How many parked items are listed per workflow, and for all transactions together. */
 const shownMax = 5
 
 export class ParkedWork {
-  /** Of the sagas and commits that were parked at some time. */
+  /** The ids of the sagas and commits that were ever parked. */
   readonly #transactionIds = new Set<string>()
   readonly observer: Partial<Observer> = {
     event: (name, { id } = {}) => {

@@ -37,7 +37,7 @@ export interface TrialOptions {
 /** `crash` kills the process, and `deploy` stops it gracefully. */
 type Restart = 'crash' | 'deploy'
 
-/** The stage of failures that are not those of one member of the scenario. */
+/** The stage name for failures that belong to no single method of the scenario. */
 const wholeScenario = 'the scenario'
 
 export class Trial<App, Result> {

@@ -1,14 +1,14 @@
 /**
- * Decides when a scenario counts as endless. No test can know that, so the limits are those beyond which a finite scenario
- * would be of no use either.
+ * Decides when to give up on a scenario as endless. The limits are high enough that a finite scenario which exceeds them would
+ * be impractical too.
  */
 import { realMs } from '../scopes.ts'
 
-/** Calls of the store with neither a point nor virtual time in between. */
+/** The limit of consecutive store requests without a crash point or an advance of virtual time. */
 const burstMax = 10_000
 /** Stops all other loops that reach no point, such as a `run` that polls for ever. */
 const requestsMax = 100_000
-/** Each point is a whole run, so a test takes about as many times as long as one run as it has points. */
+/** Limits the estimated test duration, which is the number of points times the duration of a run. */
 const estimateMsMax = 3_600_000
 /** With fewer points, a slow machine or a debugger is the more likely reason for a high estimate. */
 const estimatePointsMin = 300
@@ -25,7 +25,7 @@ export class WorkLimit {
   #lastPoint: string | undefined
   #isExceeded = false
 
-  /** @param isOnly one point is tried, so their number costs nothing. */
+  /** @param isOnly whether only one point is tried, in which case the estimate does not apply. */
   constructor(isOnly: boolean, onExceeded: (error: Error) => void) {
     this.#isOnly = isOnly
     this.#onExceeded = onExceeded
