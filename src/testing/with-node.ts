@@ -23,8 +23,14 @@ export function withNode(
 ): () => Promise<void> {
   return async () => {
     await inVirtualTime(async (world, runtime) => {
-      const another = (more: Partial<HoldfastOptions> = {}): HoldfastNode =>
-        holdfast({ namespace: 'test', otherwise: sqlite('/test.db'), runtime, ...options, ...more })
+      const another = (extra: Partial<HoldfastOptions> = {}): HoldfastNode =>
+        holdfast({
+          namespace: 'test',
+          otherwise: sqlite('/test.db'),
+          runtime,
+          ...options,
+          ...extra,
+        })
       const node = another()
       try {
         await body({ node, world, another })

@@ -69,7 +69,7 @@ export type Scenario = (world: World) => void | Promise<void>
  * @throws {ConfigurationError} the scenario uses SQL, and no SQLite library is available.
  */
 export function simulate(options: SimulateOptions, scenario: Scenario): Promise<SimulationReport> {
-  return simulateWorld(options, (world) => scenario(furnished(world, createGuards(world))))
+  return simulateWorld(options, (world) => scenario(extendWorld(world, createGuards(world))))
 }
 
 /**
@@ -82,12 +82,12 @@ export function inVirtualTime<Value>(
 ): Promise<Value> {
   return inVirtualTimeOn(
     simulateWorld,
-    (world, runtime) => body(furnished(world), runtime),
+    (world, runtime) => body(extendWorld(world), runtime),
     options,
   )
 }
 
-function furnished(simulated: SimulatedWorld, guards?: ProgramGuards): World {
+function extendWorld(simulated: SimulatedWorld, guards?: ProgramGuards): World {
   const stores = new Map<string, EmbeddedEngine>()
   const world: World = {
     ...simulated,
@@ -105,23 +105,27 @@ function furnished(simulated: SimulatedWorld, guards?: ProgramGuards): World {
           otherwise: options.otherwise ?? world.embedded(),
           ...options,
           ...(guards && { observe: [...(options.observe ?? []), guards.observer(mayFail)] }),
-          runtime: named(runtime, options.process),
+          runtime: withProcessName(runtime, options.process),
         }),
       'substring',
       worldNode(simulated),
     ),
     process(name, main, { optional = false, ...options } = {}) {
       // Creates the store before the first process that uses it.
-      const given = { process: name, ...options, otherwise: options.otherwise ?? world.embedded() }
+      const settings = {
+        process: name,
+        ...options,
+        otherwise: options.otherwise ?? world.embedded(),
+      }
       const program = async (runtime: Runtime): Promise<void> => {
-        const { node, running, isStarted } = watched(world.node(runtime, given))
+        const { node, running, isStarted } = watchNode(world.node(runtime, settings))
         await main(node)
         if (running().length === 0) await guards?.returned(runtime)
         const parts = running()
         if (parts.some(({ role }) => role === 'source'))
           await guards?.started(name, runtime, isStarted)
         if (parts.length > 0) process.ready()
-        await Promise.all(parts.map(({ signal }) => ended(signal)))
+        await Promise.all(parts.map(({ signal }) => waitForAbort(signal)))
         await node.stop()
       }
       const role = { awaited: true, mayThrow: 'misfortune', optional } as const
@@ -132,11 +136,11 @@ function furnished(simulated: SimulatedWorld, guards?: ProgramGuards): World {
   return world
 }
 
-const named = (runtime: Runtime, process?: string): Runtime =>
+const withProcessName = (runtime: Runtime, process?: string): Runtime =>
   process === undefined ? runtime : { ...runtime, identity: { ...runtime.identity, process } }
 
 /** Wraps a node to track whether it has started and which of its background parts are running. */
-function watched(node: HoldfastNode): {
+function watchNode(node: HoldfastNode): {
   node: HoldfastNode
   running(): readonly Part[]
   isStarted(): boolean
@@ -161,7 +165,7 @@ function watched(node: HoldfastNode): {
   }
 }
 
-function ended(signal: AbortSignal): Promise<void> {
+function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve()
     else signal.addEventListener('abort', () => resolve(), { once: true })

@@ -52,7 +52,7 @@ async function member(name: string, port: number, apiPort: number, etcdPort: num
   const patroni = await startServer({
     ...{ name: 'patroni', url: `http://127.0.0.1:${apiPort}`, port: apiPort, folder },
     ...{ file: enginePath('patroni'), args: [join(folder, 'patroni.yml')], owner: postgresOwner() },
-    answers: async () => (await api('/cluster')).ok,
+    isReady: async () => (await api('/cluster')).ok,
   })
   const signal = (which) => signalAll(postgresProcesses(data), which)
   onTestFinished(async () => {
@@ -73,8 +73,8 @@ async function etcdWithV2() {
     ...[`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`],
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
   ]
-  const answers = async () => (await fetch(`${url}/health`)).ok
-  return startServer({ name: 'etcd', url, port, folder, file: enginePath('etcd'), args, answers })
+  const isReady = async () => (await fetch(`${url}/health`)).ok
+  return startServer({ name: 'etcd', url, port, folder, file: enginePath('etcd'), args, isReady })
 }
 
 export async function patroniCluster() {

@@ -2,7 +2,7 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { failure, openedDriver, patiently } from '../../../tests/drivers/opened-driver.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { exchange } from '../../testing/engines/exchange.ts'
+import { probeTcp } from '../../testing/engines/exchange.ts'
 import {
   certificateAuthority,
   engineSuiteWith,
@@ -64,7 +64,7 @@ engineSuite('memcached', 'credentials of memcached', () => {
     const { cache } = await open(server.url, { user: 'app', password: 'secret' })
     await cache.read('prices', 'tea')
     const read = (received: Buffer) => /cmd_set (\d+)\r/.exec(received.toString())?.[1]
-    expect(await exchange({ port: server.port, request: 'stats\r\n', read })).toBe('0')
+    expect(await probeTcp({ port: server.port, request: 'stats\r\n', read })).toBe('0')
     await expectFailure(open(server.url, { tls: true }), 'unavailable', /no TLS connection/)
   })
 })

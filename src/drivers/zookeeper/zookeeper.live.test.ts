@@ -4,7 +4,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { leaseStoreCases } from '../../testing/conformance/leases/leases.conformance.ts'
 import { recordStoreCases } from '../../testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../testing/conformance/registry/registry.conformance.ts'
-import { exchange } from '../../testing/engines/exchange.ts'
+import { probeTcp } from '../../testing/engines/exchange.ts'
 import { zookeeperLeases } from './leases.ts'
 import { zookeeperRecords } from './records.ts'
 import { zookeeperRegistry } from './registry.ts'
@@ -31,7 +31,7 @@ conformsLive(
     },
     requests({ port }) {
       questions += 1 // the server counts these, too
-      return exchange({
+      return probeTcp({
         port,
         request: 'srvr',
         read(received) {

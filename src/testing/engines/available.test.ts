@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { type EngineName, engineAvailable, engineNames, suiteVerdict } from './available.ts'
+import { decideSuite, type EngineName, engineAvailable, engineNames } from './available.ts'
 
 const installer = fileURLToPath(new URL('../../../scripts/install-engines.sh', import.meta.url))
 
@@ -15,7 +15,7 @@ afterEach(() => {
 })
 
 const verdictOf = (engines: EngineName[], asked?: string, controlled = false) =>
-  suiteVerdict({ engines, controlled }, asked)
+  decideSuite({ engines, controlled }, asked)
 
 test('a suite runs if its engine is there, asked for or not', () => {
   expect(verdictOf(['redis'])).toEqual({ run: true })

@@ -172,14 +172,14 @@ function mysqlProgram(version: string): Program {
 function postgresFolders(): string[] {
   const root = '/usr/lib/postgresql'
   try {
-    const versions = readdirSync(root).sort((one, other) => Number(other) - Number(one))
+    const versions = readdirSync(root).sort((left, right) => Number(right) - Number(left))
     return versions.map((version) => join(root, version, 'bin'))
   } catch {
     return []
   }
 }
 
-function find({ file, folders }: Program): string | undefined {
+function findProgram({ file, folders }: Program): string | undefined {
   return [...(folders?.() ?? []), ...(process.env.PATH ?? '').split(delimiter)]
     .filter((folder) => folder !== '')
     .map((folder) => join(folder, file))
@@ -187,7 +187,7 @@ function find({ file, folders }: Program): string | undefined {
 }
 
 /** The URL of an external server, from a variable such as `HOLDFAST_TEST_REDIS=redis://…`. */
-export const runningUrl = (name: EngineName): string | undefined =>
+export const externalUrl = (name: EngineName): string | undefined =>
   process.env[`HOLDFAST_TEST_${name.toUpperCase().replace('.', '_')}`]
 
 export interface Availability {
@@ -201,7 +201,7 @@ export interface Availability {
 /** Whether an engine can be started on this machine, and how to install it if not. */
 export function engineAvailable(name: EngineName): Availability {
   const { file, packages } = programs[name]
-  const available = runningUrl(name) !== undefined || find(programs[name]) !== undefined
+  const available = externalUrl(name) !== undefined || findProgram(programs[name]) !== undefined
   const install =
     programs[name].install ?? `sudo apt-get install --no-install-recommends ${packages.join(' ')}`
   const reason = available ? undefined : `${file} is not installed; ${install}`
@@ -210,12 +210,12 @@ export function engineAvailable(name: EngineName): Availability {
 
 /** Returns the path of the engine's server program, or throws an error with the install command. */
 export function enginePath(name: EngineName): string {
-  const path = find(programs[name])
+  const path = findProgram(programs[name])
   if (path !== undefined) return path
   throw new Error(engineAvailable(name).reason ?? `${name} runs elsewhere only`)
 }
 
-export type Verdict =
+export type SuiteDecision =
   | { readonly run: true }
   | { readonly run: false; readonly as: 'skipped' | 'failed'; readonly reason: string }
 
@@ -229,12 +229,12 @@ export interface SuiteNeeds {
  * By default, a suite runs if its engines are installed. If `HOLDFAST_TEST_ENGINES` is set (to `redis,postgres` or `all`, for
  * example), the listed engines must be installed, and suites that need others are skipped.
  */
-export function suiteVerdict(
+export function decideSuite(
   { engines, controlled }: SuiteNeeds,
-  asked: string | undefined = process.env.HOLDFAST_TEST_ENGINES,
-): Verdict {
-  const names = asked === 'all' ? engineNames : asked?.split(',').map((name) => name.trim())
-  const unknown = names?.find((name) => !engineNames.some((known) => known === name))
+  requested: string | undefined = process.env.HOLDFAST_TEST_ENGINES,
+): SuiteDecision {
+  const names = requested === 'all' ? engineNames : requested?.split(',').map((name) => name.trim())
+  const unknown = names?.find((name) => !engineNames.some((engine) => engine === name))
   if (unknown !== undefined) {
     const reason = `no engine is called "${unknown}"; known: ${engineNames.join(', ')}`
     return { run: false, as: 'failed', reason }
@@ -243,7 +243,7 @@ export function suiteVerdict(
     if (names !== undefined && !names.includes(name)) {
       return { run: false, as: 'skipped', reason: `${name} was not asked for` }
     }
-    if (controlled && runningUrl(name) !== undefined) {
+    if (controlled && externalUrl(name) !== undefined) {
       return {
         run: false,
         as: 'skipped',

@@ -37,7 +37,7 @@ export interface Cutter extends AsyncDisposable {
   close(): Promise<void>
 }
 
-interface Network {
+interface ProxyState {
   isCut: boolean
   held: Direction | undefined
   delayMs: number
@@ -47,16 +47,16 @@ interface Network {
 export async function cutter(serverUrl: string): Promise<Cutter> {
   let target = new URL(serverUrl)
   const port = await freePort()
-  const network: Network = { isCut: false, held: undefined, delayMs: 0 }
-  const pairs = new Set<Pair>()
+  const state: ProxyState = { isCut: false, held: undefined, delayMs: 0 }
+  const pairs = new Set<SocketPair>()
 
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-    if (network.isCut) {
+    if (state.isCut) {
       client.on('error', () => {})
       client.resetAndDestroy()
       return
     }
-    const pair = joinSockets(client, target, network, () => pairs.delete(pair))
+    const pair = joinSockets(client, target, state, () => pairs.delete(pair))
     pairs.add(pair)
   })
   await listen(server, port)
@@ -79,18 +79,18 @@ export async function cutter(serverUrl: string): Promise<Cutter> {
       return pairs.size
     },
     cut() {
-      network.isCut = true
+      state.isCut = true
       reset()
     },
     reset,
     hold(direction = 'both') {
-      network.held = direction
+      state.held = direction
     },
     delay(oneWayMs) {
-      network.delayMs = oneWayMs
+      state.delayMs = oneWayMs
     },
     heal() {
-      Object.assign(network, { isCut: false, held: undefined, delayMs: 0 })
+      Object.assign(state, { isCut: false, held: undefined, delayMs: 0 })
       for (const pair of pairs) pair.flow()
     },
     moveTo(url, options) {
@@ -108,51 +108,56 @@ const listen = (server: Server, port: number) =>
     server.listen(port, '127.0.0.1', resolve)
   })
 
-interface Pair {
+interface SocketPair {
   reset(): void
   /** Delivers what was held and is due. */
   flow(): void
 }
 
-function joinSockets(client: Socket, target: URL, network: Network, ended: () => void): Pair {
+function joinSockets(
+  client: Socket,
+  target: URL,
+  state: ProxyState,
+  onEnd: () => void,
+): SocketPair {
   const server = connect({
     host: target.hostname,
     port: Number(target.port),
     allowHalfOpen: true,
     noDelay: true,
   })
-  const ways = [
-    carry(client, server, network, 'requests'),
-    carry(server, client, network, 'replies'),
+  const pipes = [
+    createPipe(client, server, state, 'requests'),
+    createPipe(server, client, state, 'replies'),
   ]
   const reset = () => {
-    for (const way of ways) way.stop()
+    for (const pipe of pipes) pipe.stop()
     client.resetAndDestroy()
     server.resetAndDestroy()
-    ended()
+    onEnd()
   }
   for (const [socket, other] of [
     [client, server],
     [server, client],
   ] as const) {
     socket.on('error', reset)
-    socket.on('close', () => other.destroyed && ended())
+    socket.on('close', () => other.destroyed && onEnd())
   }
   return {
     reset,
     flow() {
-      for (const way of ways) way.flow()
+      for (const pipe of pipes) pipe.flow()
     },
   }
 }
 
 /** Forwards one direction of a connection in order, applying the current delay and hold. */
-function carry(source: Socket, sink: Socket, network: Network, direction: Direction) {
+function createPipe(source: Socket, sink: Socket, state: ProxyState, direction: Direction) {
   const inFlight: { readonly bytes: Buffer | 'end'; readonly dueMs: number }[] = []
   let timer: NodeJS.Timeout | undefined
   const flow = () => {
     clearTimeout(timer)
-    while (network.held !== direction && network.held !== 'both') {
+    while (state.held !== direction && state.held !== 'both') {
       const next = inFlight[0]
       if (next === undefined) return
       const waitMs = next.dueMs - performance.now()
@@ -165,12 +170,12 @@ function carry(source: Socket, sink: Socket, network: Network, direction: Direct
       else if (!sink.write(next.bytes)) source.pause()
     }
   }
-  const take = (bytes: Buffer | 'end') => {
-    inFlight.push({ bytes, dueMs: performance.now() + network.delayMs })
+  const enqueue = (bytes: Buffer | 'end') => {
+    inFlight.push({ bytes, dueMs: performance.now() + state.delayMs })
     flow()
   }
-  source.on('data', take)
-  source.on('end', () => take('end'))
+  source.on('data', enqueue)
+  source.on('end', () => enqueue('end'))
   sink.on('drain', () => source.resume())
   return { flow, stop: () => clearTimeout(timer) }
 }

@@ -8,7 +8,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import process from 'node:process'
-import { type EngineName, runningUrl } from './available.ts'
+import { type EngineName, externalUrl } from './available.ts'
 import { hasEnded, pauseTree, processTree, signalAll } from './process-tree.ts'
 import { until } from './until.ts'
 import { logFile, type Owner, openWorkspace } from './workspace.ts'
@@ -48,7 +48,7 @@ export interface ServerCommand {
   /** The signal for a prompt graceful shutdown, even with clients connected. Default: `SIGTERM`. */
   readonly stopSignal?: NodeJS.Signals
   /** A readiness probe in the server's own protocol. */
-  answers(): Promise<boolean>
+  isReady(): Promise<boolean>
   /** Should be generous, to allow for a busy machine. Default: 60 seconds. */
   readonly startWithinMs?: number
 }
@@ -143,7 +143,7 @@ async function launch(command: ServerCommand, log: string): Promise<RunningProce
   }
   try {
     const outcome = await until(`${name} answers`, startWithinMs, async () =>
-      hasExited() ? 'exited' : (await command.answers()) && 'ready',
+      hasExited() ? 'exited' : (await command.isReady()) && 'ready',
     )
     if (outcome === 'exited') throw new Error(`${name} exited while it started`)
   } catch (cause) {
@@ -177,8 +177,8 @@ function spawnServer(command: ServerCommand, log: string): ChildProcess {
 }
 
 /** Returns the server that `HOLDFAST_TEST_…=URL` names, if any. It may be shared, so use unique names. */
-export function runningServer(name: EngineName): EngineServer | undefined {
-  const url = runningUrl(name)
+export function externalServer(name: EngineName): EngineServer | undefined {
+  const url = externalUrl(name)
   if (url === undefined) return undefined
   const { hostname, port } = new URL(url)
   const refuse = () => {

@@ -2,7 +2,7 @@
  * Live suites that name the engines they need. Without them a suite is skipped, and its title says how to install
  * what is missing; if the engines were asked for, the suite fails.
  */
-import { type EngineName, suiteVerdict } from './available.ts'
+import { decideSuite, type EngineName } from './available.ts'
 
 /** The part of a runner's `describe` that is used here; Vitest, Jest and `node:test` have it. */
 export interface DescribeFunction {
@@ -28,14 +28,14 @@ export function engineSuiteWith(
 ): EngineSuite {
   return (needed, title, body) => {
     const engines = typeof needed === 'string' ? [needed] : needed
-    const verdict = suiteVerdict({ engines, controlled })
-    if (verdict.run) {
+    const decision = decideSuite({ engines, controlled })
+    if (decision.run) {
       describe(title, body)
-    } else if (verdict.as === 'skipped') {
-      describe.skip(`${title} (${verdict.reason})`, body)
+    } else if (decision.as === 'skipped') {
+      describe.skip(`${title} (${decision.reason})`, body)
     } else {
       describe(title, () => {
-        throw new Error(`${title}: ${verdict.reason}`)
+        throw new Error(`${title}: ${decision.reason}`)
       })
     }
   }

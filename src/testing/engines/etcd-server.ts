@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
-import { type EngineServer, runningServer, startServer } from './engine-server.ts'
+import { type EngineServer, externalServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
 import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
@@ -24,8 +24,8 @@ export interface EtcdServerOptions {
  * await using server = await etcdServer({ engine: 'etcd3.6' })
  */
 export async function etcdServer(options: EtcdServerOptions = {}): Promise<EngineServer> {
-  const running = options.settings ? undefined : runningServer(options.engine ?? 'etcd')
-  if (running !== undefined) return running
+  const external = options.settings ? undefined : externalServer(options.engine ?? 'etcd')
+  if (external !== undefined) return external
   const [server] = await etcdCluster(1, options)
   return server as EngineServer
 }
@@ -68,7 +68,7 @@ interface Member {
 function startMember(
   { name, port, peerUrl, healthUrl, tls }: Member,
   cluster: string,
-  { engine = 'etcd', settings: own }: EtcdServerOptions,
+  { engine = 'etcd', settings: overrides }: EtcdServerOptions,
 ): Promise<EngineServer> {
   const folder = dataFolder('etcd')
   const url = `${tls ? 'https' : 'http'}://127.0.0.1:${port}`
@@ -94,7 +94,7 @@ function startMember(
       'cert-file': join(folder, 'cert'),
       'key-file': join(folder, 'key'),
     }),
-    ...own,
+    ...overrides,
   }
   return startServer({
     name: 'etcd',
@@ -103,7 +103,7 @@ function startMember(
     folder,
     file: enginePath(engine),
     args: Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
-    async answers() {
+    async isReady() {
       const response = await fetch(`${healthUrl}/health`, {
         signal: AbortSignal.timeout(2_000),
       })

@@ -4,7 +4,7 @@
  */
 import { connect } from 'node:net'
 
-export interface Conversation<T> {
+export interface TcpProbe<T> {
   readonly port: number
   /** Sent first. */
   readonly request: string | Uint8Array
@@ -13,8 +13,8 @@ export interface Conversation<T> {
   readonly timeoutMs?: number
 }
 
-export function exchange<T>(conversation: Conversation<T>): Promise<T> {
-  const { port, request, read, timeoutMs = 2_000 } = conversation
+export function probeTcp<T>(probe: TcpProbe<T>): Promise<T> {
+  const { port, request, read, timeoutMs = 2_000 } = probe
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1')
     let received: Buffer = Buffer.alloc(0)
@@ -35,8 +35,8 @@ export function exchange<T>(conversation: Conversation<T>): Promise<T> {
     socket.on('data', (bytes: Buffer) => {
       received = Buffer.concat([received, bytes])
       try {
-        const answer = read(received, (answerBytes) => void socket.write(answerBytes))
-        if (answer !== undefined) finish(() => resolve(answer))
+        const result = read(received, (reply) => void socket.write(reply))
+        if (result !== undefined) finish(() => resolve(result))
       } catch (error) {
         fail(error)
       }

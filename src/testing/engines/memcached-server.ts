@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import process from 'node:process'
 import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
-import { type EngineServer, runningServer, startServer } from './engine-server.ts'
-import { exchange } from './exchange.ts'
+import { type EngineServer, externalServer, startServer } from './engine-server.ts'
+import { probeTcp } from './exchange.ts'
 import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
@@ -25,8 +25,8 @@ export interface MemcachedServerOptions {
 /** Starts a memcached server for tests. */
 export async function memcachedServer(options: MemcachedServerOptions = {}): Promise<EngineServer> {
   const { tls, users, args } = options
-  const running = tls || users || args ? undefined : runningServer('memcached')
-  if (running !== undefined) return running
+  const external = tls || users || args ? undefined : externalServer('memcached')
+  if (external !== undefined) return external
   const [port = 0, probePort = 0] = await freePorts(2)
   const folder = dataFolder('memcached')
   function file(name: string, text: string): string {
@@ -35,7 +35,7 @@ export async function memcachedServer(options: MemcachedServerOptions = {}): Pro
     return name
   }
   const logins = Object.entries(users ?? {}).map(([user, password]) => `${user}:${password}\n`)
-  const asUser = process.getuid?.() === 0 ? ['-u', 'nobody'] : []
+  const userArgs = process.getuid?.() === 0 ? ['-u', 'nobody'] : []
   return startServer({
     name: 'memcached',
     url: `${tls ? 'memcacheds' : 'memcached'}://127.0.0.1:${port}`,
@@ -45,7 +45,7 @@ export async function memcachedServer(options: MemcachedServerOptions = {}): Pro
     args: [
       ...['-l', '127.0.0.1', '-p', String(port), '-U', '0'],
       ...['-m', String(options.memoryMegabytes ?? 64)],
-      ...asUser,
+      ...userArgs,
       ...(users ? ['-Y', file('users', logins.join(''))] : []),
       ...(tls ? ['-Z', '-l', `notls:127.0.0.1:${probePort}`] : []),
       ...(tls
@@ -54,8 +54,8 @@ export async function memcachedServer(options: MemcachedServerOptions = {}): Pro
       ...(args ?? []),
     ],
     stopSignal: 'SIGKILL', // a graceful stop takes a second and saves nothing
-    answers: () =>
-      exchange({
+    isReady: () =>
+      probeTcp({
         port: tls ? probePort : port,
         request: 'version\r\n',
         read: (received) => /^(VERSION|CLIENT_ERROR)/.test(received.toString()) || undefined,

@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { enginePath } from './available.ts'
-import { type EngineServer, runningServer, startServer } from './engine-server.ts'
+import { type EngineServer, externalServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
@@ -16,7 +16,7 @@ import { dataFolder } from './workspace.ts'
  * `{ jetstream: false }`.
  */
 export async function natsServer(settings: object = {}): Promise<EngineServer> {
-  return runningServer('nats') ?? startMember(settings)
+  return externalServer('nats') ?? startMember(settings)
 }
 
 /** Starts a cluster of three NATS servers, which is available while two are running. */
@@ -44,7 +44,7 @@ async function startMember(settings: object): Promise<EngineServer> {
       ...(Reflect.get(settings, 'jetstream') === false ? [] : ['-js', '-sd', folder]),
       ...['-c', file],
     ],
-    async answers() {
+    async isReady() {
       const url = `http://127.0.0.1:${monitorPort}/healthz`
       return (await fetch(url, { signal: AbortSignal.timeout(2_000) })).ok
     },

@@ -58,15 +58,17 @@ export async function pauseTree(pid: number): Promise<number[]> {
   return until('the processes stand still', 10_000, () => {
     const pids = processTree(pid)
     signalAll(pids, 'SIGSTOP')
-    return pids.every(standsStill) && processTree(pid).length === pids.length ? pids : undefined
+    return pids.every(isStopped) && processTree(pid).length === pids.length ? pids : undefined
   })
 }
 
-const stateOf = (stat: string | undefined) => /\) (\w)/.exec(stat ?? '')?.[1]
+const parseState = (stat: string | undefined) => /\) (\w)/.exec(stat ?? '')?.[1]
 
-const standsStill = (pid: number) =>
+const isStopped = (pid: number) =>
   threadsOf(pid).every((thread) =>
-    ['T', 't', 'Z', 'X', undefined].includes(stateOf(readText(`/proc/${pid}/task/${thread}/stat`))),
+    ['T', 't', 'Z', 'X', undefined].includes(
+      parseState(readText(`/proc/${pid}/task/${thread}/stat`)),
+    ),
   )
 
 /** A zombie counts as ended, because only the init process decides when it is reaped. */
@@ -76,5 +78,5 @@ export function hasEnded(pid: number): boolean {
   } catch {
     return true
   }
-  return ['Z', 'X'].includes(stateOf(readText(`/proc/${pid}/stat`)) ?? '')
+  return ['Z', 'X'].includes(parseState(readText(`/proc/${pid}/stat`)) ?? '')
 }

@@ -3,7 +3,7 @@ import type { EngineName } from './available.ts'
 import type { EngineServer } from './engine-server.ts'
 import { engineSuiteWith } from './engine-suite.ts'
 import { etcdServer } from './etcd-server.ts'
-import { exchange } from './exchange.ts'
+import { probeTcp } from './exchange.ts'
 import { mariadbServer } from './mariadb/mariadb-server.ts'
 import { mysqlServer } from './mariadb/mysql-server.ts'
 import { memcachedServer } from './memcached-server.ts'
@@ -33,7 +33,7 @@ const cases: readonly Case[] = [
 
 for (const { engine, start, request } of cases) {
   const heardFrom = ({ port }: EngineServer) =>
-    exchange({ port, request, timeoutMs: 1_000, read: ({ length }) => length > 0 })
+    probeTcp({ port, request, timeoutMs: 1_000, read: ({ length }) => length > 0 })
 
   engineSuite(engine, `one server: ${engine}`, () => {
     test('starts, is silent while paused, and comes back after kill -9', async () => {

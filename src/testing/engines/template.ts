@@ -30,11 +30,11 @@ export function run(
   return execute(file, [...args], options)
 }
 
-const made = new Map<string, Promise<string>>()
+const templates = new Map<string, Promise<string>>()
 
-export async function copyOfTemplate(template: Template): Promise<string> {
-  const source = made.get(template.engine) ?? find(template)
-  made.set(template.engine, source)
+export async function copyTemplate(template: Template): Promise<string> {
+  const source = templates.get(template.engine) ?? ensureTemplate(template)
+  templates.set(template.engine, source)
   const folder = dataFolder(template.engine, template.owner)
   await copy(await source, folder)
   return folder
@@ -43,7 +43,7 @@ export async function copyOfTemplate(template: Template): Promise<string> {
 /** `cp` keeps owners and modes, and shares blocks where the file system can. */
 const copy = (source: string, target: string) => run('cp', ['-a', `${source}/.`, target])
 
-async function find(template: Template): Promise<string> {
+async function ensureTemplate(template: Template): Promise<string> {
   const cache = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'holdfast')
   const target = join(cache, `${template.engine}-${await template.version()}`)
   if (existsSync(target)) return target

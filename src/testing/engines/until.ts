@@ -10,15 +10,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 export async function until<T>(
   what: string,
   withinMs: number,
-  ask: () => T | undefined | false | Promise<T | undefined | false>,
+  check: () => T | undefined | false | Promise<T | undefined | false>,
 ): Promise<T> {
   const deadlineMs = performance.now() + withinMs
   let everyMs = 5
   let cause: unknown
   for (;;) {
     try {
-      const answer = await ask()
-      if (answer !== undefined && answer !== false) return answer
+      const result = await check()
+      if (result !== undefined && result !== false) return result
       cause = undefined
     } catch (error) {
       cause = error
@@ -36,10 +36,10 @@ export async function until<T>(
 export function untilOne<Server>(
   what: string,
   servers: readonly Server[],
-  ask: (server: Server) => Promise<boolean>,
+  check: (server: Server) => Promise<boolean>,
 ): Promise<Server> {
   return until(what, 60_000, async () => {
-    const answers = await Promise.all(servers.map((server) => ask(server).catch(() => false)))
-    return servers[answers.indexOf(true)]
+    const results = await Promise.all(servers.map((server) => check(server).catch(() => false)))
+    return servers[results.indexOf(true)]
   })
 }

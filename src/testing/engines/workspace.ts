@@ -14,7 +14,7 @@ export interface Workspace {
 }
 
 let workspace: Workspace | undefined
-let foldersMade = 0
+let folderCount = 0
 
 export function openWorkspace(): Workspace {
   if (workspace === undefined) {
@@ -34,8 +34,8 @@ export interface Owner {
 
 /** A new empty folder that only the server's user can read. */
 export function dataFolder(name: string, owner: Owner = {}): string {
-  foldersMade += 1
-  const folder = join(openWorkspace().folder, `${name}-${foldersMade}`)
+  folderCount += 1
+  const folder = join(openWorkspace().folder, `${name}-${folderCount}`)
   mkdirSync(folder, { mode: 0o700 })
   if (owner.uid !== undefined && owner.gid !== undefined) {
     chownSync(folder, owner.uid, owner.gid)

@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
-import { type EngineServer, runningServer, startServer } from './engine-server.ts'
-import { exchange } from './exchange.ts'
+import { type EngineServer, externalServer, startServer } from './engine-server.ts'
+import { probeTcp } from './exchange.ts'
 import { freePort, freePorts } from './ports.ts'
 import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
@@ -37,8 +37,8 @@ export interface ZookeeperServerOptions {
 export async function zookeeperServer({
   settings,
 }: ZookeeperServerOptions = {}): Promise<EngineServer> {
-  const running = settings ? undefined : runningServer('zookeeper')
-  if (running !== undefined) return running
+  const external = settings ? undefined : externalServer('zookeeper')
+  if (external !== undefined) return external
   return startMember(await freePort(), 1, settings ?? {})
 }
 
@@ -48,15 +48,15 @@ export function zookeeperServerWithTls(
   securePort: number,
 ): Promise<EngineServer> {
   const folder = dataFolder('zookeeper')
-  const [own, trusted] = [join(folder, 'own.pem'), join(folder, 'trusted.pem')]
-  writeFileSync(own, tls.key + tls.cert)
-  writeFileSync(trusted, tls.ca)
+  const [keyStore, trustStore] = [join(folder, 'own.pem'), join(folder, 'trusted.pem')]
+  writeFileSync(keyStore, tls.key + tls.cert)
+  writeFileSync(trustStore, tls.ca)
   const settings = {
     secureClientPortAddress: '127.0.0.1',
     secureClientPort: String(securePort),
     serverCnxnFactory: 'org.apache.zookeeper.server.NettyServerCnxnFactory',
-    'ssl.keyStore.location': own,
-    'ssl.trustStore.location': trusted,
+    'ssl.keyStore.location': keyStore,
+    'ssl.trustStore.location': trustStore,
   }
   return freePort().then((port) => startMember(port, 1, settings, folder))
 }
@@ -77,7 +77,7 @@ export async function zookeeperEnsemble(size = 3): Promise<readonly EngineServer
 async function startMember(
   port: number,
   number: number,
-  more: Readonly<Record<string, string>>,
+  overrides: Readonly<Record<string, string>>,
   folder = dataFolder('zookeeper'),
 ): Promise<EngineServer> {
   const file = join(folder, 'zoo.cfg')
@@ -90,7 +90,7 @@ async function startMember(
     clientPortAddress: '127.0.0.1',
     clientPort: port,
     maxClientCnxns: 0,
-    ...more,
+    ...overrides,
   }
   writeFileSync(join(folder, 'myid'), `${number}\n`)
   writeFileSync(
@@ -116,8 +116,8 @@ async function startMember(
       'org.apache.zookeeper.server.quorum.QuorumPeerMain',
       file,
     ],
-    answers: () =>
-      exchange({
+    isReady: () =>
+      probeTcp({
         port,
         request: 'srvr',
         read: (received) =>
@@ -130,6 +130,6 @@ async function startMember(
 export function zookeeperLeader(servers: readonly EngineServer[]): Promise<EngineServer> {
   const read = (received: Buffer) => received.includes('Mode: leader') || undefined
   return untilOne('a ZooKeeper server leads', servers, ({ port }) =>
-    exchange({ port, request: 'srvr', read }),
+    probeTcp({ port, request: 'srvr', read }),
   )
 }

@@ -19,7 +19,7 @@ export type IsolationMatrix = Readonly<
 
 type Sessions = Readonly<Record<ScheduleStep['who'], DatabaseSession<unknown>>>
 
-const beginnings: Readonly<Record<SqlDialect, (level: string) => readonly string[]>> = {
+const beginSql: Readonly<Record<SqlDialect, (level: string) => readonly string[]>> = {
   postgres: (level) => [`BEGIN ISOLATION LEVEL ${level}`, `SET LOCAL lock_timeout = '20ms'`],
   mysql: (level) => [
     'SET innodb_lock_wait_timeout = 0',
@@ -67,8 +67,8 @@ async function measure(dialect: SqlDialect, sessions: Sessions): Promise<Isolati
       for (const [anomaly, steps] of Object.entries(schedules)) {
         await a.ask(`DELETE FROM ${table} WHERE id > 2`)
         await a.ask(`UPDATE ${table} SET amount = 0`)
-        for (const text of beginnings[dialect](level)) await Promise.all([a.ask(text), b.ask(text)])
-        row[anomaly] = (await happens(sessions, steps)) ? 'possible' : 'prevented'
+        for (const text of beginSql[dialect](level)) await Promise.all([a.ask(text), b.ask(text)])
+        row[anomaly] = (await showsAnomaly(sessions, steps)) ? 'possible' : 'prevented'
       }
     }
   } finally {
@@ -77,7 +77,7 @@ async function measure(dialect: SqlDialect, sessions: Sessions): Promise<Isolati
   return matrix as IsolationMatrix
 }
 
-async function happens(sessions: Sessions, steps: readonly ScheduleStep[]): Promise<boolean> {
+async function showsAnomaly(sessions: Sessions, steps: readonly ScheduleStep[]): Promise<boolean> {
   try {
     for (const { who, text, sees } of steps) {
       const [row] = await sessions[who].ask(text)

@@ -24,7 +24,7 @@ import { hashText, mix, seedKey } from './seeded-random.ts'
 import type { Platform, SimulationContext } from './simulation-context.ts'
 import { createHistories } from './timeline/histories.ts'
 import { createRecorder, type Recording } from './timeline/recorder.ts'
-import { trace } from './timeline/trace.ts'
+import { createTrace } from './timeline/trace.ts'
 import type { Fault, SimulationFailure, World } from './world.ts'
 
 export interface RunOptions {
@@ -282,7 +282,7 @@ function createContext(
   onUncaught: (owner: Incarnation, error: unknown) => void,
 ): SimulationContext {
   const key = seedKey(seed)
-  const log = trace()
+  const log = createTrace()
   const events = createScheduler(log, onUncaught)
   return {
     key,

@@ -10,7 +10,7 @@ import { type Candidate, shrinkCase } from './faults/shrink.ts'
 import { type RunOptions, type RunResult, runOnce } from './run.ts'
 import { hashText, mix } from './seeded-random.ts'
 import type { Platform } from './simulation-context.ts'
-import { timelineOf } from './timeline/timeline.ts'
+import { createTimeline } from './timeline/timeline.ts'
 import type {
   Fault,
   Fixture,
@@ -102,7 +102,7 @@ async function explainFailure(
       const { name, message } = recorded.failure ?? failure
       if (recording === undefined) throw new Error('nothing was recorded')
       const [first] = message.split('\n')
-      return timelineOf(recording, `seed ${failure.seed}: ${name}: ${first}`)
+      return createTimeline(recording, `seed ${failure.seed}: ${name}: ${first}`)
     },
   }
 }

@@ -29,7 +29,7 @@ export interface World {
    * Runs a checker on a history (`world.history()`, or the named one) at the end of the run. A violation fails the run under
    * the checker's name. A seed that the checker cannot decide does not count, and is reported as `undecided`.
    */
-  check(judge: HistoryJudge, options?: { readonly history?: string }): void
+  check(checker: HistoryJudge, options?: { readonly history?: string }): void
   /**
    * Adds a final check, which runs after all faults have healed and all clients have ended. It may be async. It runs as a
    * separate process; set `machine` to give it access to that machine's files. It fails the run by throwing, or by returning

@@ -4,7 +4,7 @@
 import type { Pacer, Wait } from './pacer.ts'
 import type { Scope, Scopes } from './scopes.ts'
 
-export interface CallSite {
+export interface CallContext {
   readonly scopes: Scopes
   readonly pacer: Pacer
   isAlive(): boolean
@@ -13,18 +13,19 @@ export interface CallSite {
   /** Runs user code that a call was given, such as the work under a lock. */
   handle(name: string, work: () => unknown): unknown
   /** A handler's call has stored something, and the handler is about to continue. */
-  stored(handler: string, call: string): void
+  onStored(handler: string, call: string): void
 }
 
 type Method = (...values: unknown[]) => unknown
 
 /** Methods that wait for something other than the store. */
-const waiting = /^(run|ask|wait|result|acquire|with|take|next|call|enter|arrive|flush|stop|close)/
+const waitingMethods =
+  /^(run|ask|wait|result|acquire|with|take|next|call|enter|arrive|flush|stop|close)/
 /** Methods of jobs and workflows that return an async iterable which waits. */
-const streaming = /^(watch|watchAll|stream)$/
-const storing = /^(send|sendAll|begin|beginAll|signal|signalOrBegin)$/
+const streamingMethods = /^(watch|watchAll|stream)$/
+const storingMethods = /^(send|sendAll|begin|beginAll|signal|signalOrBegin)$/
 /** Features whose writes are part of the caller's transaction. */
-const joining = /^(outbox|inbox)/
+const transactional = /^(outbox|inbox)/
 /** `start` imports modules, which can take long under a test runner on a loaded machine. */
 const startGraceMs = 30_000
 const never = new Promise<never>(() => {})
@@ -50,24 +51,24 @@ class WatchedPromise<Value> extends Promise<Value> {
 }
 
 /** Settles as `work` does, unless the process is disconnected by then. Virtual time moves from when it is awaited. */
-export function paced<Value>(
-  { pacer, isConnected }: CallSite,
+export function pace<Value>(
+  { pacer, isConnected }: CallContext,
   wait: Omit<Wait, 'fail'>,
   work: PromiseLike<Value>,
 ): Promise<Value> {
   let fail: Wait['fail'] = () => {}
   let endWait = (): void => {}
   const watched = new WatchedPromise<Value>((resolve, reject) => {
-    const ending =
-      <Given>(settle: (given: Given) => void) =>
-      (given: Given): void => {
+    const settleWith =
+      <Arg>(settle: (arg: Arg) => void) =>
+      (given: Arg): void => {
         watched.awaited = undefined
         endWait()
         pacer.noteActivity()
         if (isConnected()) settle(given)
       }
-    fail = ending(reject)
-    Promise.resolve(work).then(ending(resolve), fail)
+    fail = settleWith(reject)
+    Promise.resolve(work).then(settleWith(resolve), fail)
   })
   watched.awaited = () => {
     watched.awaited = undefined
@@ -77,18 +78,18 @@ export function paced<Value>(
 }
 
 /** Replaces the methods of `part` in place, because features refer to each other by identity. */
-export function followCalls(site: CallSite, subject: string, part: object): void {
+export function trackCalls(context: CallContext, subject: string, part: object): void {
   const methods = part as Record<string, Method>
   for (const [name, { value, writable }] of Object.entries(
     Object.getOwnPropertyDescriptors(part),
   )) {
     if (typeof value !== 'function' || !writable || name === 'start') continue
-    const isWatch = streaming.test(name) && 'begin' in part
+    const isWatch = streamingMethods.test(name) && 'begin' in part
     methods[name] = function (this: unknown, ...values) {
-      const result = followed(site, subject, name, values, (given) => value.apply(this, given))
+      const result = trackCall(context, subject, name, values, (args) => value.apply(this, args))
       return isWatch
-        ? followedWatch(
-            site,
+        ? trackWatch(
+            context,
             `a ${name === 'stream' ? name : 'watch'} of ${subject}`,
             result as AsyncIterable<unknown>,
           )
@@ -97,8 +98,8 @@ export function followCalls(site: CallSite, subject: string, part: object): void
   }
 }
 
-function followedWatch(
-  site: CallSite,
+function trackWatch(
+  context: CallContext,
   subject: string,
   updates: AsyncIterable<unknown>,
 ): AsyncIterable<unknown> {
@@ -107,7 +108,7 @@ function followedWatch(
       const iterator = updates[Symbol.asyncIterator]()
       return {
         next: () =>
-          followed(site, subject, 'next', [], () => iterator.next()) as Promise<
+          trackCall(context, subject, 'next', [], () => iterator.next()) as Promise<
             IteratorResult<unknown>
           >,
         return: async (value) => (await iterator.return?.(value)) ?? { done: true, value },
@@ -116,33 +117,34 @@ function followedWatch(
   }
 }
 
-export function followed(
-  site: CallSite,
+export function trackCall(
+  context: CallContext,
   subject: string,
   method: string,
   values: readonly unknown[],
   call: (values: readonly unknown[]) => unknown,
 ): unknown {
-  const { scopes, pacer } = site
+  const { scopes, pacer } = context
   const caller: Scope = scopes.current()
   if (caller.kind === 'node' || caller.kind === 'call') return call(values)
   const what = `${method}() of ${subject}`
-  const isShort = !waiting.test(method)
-  const given = values.map((value) =>
+  const isShort = !waitingMethods.test(method)
+  const args = values.map((value) =>
     isShort || typeof value !== 'function'
       ? value
-      : (...inner: unknown[]) => site.handle(`the callback of ${what}`, () => value(...inner)),
+      : (...inner: unknown[]) => context.handle(`the callback of ${what}`, () => value(...inner)),
   )
-  const result = scopes.run({ kind: 'call', caller }, () => call(given))
+  const result = scopes.run({ kind: 'call', caller }, () => call(args))
   if (!isThenable(result)) return result
   pacer.noteActivity()
   const grace = method === 'start' ? { graceMs: startGraceMs } : {}
-  if (caller.kind !== 'handler') return paced(site, { what, isShort, ...grace }, result)
-  const endWait = scopes.waiting(caller)
+  if (caller.kind !== 'handler') return pace(context, { what, isShort, ...grace }, result)
+  const endWait = scopes.beginWait(caller)
   return Promise.resolve(result)
     .then((value) => {
-      if (storing.test(method) && !joining.test(subject)) site.stored(caller.name, what)
+      if (storingMethods.test(method) && !transactional.test(subject))
+        context.onStored(caller.name, what)
       return value
     })
-    .finally(() => (site.isAlive() ? endWait() : never))
+    .finally(() => (context.isAlive() ? endWait() : never))
 }

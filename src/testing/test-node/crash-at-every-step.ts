@@ -4,9 +4,9 @@
 import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { CrashOptions, CrashReport, CrashScenario } from './contract.ts'
 import { Trial } from './crash-test/trial.ts'
-import { startOf } from './test-node.ts'
+import { resolveStartMs } from './test-node.ts'
 
-type MakeScenario<App, Result> = () =>
+type ScenarioFactory<App, Result> = () =>
   | CrashScenario<App, Result>
   | Promise<CrashScenario<App, Result>>
 
@@ -32,24 +32,24 @@ type MakeScenario<App, Result> = () =>
  * })
  */
 export async function crashAtEveryStep<App, Result>(
-  scenario: MakeScenario<App, Result>,
+  scenario: ScenarioFactory<App, Result>,
   options: CrashOptions = {},
 ): Promise<CrashReport> {
   requireFunction('scenario of crashAtEveryStep()', scenario)
   requireOptions('options of crashAtEveryStep()', options)
-  const { only, ...others } = options
-  const { now, ...given } = others
-  const startMs = startOf('crashAtEveryStep()', others)
+  const { only, ...rest } = options
+  const { now, ...nodeOptions } = rest
+  const startMs = resolveStartMs('crashAtEveryStep()', rest)
   const isOnly = only !== undefined
-  const tryAt = async (point?: string): Promise<readonly string[]> =>
-    new Trial(await checked(scenario), { startMs, node: given, point, isOnly }).run()
-  const points = only === undefined ? await tryAt() : [only]
-  for (const point of points) await tryAt(point)
+  const runTrial = async (point?: string): Promise<readonly string[]> =>
+    new Trial(await createScenario(scenario), { startMs, node: nodeOptions, point, isOnly }).run()
+  const points = only === undefined ? await runTrial() : [only]
+  for (const point of points) await runTrial(point)
   return { points }
 }
 
-async function checked<App, Result>(
-  make: MakeScenario<App, Result>,
+async function createScenario<App, Result>(
+  make: ScenarioFactory<App, Result>,
 ): Promise<CrashScenario<App, Result>> {
   const scenario = await make()
   requireObject('the result of the scenario', scenario)

@@ -47,7 +47,7 @@ const jobsSql = `SELECT
 
 let library: SqliteLibrary | undefined
 
-function memoryFile(path: string): DatabaseFile {
+function openMemoryFile(path: string): DatabaseFile {
   library ??= loadSqlite()
   const database = library.open(':memory:')
   // Otherwise the temporary table of each RETURNING costs more than its statement.
@@ -64,8 +64,8 @@ export class MemoryStore {
 
   /** Returns the SQL engine of one process. Once that is dead, its calls have no effect and never settle. */
   engine(isAlive: () => boolean, defer: (callback: () => void) => void): SqlEngine {
-    const hints = topicSubscribers()
-    const handleOf = (file: DatabaseFile, path: string): SqlFile => {
+    const subscribers = topicSubscribers()
+    const toSqlFile = (file: DatabaseFile, path: string): SqlFile => {
       let isClosed = false
       return {
         run: async (batch) => {
@@ -74,14 +74,15 @@ export class MemoryStore {
           requireBatch(batch)
           this.onRequest()
           if (batch.mode !== 'read') this.writes += 1
-          const [verdict] = batch.mode === 'read' ? [file.read(batch)] : file.write([batch], true)
+          const [result] = batch.mode === 'read' ? [file.read(batch)] : file.write([batch], true)
           await new Promise<void>((resolve) => defer(resolve))
-          if (verdict === undefined || verdict.kind === 'failed') throw verdict?.error
-          if (verdict.kind === 'applied')
-            for (const topic of batch.hints ?? []) defer(() => hints.notify(`${path} ${topic}`))
-          return verdict.outcome
+          if (result === undefined || result.kind === 'failed') throw result?.error
+          if (result.kind === 'applied')
+            for (const topic of batch.hints ?? [])
+              defer(() => subscribers.notify(`${path} ${topic}`))
+          return result.outcome
         },
-        listen: (topic, wake) => hints.add(`${path} ${topic}`, wake),
+        listen: (topic, wake) => subscribers.add(`${path} ${topic}`, wake),
         async close() {
           isClosed = true
         },
@@ -90,23 +91,23 @@ export class MemoryStore {
     return {
       open: async ({ path, migrations }) => {
         if (!isAlive()) return never
-        const file = this.#files.get(path) ?? memoryFile(path)
+        const file = this.#files.get(path) ?? openMemoryFile(path)
         this.#files.set(path, file)
         file.migrate(migrations)
-        return handleOf(file, path)
+        return toSqlFile(file, path)
       },
     }
   }
 
   backlog(wallMs: number): Backlog {
-    const all = this.#row(backlogSql, wallMs)
-    const jobs = all.has_jobs === 1 ? this.#row(jobsSql, wallMs) : {}
-    const timeOf = (value: unknown): number => Number(value ?? Number.POSITIVE_INFINITY)
+    const row = this.#row(backlogSql, wallMs)
+    const jobs = row.has_jobs === 1 ? this.#row(jobsSql, wallMs) : {}
+    const toTimeMs = (value: unknown): number => Number(value ?? Number.POSITIVE_INFINITY)
     return {
-      dueMs: Math.min(timeOf(all.message), timeOf(all.record), timeOf(jobs.due)),
-      scheduleDueMs: timeOf(all.schedule),
-      parkedDueMs: timeOf(jobs.parked),
-      isRunning: all.running === 1 || jobs.running === 1,
+      dueMs: Math.min(toTimeMs(row.message), toTimeMs(row.record), toTimeMs(jobs.due)),
+      scheduleDueMs: toTimeMs(row.schedule),
+      parkedDueMs: toTimeMs(jobs.parked),
+      isRunning: row.running === 1 || jobs.running === 1,
       isWaiting: jobs.waiting === 1,
     }
   }
@@ -118,9 +119,9 @@ export class MemoryStore {
 
   #row(sql: string, wallMs: number): Readonly<Record<string, unknown>> {
     const statements = [{ sql, parameters: [wallMs] }]
-    const verdict = this.#files.get(workPath)?.read({ statements, mode: 'read' })
-    if (verdict?.kind === 'failed') throw verdict.error
-    return verdict?.outcome.results[0]?.rows[0] ?? {}
+    const result = this.#files.get(workPath)?.read({ statements, mode: 'read' })
+    if (result?.kind === 'failed') throw result.error
+    return result?.outcome.results[0]?.rows[0] ?? {}
   }
 }
 
@@ -129,14 +130,14 @@ export function memoryDrivers(
   runtime: Runtime,
   leaseClock: Clock,
 ): Pick<HoldfastOptions, 'otherwise' | 'leases' | 'registry' | 'logs'> {
-  function driverOf(path: string, clock: Clock): Driver<Port> {
+  function createDriver(path: string, clock: Clock): Driver<Port> {
     const driver = sqlite(path)
     return {
       ...driver,
       open: (context) => driver.open({ ...context, runtime: { ...runtime, clock } }),
     }
   }
-  const leased = driverOf(leasePath, leaseClock)
-  const otherwise = driverOf(workPath, runtime.clock)
+  const leased = createDriver(leasePath, leaseClock)
+  const otherwise = createDriver(workPath, runtime.clock)
   return { otherwise, leases: leased, registry: leased, logs: leased }
 }

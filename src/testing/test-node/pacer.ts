@@ -23,7 +23,7 @@ export interface Wait {
   fail(error: Error): void
 }
 
-interface Waiting {
+interface WaitState {
   readonly sinceMs: number
   readonly sinceRealMs: number
   steps: number
@@ -60,12 +60,12 @@ export class Pacer {
   readonly #timeline: Timeline
   readonly #scopes: Scopes
   readonly #store: MemoryStore
-  readonly #waits = new Map<Wait, Waiting>()
+  readonly #waits = new Map<Wait, WaitState>()
   readonly #goals = new Set<Goal>()
   #deferred = 0
-  #isStirred = false
-  #isPlanned = false
-  #isPausing = false
+  #isWoken = false
+  #isTickScheduled = false
+  #isTickDelayed = false
   #isClosed = false
   /** The real times at which the test's own work began to hold virtual time, and at which the node ran out of events. */
   #heldSinceMs: number | undefined
@@ -82,21 +82,21 @@ export class Pacer {
     this.#deferred += 1
     setImmediate(() => {
       this.#deferred -= 1
-      this.stir()
+      this.wake()
       callback()
     })
   }
 
   /** Signals a change that may allow time to move. */
-  stir(): void {
-    this.#isStirred = true
-    this.#plan()
+  wake(): void {
+    this.#isWoken = true
+    this.#scheduleTick()
   }
 
   noteActivity(): void {
     this.#timeline.noteActivity()
     this.#stuckSinceMs = undefined
-    this.stir()
+    this.wake()
   }
 
   /** Registers a wait, and returns a function that ends it. */
@@ -155,7 +155,7 @@ export class Pacer {
 
   async #reach(atMs: Goal['atMs']): Promise<void> {
     if (this.#isClosed) throw new ClosedError('the node was stopped')
-    const endWait = this.#scopes.waiting(this.#scopes.current())
+    const endWait = this.#scopes.beginWait(this.#scopes.current())
     await new Promise<void>((resolve, reject) => {
       const end = (error?: unknown): void => {
         this.#goals.delete(goal)
@@ -164,39 +164,39 @@ export class Pacer {
       }
       const goal = { atMs, end }
       this.#goals.add(goal)
-      this.stir()
+      this.wake()
     }).finally(endWait)
   }
 
-  #plan(): void {
-    if (this.#isPlanned || this.#isClosed) return
-    this.#isPlanned = true
-    this.#scopes.detached(() => setImmediate(() => this.#turn()))
+  #scheduleTick(): void {
+    if (this.#isTickScheduled || this.#isClosed) return
+    this.#isTickScheduled = true
+    this.#scopes.runDetached(() => setImmediate(() => this.#tick()))
   }
 
   /** Ticks again after a millisecond of real time. */
-  #pause(): void {
-    if (this.#isPausing) return
-    this.#isPausing = true
+  #tickLater(): void {
+    if (this.#isTickDelayed) return
+    this.#isTickDelayed = true
     setTimeout(() => {
-      this.#isPausing = false
-      this.#plan()
+      this.#isTickDelayed = false
+      this.#scheduleTick()
     }, 1)
   }
 
-  #turn(): void {
-    this.#isPlanned = false
+  #tick(): void {
+    this.#isTickScheduled = false
     if (this.#isClosed) return
-    const isSettled = !this.#isStirred && this.#deferred === 0
-    this.#isStirred = false
+    const isSettled = !this.#isWoken && this.#deferred === 0
+    this.#isWoken = false
     const due = isSettled ? this.#timeline.takeDue() : undefined
     if (!isSettled || due !== undefined) {
-      this.#plan()
+      this.#scheduleTick()
       due?.fire()
       return
     }
     try {
-      if (this.#endInstant() === 'held') this.#pause()
+      if (this.#endInstant() === 'held') this.#tickLater()
     } catch (error) {
       this.#failAll(error as Error)
     }
@@ -205,7 +205,9 @@ export class Pacer {
   /** @returns `held` if real time must pass first. */
   #endInstant(): 'held' | undefined {
     const timeline = this.#timeline
-    const isSleeping = timeline.timers.some((one) => one.scope.kind === 'test' && !one.isBackground)
+    const isSleeping = timeline.timers.some(
+      (timer) => timer.scope.kind === 'test' && !timer.isBackground,
+    )
     if (this.#goals.size === 0 && this.#waits.size === 0 && !isSleeping) {
       this.#heldSinceMs = undefined
       return undefined
@@ -213,7 +215,7 @@ export class Pacer {
     if (this.#scopes.isHandlerBusy()) return 'held'
     for (const wait of this.#waits.keys()) wait.look?.()
     this.onIdle()
-    if (this.#isStirred) return undefined
+    if (this.#isWoken) return undefined
     if (this.#goals.size === 0) {
       this.#heldSinceMs ??= realMs()
       if (this.#scopes.isTestBusy(realMs() - this.#heldSinceMs)) return 'held'
@@ -221,7 +223,7 @@ export class Pacer {
     timeline.endInstant()
     const backlog = this.#store.backlog(timeline.clock.wallMs())
     if (this.#goals.size > 0) this.#approachGoals(backlog)
-    else if (isSleeping) this.#move(backlog, never)
+    else if (isSleeping) this.#moveTime(backlog, never)
     else return this.#serveWaits(backlog)
     return undefined
   }
@@ -233,8 +235,8 @@ export class Pacer {
       if (atMs <= this.#timeline.nowMs) goal.end()
       limitMs = Math.min(limitMs, atMs)
     }
-    if (limitMs > this.#timeline.nowMs) this.#move(backlog, limitMs)
-    else this.stir()
+    if (limitMs > this.#timeline.nowMs) this.#moveTime(backlog, limitMs)
+    else this.wake()
   }
 
   #serveWaits(backlog: Backlog): 'held' | undefined {
@@ -258,7 +260,7 @@ export class Pacer {
       const seconds = Math.round((nowMs - waiting.sinceMs) / 1_000)
       this.#fail(wait, `has not ended after ${seconds} s of virtual time`)
     }
-    if (!this.#isStirred) this.#move(backlog, limitMs)
+    if (!this.#isWoken) this.#moveTime(backlog, limitMs)
     return undefined
   }
 
@@ -284,11 +286,11 @@ export class Pacer {
     return atMs <= Math.max(sinceMs, this.handledAtMs) + parkedMsMax ? parkedDueMs : never
   }
 
-  #fail(wait: Wait, why: string): void {
+  #fail(wait: Wait, reason: string): void {
     const handlers = [...this.#scopes.handlers].map(({ name }) => `${name} has not returned`)
     const hints = [...new Set([...this.explain(), ...handlers])].slice(0, 10)
     const advice = 'Does it need a consumer, a signal, or the release of a lock?'
-    const message = [`${wait.what} ${why}. ${advice}`, ...hints].join('\n- ')
+    const message = [`${wait.what} ${reason}. ${advice}`, ...hints].join('\n- ')
     this.#waits.delete(wait)
     wait.fail(new DeadlineExceededError('unknown', message))
     this.noteActivity()
@@ -304,7 +306,7 @@ export class Pacer {
    * Moves to the next timer, or skips polls up to the next known event. A step is no longer than the node has been idle, which
    * bounds the delay of work that only a poll can find.
    */
-  #move(backlog: Backlog, limitMs: number): void {
+  #moveTime(backlog: Backlog, limitMs: number): void {
     const timeline = this.#timeline
     const { nowMs, timers } = timeline
     let toMs = timers[0]?.atMs ?? never
@@ -317,6 +319,6 @@ export class Pacer {
     timeline.moveTo(Math.min(toMs, dueMs, limitMs))
     if (timeline.nowMs === dueMs) timeline.noteActivity()
     this.#stuckSinceMs = undefined
-    this.#plan()
+    this.#scheduleTick()
   }
 }

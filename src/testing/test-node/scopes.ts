@@ -67,7 +67,7 @@ export class Scopes {
   }
 
   /** Runs the node's own work, without any async context of the caller. */
-  detached(work: () => void): void {
+  runDetached(work: () => void): void {
     this.#origin.runInAsyncScope(() => this.run(nodeScope, work))
   }
 
@@ -85,7 +85,7 @@ export class Scopes {
   }
 
   /** Counts a wait in virtual time, and returns a function that ends it. */
-  waiting(scope: Scope): () => void {
+  beginWait(scope: Scope): () => void {
     if (scope.kind !== 'handler') return () => {}
     scope.waits += 1
     return () => {

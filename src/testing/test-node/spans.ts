@@ -9,7 +9,7 @@ export interface HandlerSpan {
   readonly isScheduled: boolean
 }
 
-export function handlerOf(span: string, options: SpanOptions): HandlerSpan | undefined {
+export function parseHandlerSpan(span: string, options: SpanOptions): HandlerSpan | undefined {
   const { kind, attributes = {} } = options
   const [verb = ''] = span.split(' ', 1)
   const subject = span.slice(verb.length + 1)
@@ -34,14 +34,14 @@ export interface RunRef {
 }
 
 /** The workflow run that a worker holds during this span. */
-export function runOf({ kind, attributes = {} }: SpanOptions): RunRef | undefined {
+export function parseRunSpan({ kind, attributes = {} }: SpanOptions): RunRef | undefined {
   const { workflow, id } = attributes
   const isRun = kind === 'consumer' && typeof workflow === 'string' && typeof id === 'string'
   return isRun ? { workflow, id } : undefined
 }
 
 /** The handler whose result a probe note reports as stored. */
-export function storedHandlerOf(kind: string, data: unknown): string | undefined {
+export function parseStoredNote(kind: string, data: unknown): string | undefined {
   const { phase, job, step, compensation } = (data ?? {}) as Readonly<Record<string, unknown>>
   if (phase !== 'stored') return undefined
   if (kind === 'jobAttempt') return `the handler of \`${String(job)}\``

@@ -28,10 +28,10 @@ const optionNames: readonly string[] = [
  */
 export function testNode(options: TestNodeOptions = {}): TestNode {
   requireOptions('options of testNode()', options)
-  const { now, observe = [standardErrorEvents()], ...given } = options
-  const machine = new TestMachine(startOf('testNode()', options))
+  const { now, observe = [standardErrorEvents()], ...rest } = options
+  const machine = new TestMachine(resolveStartMs('testNode()', options))
   try {
-    return testProcess(machine, { ...given, observe, stopped: () => machine.close() }).node
+    return testProcess(machine, { ...rest, observe, stopped: () => machine.close() }).node
   } catch (error) {
     machine.close()
     throw error
@@ -39,7 +39,7 @@ export function testNode(options: TestNodeOptions = {}): TestNode {
 }
 
 /** Checks the options. @returns the time at which the node begins. @throws {InvalidArgumentError} */
-export function startOf(subject: string, options: TestNodeOptions): number {
+export function resolveStartMs(subject: string, options: TestNodeOptions): number {
   const unknown = Object.keys(options).find((name) => !optionNames.includes(name))
   if (unknown !== undefined) {
     throw new InvalidArgumentError(

@@ -10,11 +10,11 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type CallSite, followCalls, followed, isThenable, paced } from './calls.ts'
+import { type CallContext, isThenable, pace, trackCall, trackCalls } from './calls.ts'
 import type { TestNode, TestNodeOptions } from './contract.ts'
 import { memoryDrivers } from './memory-store.ts'
 import { nodeScope } from './scopes.ts'
-import { handlerOf, type RunRef, runOf, storedHandlerOf } from './spans.ts'
+import { parseHandlerSpan, parseRunSpan, parseStoredNote, type RunRef } from './spans.ts'
 import type { TestMachine } from './test-machine.ts'
 import { testRuntimes } from './test-runtime.ts'
 
@@ -50,21 +50,21 @@ const errorsMax = 3
 const never = new Promise<never>(() => {})
 
 export function testProcess(machine: TestMachine, options: TestProcessOptions): TestProcess {
-  const { seed, reached, stopped, wrapRuntime, aroundRun, observe = [], ...given } = options
+  const { seed, reached, stopped, wrapRuntime, aroundRun, observe = [], ...rest } = options
   const { scopes, pacer, timeline } = machine
   const errors: string[] = []
   let alive = true
   let connected = true
   const isAlive = (): boolean => alive
   const isConnected = (): boolean => connected
-  const at = (point: string): void => void (alive && reached?.(point))
-  const site: CallSite = {
+  const onPoint = (point: string): void => void (alive && reached?.(point))
+  const context: CallContext = {
     scopes,
     pacer,
     isAlive,
     isConnected,
-    handle: (name, work) => handleCallback(machine, isAlive, name, work),
-    stored: (handler, call) => at(`in ${handler}, after ${call}`),
+    handle: (name, work) => runCallback(machine, isAlive, name, work),
+    onStored: (handler, call) => onPoint(`in ${handler}, after ${call}`),
   }
 
   function note(kind: string, data: unknown): void {
@@ -73,32 +73,32 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
       const { name, atMs } = data as { readonly name: string; readonly atMs: number }
       return void pacer.scheduled.set(name, atMs)
     }
-    const handler = storedHandlerOf(kind, data)
-    if (handler !== undefined) at(`after the result of ${handler} was stored`)
+    const handler = parseStoredNote(kind, data)
+    if (handler !== undefined) onPoint(`after the result of ${handler} was stored`)
   }
 
   const watcher: Partial<Observer> = {
     event(name, fields = {}) {
-      const problem = problemOf(name, fields)
+      const problem = describeProblem(name, fields)
       if (problem === undefined) return
       const line = `${name}: ${problem}`
       if (!errors.includes(line) && errors.push(line) > errorsMax) errors.shift()
     },
-    span: spansOf(machine, site, at, aroundRun),
+    span: createSpanHook(machine, context, onPoint, aroundRun),
   }
   const real = nodeRuntime({
-    process: given.process ?? 'test',
+    process: rest.process ?? 'test',
     observer: { event: (name, fields) => node.observer.event(name, fields) },
   })
   const { runtime, ofDrivers } = testRuntimes(machine, { real, seed, isAlive, note })
   const node: HoldfastNode = holdfast({
     ...memoryDrivers(ofDrivers, timeline.leaseClock),
-    ...given,
-    namespace: given.namespace ?? 'test',
+    ...rest,
+    namespace: rest.namespace ?? 'test',
     observe: [watcher, ...observe],
     runtime: wrapRuntime?.(runtime) ?? runtime,
   })
-  const { isStarted, isStopping, workflows } = followNode(site, node, async () => {
+  const { isStarted, isStopping, workflows } = trackNode(context, node, async () => {
     await real.close()
     stopped?.()
   })
@@ -116,7 +116,7 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
   }
 
   return {
-    node: Object.assign(node, controlsOf(machine, site)) as TestNode,
+    node: Object.assign(node, createControls(machine, context)) as TestNode,
     ...{ errors, workflows, isConnected, disconnect, crash },
     isRunning: () => connected && !isStopping(),
     shutDown: () => node.stop().finally(crash),
@@ -124,19 +124,22 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
 }
 
 /** Describes the error or blocked work that an event reports, if any. */
-function problemOf(event: string, { error, workflow, id, version }: Fields): string | undefined {
+function describeProblem(
+  event: string,
+  { error, workflow, id, version }: Fields,
+): string | undefined {
   if (event === 'workflowVersionMissing')
     return `run "${id}" of workflow "${workflow}" needs version ${version}, which is not defined`
   return typeof error === 'string' ? error.split('\n', 1)[0] : undefined
 }
 
 /** Runs user code in a new scope. If the process dies meanwhile, the promise never settles. */
-function handle(
+function runHandler(
   { scopes, pacer }: TestMachine,
   isAlive: () => boolean,
   name: string,
   work: () => unknown,
-  ended?: () => void,
+  onEnd?: () => void,
 ): Promise<unknown> {
   if (!isAlive()) return never
   const scope = scopes.open(name)
@@ -146,49 +149,49 @@ function handle(
     .finally(() => {
       scopes.handlers.delete(scope)
       pacer.noteActivity()
-      ended?.()
+      onEnd?.()
       return isAlive() ? undefined : never
     })
 }
 
 /** Like `runHandler`, but keeps a synchronous callback synchronous, as an aggregate's `decide` requires. */
-function handleCallback(
+function runCallback(
   machine: TestMachine,
   isAlive: () => boolean,
   name: string,
   work: () => unknown,
 ): unknown {
-  let answer: (() => unknown) | undefined
-  const handled = handle(machine, isAlive, name, () => {
+  let syncResult: (() => unknown) | undefined
+  const handled = runHandler(machine, isAlive, name, () => {
     try {
       const result = work()
       if (isThenable(result)) return result
-      answer = () => result
+      syncResult = () => result
     } catch (error) {
-      answer = () => {
+      syncResult = () => {
         throw error
       }
     }
     return undefined
   })
-  return answer === undefined ? handled : answer()
+  return syncResult === undefined ? handled : syncResult()
 }
 
-function spansOf(
+function createSpanHook(
   machine: TestMachine,
-  { isAlive }: CallSite,
-  at: (point: string) => void,
+  { isAlive }: CallContext,
+  onPoint: (point: string) => void,
   aroundRun: TestProcessOptions['aroundRun'],
 ): Observer['span'] {
   const { scopes, pacer, timeline } = machine
   return async (span, options, work) => {
-    const handler = handlerOf(span, options)
+    const handler = parseHandlerSpan(span, options)
     const run = (): ReturnType<typeof work> => work(noSpan)
     if (handler === undefined) {
       if (!isAlive()) return never
       pacer.openSpans += 1
       pacer.noteActivity()
-      const held = aroundRun && runOf(options)
+      const held = aroundRun && parseRunSpan(options)
       const watched = aroundRun && held ? () => aroundRun(held, run) : run
       return (options.kind === 'consumer' ? scopes.run(nodeScope, watched) : run()).finally(() => {
         if (!isAlive()) return never
@@ -197,38 +200,42 @@ function spansOf(
       })
     }
     const { name, isScheduled } = handler
-    at(`before ${name} ran`)
-    return handle(machine, isAlive, name, run, () => {
+    onPoint(`before ${name} ran`)
+    return runHandler(machine, isAlive, name, run, () => {
       if (!isScheduled) pacer.handledAtMs = timeline.nowMs
-      at(`after ${name} ran, before its result was stored`)
+      onPoint(`after ${name} ran, before its result was stored`)
     }) as ReturnType<typeof work>
   }
 }
 
-interface FollowedNode extends Pick<TestProcess, 'workflows'> {
+interface TrackedNode extends Pick<TestProcess, 'workflows'> {
   isStarted(): boolean
   isStopping(): boolean
 }
 
 /** Replaces methods of the node in place, because features keep state by its identity. */
-function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<void>): FollowedNode {
-  const { scopes, pacer } = site
+function trackNode(
+  context: CallContext,
+  node: HoldfastNode,
+  close: () => Promise<void>,
+): TrackedNode {
+  const { scopes, pacer } = context
   const { start, stop, part } = node
   const workflows = new Map<string, Workflow<unknown, unknown>>()
   let isStarted = false
   let stopping: Promise<void> | undefined
 
-  function follow(subject: string, made: Part): void {
-    const { start: startPart } = made
+  function trackPart(subject: string, feature: Part): void {
+    const { start: startPart } = feature
     if (startPart !== undefined)
-      made.start = () => scopes.run(nodeScope, () => startPart.call(made))
-    followCalls(site, subject, made)
+      feature.start = () => scopes.run(nodeScope, () => startPart.call(feature))
+    trackCalls(context, subject, feature)
   }
 
   const methods: Pick<HoldfastNode, 'start' | 'stop' | 'part'> = {
     start() {
       isStarted = true
-      return followed(site, 'the node', 'start', [], () =>
+      return trackCall(context, 'the node', 'start', [], () =>
         scopes.run(nodeScope, start),
       ) as Promise<void>
     },
@@ -242,11 +249,11 @@ function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<voi
     part: (kind, name, options, make) =>
       scopes.run(nodeScope, () =>
         part(kind, name, options, () => {
-          const made = make()
-          if (kind === 'sagas') followSagas(site, made)
-          else follow(`${kind} "${name}"`, made)
-          if (kind === 'workflow version') followWorkflow(site, made, workflows)
-          return made
+          const feature = make()
+          if (kind === 'sagas') trackSagas(context, feature)
+          else trackPart(`${kind} "${name}"`, feature)
+          if (kind === 'workflow version') trackWorkflow(context, feature, workflows)
+          return feature
         }),
       ),
   }
@@ -255,48 +262,48 @@ function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<voi
 }
 
 /** The part of a version holds what `workflow()` returns. */
-function followWorkflow(
-  site: CallSite,
+function trackWorkflow(
+  context: CallContext,
   part: object,
   workflows: Map<string, Workflow<unknown, unknown>>,
 ): void {
   const { made } = part as { readonly made: Workflow<unknown, unknown> }
   workflows.set(made.name, made)
-  followCalls(site, `workflow "${made.name}"`, made)
+  trackCalls(context, `workflow "${made.name}"`, made)
 }
 
 /** A saga is not a `Part`. Its `run` and `wait` both call `wait` on the engine that all sagas share. */
-function followSagas(site: CallSite, part: object): void {
+function trackSagas(context: CallContext, part: object): void {
   type Engine = { wait(name: string, ...rest: unknown[]): unknown }
   const sagas = part as { engine(): Promise<Engine> }
   const { engine } = sagas
-  let known: Engine | undefined
-  const following = async (): Promise<Engine> => {
-    const opened = await site.scopes.run(nodeScope, engine)
-    if (opened === known) return opened
-    known = opened
+  let tracked: Engine | undefined
+  const getEngine = async (): Promise<Engine> => {
+    const opened = await context.scopes.run(nodeScope, engine)
+    if (opened === tracked) return opened
+    tracked = opened
     const wait = opened.wait.bind(opened)
     opened.wait = (name, ...rest) =>
-      followed(site, `saga "${name}"`, 'wait', [], () => wait(name, ...rest))
+      trackCall(context, `saga "${name}"`, 'wait', [], () => wait(name, ...rest))
     return opened
   }
-  sagas.engine = following
+  sagas.engine = getEngine
 }
 
-function controlsOf(
+function createControls(
   { pacer, timeline }: TestMachine,
-  site: CallSite,
+  context: CallContext,
 ): Pick<TestNode, 'advance' | 'until' | 'now'> {
   const wait = { what: 'until() of the node', isShort: false }
   function until(condition: unknown): Promise<unknown> {
-    if (isThenable(condition)) return paced(site, wait, condition)
+    if (isThenable(condition)) return pace(context, wait, condition)
     if (typeof condition !== 'function') {
       const message = 'the condition of until() is neither a promise nor a function'
       return Promise.reject(new InvalidArgumentError(message))
     }
-    let look = (): void => {}
+    let check = (): void => {}
     const met = new Promise((resolve, reject) => {
-      look = () => {
+      check = () => {
         try {
           const value: unknown = condition()
           if (!value) return
@@ -305,15 +312,15 @@ function controlsOf(
         } catch (error) {
           reject(error)
         }
-        pacer.stir()
+        pacer.wake()
       }
     })
-    return paced(site, { ...wait, look }, met)
+    return pace(context, { ...wait, look: check }, met)
   }
   return {
     async advance(durationMs) {
       requireInteger('durationMs of advance()', durationMs, 0, advanceMsMax)
-      await (site.isConnected() ? pacer.advance(durationMs) : never)
+      await (context.isConnected() ? pacer.advance(durationMs) : never)
     },
     until: until as TestNode['until'],
     now: () => new Date(timeline.clock.wallMs()),

@@ -24,13 +24,13 @@ export function testRuntimes(
   { real, seed, isAlive, note }: TestRuntimeOptions,
 ): { readonly runtime: Runtime; readonly ofDrivers: Runtime } {
   const { scopes, timeline, store } = machine
-  const timers = timersOf(machine, isAlive, () => scopes.current())
+  const timers = createTimers(machine, isAlive, () => scopes.current())
   const runtime: Runtime = {
     ...real,
     clock: timeline.clock,
     leaseClock: timeline.leaseClock,
     timers,
-    random: randomOf(real.random, seed),
+    random: createRandom(real.random, seed),
     sql: store.engine(isAlive, (callback) => timers.deferIsolated(callback)),
     tasks: {
       spawn(name, work) {
@@ -41,37 +41,40 @@ export function testRuntimes(
     idSuffix: machine.idSuffix,
     probe: { note, chance: () => false },
   }
-  return { runtime, ofDrivers: { ...runtime, timers: timersOf(machine, isAlive, () => nodeScope) } }
+  return {
+    runtime,
+    ofDrivers: { ...runtime, timers: createTimers(machine, isAlive, () => nodeScope) },
+  }
 }
 
-function timersOf(
+function createTimers(
   { scopes, timeline, pacer }: TestMachine,
   isAlive: () => boolean,
-  scopeOf: () => Scope,
+  getScope: () => Scope,
 ): Required<Timers> {
   const defer = (callback: () => void): void => pacer.defer(() => isAlive() && callback())
   return {
     defer,
-    deferIsolated: (callback) => scopes.detached(() => defer(callback)),
+    deferIsolated: (callback) => scopes.runDetached(() => defer(callback)),
     schedule(delayMs, callback, { background = false } = {}) {
-      const scope = scopeOf()
-      let endWait = background ? undefined : scopes.waiting(scope)
+      const scope = getScope()
+      let endWait = background ? undefined : scopes.beginWait(scope)
       if (!isAlive()) return { cancel() {} }
-      const over = (): void => {
+      const finishWait = (): void => {
         endWait?.()
         endWait = undefined
       }
       const inMs = delayMs > 0 ? Math.min(delayMs, delayMsMax) : 0
       const timer = timeline.add(inMs, scope, background, () => {
         if (!isAlive()) return
-        over()
+        finishWait()
         // A background timer that sets itself again belongs to the node, not to the caller that first needed it.
         scopes.run(background ? nodeScope : scope, callback)
       })
-      pacer.stir()
+      pacer.wake()
       return {
         cancel() {
-          over()
+          finishWait()
           timer.cancel()
         },
       }
@@ -79,7 +82,7 @@ function timersOf(
   }
 }
 
-function randomOf(real: RandomSource, seed: number | undefined): RandomSource {
+function createRandom(real: RandomSource, seed: number | undefined): RandomSource {
   const streams = new Map<string, Draws>()
   function stream(label: string): Draws {
     const draws = streams.get(label) ?? createDraws(mix(seed ?? 0, hashText(label)))

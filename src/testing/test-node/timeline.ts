@@ -47,12 +47,12 @@ export class Timeline {
   }
 
   add(delayMs: number, scope: Scope, isBackground: boolean, fire: () => void): Timer {
-    const isOfNode = scope.kind === 'node' || scope.kind === 'call'
+    const isNodeTimer = scope.kind === 'node' || scope.kind === 'call'
     const isKeepAlive = scope.kind === 'node' && delayMs === keepAliveMs
     const atMs = this.nowMs + Math.ceil(delayMs)
     const timer: VirtualTimer = { atMs, scope, isBackground, isPoll: isKeepAlive, fire }
-    this.#timers.splice(this.#timers.findLastIndex((one) => one.atMs <= atMs) + 1, 0, timer)
-    if (isOfNode && delayMs <= pollMsMax) this.#undecided.push(timer)
+    this.#timers.splice(this.#timers.findLastIndex((other) => other.atMs <= atMs) + 1, 0, timer)
+    if (isNodeTimer && delayMs <= pollMsMax) this.#undecided.push(timer)
     return {
       cancel: () => {
         const index = this.#timers.indexOf(timer)

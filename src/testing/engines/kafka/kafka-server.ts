@@ -4,8 +4,8 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
-import { exchange } from '../exchange.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
+import { probeTcp } from '../exchange.ts'
 import { freePorts } from '../ports.ts'
 import { run } from '../template.ts'
 import { dataFolder } from '../workspace.ts'
@@ -38,7 +38,7 @@ const javaOptions = [
 /** Any 16 bytes in base64url. */
 const clusterId = Buffer.from('holdfast-cluster').toString('base64url')
 
-const smallAndQuick = {
+const testDefaults = {
   'process.roles': 'broker,controller',
   'controller.listener.names': 'CONTROLLER',
   'auto.create.topics.enable': false,
@@ -63,8 +63,8 @@ const acls = {
 
 /** Starts one Kafka broker in KRaft mode for tests. */
 export async function kafkaServer(options: KafkaServerOptions = {}): Promise<KafkaServer> {
-  const running = runningServer('kafka')
-  if (running !== undefined) return { ...running, secondUrl: running.url }
+  const external = externalServer('kafka')
+  if (external !== undefined) return { ...external, secondUrl: external.url }
   return startBroker(0, await freePorts(1), options)
 }
 
@@ -79,7 +79,7 @@ export async function kafkaCluster(
 async function startBroker(
   id: number,
   controllers: readonly number[],
-  { proxyPort, login, authorizer, settings: given }: KafkaServerOptions,
+  { proxyPort, login, authorizer, settings: overrides }: KafkaServerOptions,
 ): Promise<KafkaServer> {
   const [port = 0, secondPort = 0] = await freePorts(2)
   const folder = dataFolder('kafka')
@@ -87,10 +87,10 @@ async function startBroker(
   const listeners = (second: number): string =>
     `PLAINTEXT://127.0.0.1:${port},SECOND://127.0.0.1:${second},CONTROLLER://127.0.0.1:${controllers[id]}`
   const settings = {
-    ...smallAndQuick,
+    ...testDefaults,
     'node.id': id,
     'log.dirs': join(folder, 'data'),
-    'controller.quorum.voters': controllers.map((one, index) => `${index}@127.0.0.1:${one}`),
+    'controller.quorum.voters': controllers.map((voter, index) => `${index}@127.0.0.1:${voter}`),
     listeners: listeners(secondPort),
     'advertised.listeners': listeners(proxyPort ?? secondPort),
     'listener.security.protocol.map': `PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECOND:${login ? 'SASL_' : ''}PLAINTEXT`,
@@ -102,7 +102,7 @@ async function startBroker(
     'transaction.state.log.replication.factor': controllers.length,
     'min.insync.replicas': Math.min(2, controllers.length),
     ...(authorizer && acls),
-    ...given,
+    ...overrides,
   }
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`)
   writeFileSync(file, lines.join(''))
@@ -127,7 +127,7 @@ async function startBroker(
     folder,
     file: 'java',
     args: [...java, 'kafka.Kafka', file],
-    answers: () => isListed(port),
+    isReady: () => isListed(port),
     startWithinMs: 120_000,
   })
   return { ...server, secondUrl: `kafka://127.0.0.1:${secondPort}` }
@@ -145,7 +145,7 @@ function isListed(port: number): Promise<boolean> {
     Buffer.from('127.0.0.1'),
     Buffer.from([0, 0, port >> 8, port & 255]),
   ])
-  return exchange({
+  return probeTcp({
     port,
     request: metadataRequest,
     read: (received) =>

@@ -36,17 +36,17 @@ export function kubernetesApi(url: string, ca: string, token: string): Kubernete
     const headers = { authorization: `Bearer ${token}`, 'content-type': type }
     const options = { method, headers, ca, signal: AbortSignal.timeout(60_000) }
     return new Promise((resolve, reject) => {
-      const sent = httpsRequest(url + path, options, (response) => {
+      const outgoing = httpsRequest(url + path, options, (response) => {
         const { statusCode = 0, headers } = response
         text(response)
-          .then((answer) => {
-            if (statusCode >= 300) throw new Error(`${method} ${path}: ${statusCode} ${answer}`)
+          .then((payload) => {
+            if (statusCode >= 300) throw new Error(`${method} ${path}: ${statusCode} ${payload}`)
             if (headers.warning) throw new Error(`${method} ${path} warns: ${headers.warning}`)
-            return headers['content-type']?.includes('json') ? JSON.parse(answer) : {}
+            return headers['content-type']?.includes('json') ? JSON.parse(payload) : {}
           })
           .then(resolve, reject)
       })
-      sent.on('error', reject).end(body)
+      outgoing.on('error', reject).end(body)
     })
   }
 
@@ -55,7 +55,7 @@ export function kubernetesApi(url: string, ca: string, token: string): Kubernete
     return send(method, path, type, JSON.stringify(body))
   }
 
-  async function collectionOf(document: string, namespace: string): Promise<string> {
+  async function collectionPath(document: string, namespace: string): Promise<string> {
     const [version, kind] = ['apiVersion', 'kind'].map(
       (field) => new RegExp(`^${field}: *["']?([\\w./-]+)`, 'm').exec(document)?.[1],
     )
@@ -64,7 +64,7 @@ export function kubernetesApi(url: string, ca: string, token: string): Kubernete
     let resource = discovered.get(`${version}/${kind}`)
     if (resource === undefined) {
       const resources = (await request('GET', root)).resources as readonly Resource[]
-      resource = resources.find((one) => one.kind === kind && !one.name.includes('/'))
+      resource = resources.find((entry) => entry.kind === kind && !entry.name.includes('/'))
       if (resource === undefined) throw new Error(`${version} has no kind ${kind}`)
       discovered.set(`${version}/${kind}`, resource)
     }
@@ -78,7 +78,7 @@ export function kubernetesApi(url: string, ca: string, token: string): Kubernete
       const created: KubernetesObject[] = []
       for (const document of yaml.split(/(?<=^|\n)---\n/)) {
         if (/^\s*$/.test(document.replace(/^#.*$/gm, ''))) continue
-        const path = await collectionOf(document, namespace)
+        const path = await collectionPath(document, namespace)
         created.push(await send('POST', path + query, 'application/yaml', document))
       }
       return created

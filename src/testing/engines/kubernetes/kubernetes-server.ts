@@ -53,7 +53,7 @@ export async function kubernetesServer(
     const url = `https://127.0.0.1:${port}`
     const api = kubernetesApi(url, String(ca), token)
     const tokens = `${token},admin,admin,system:masters\n`
-    const files = { cert, key, tokens, kubeconfig: kubeconfigOf(url, String(ca), token) }
+    const files = { cert, key, tokens, kubeconfig: buildKubeconfig(url, String(ca), token) }
     for (const [file, content] of Object.entries(files)) writeFileSync(join(folder, file), content)
     const serving = {
       'bind-address': '127.0.0.1',
@@ -64,7 +64,7 @@ export async function kubernetesServer(
     const server = await startServer({
       ...{ name, url, port, folder, file: join(programs, name), startWithinMs: 110_000 },
       args: Object.entries({ ...serving, ...flags }).map(([flag, value]) => `--${flag}=${value}`),
-      answers: () => api.request('GET', readyPath).then(() => true),
+      isReady: () => api.request('GET', readyPath).then(() => true),
     })
     started.push(server)
     return { ...server, ...api, kubeconfig: join(folder, 'kubeconfig') }
@@ -104,7 +104,7 @@ function apiServerFlags(etcdUrl: string): Flags {
   }
 }
 
-function kubeconfigOf(server: string, ca: string, token: string): string {
+function buildKubeconfig(server: string, ca: string, token: string): string {
   const name = 'holdfast-test'
   return JSON.stringify({
     apiVersion: 'v1',

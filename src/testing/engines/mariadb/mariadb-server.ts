@@ -4,10 +4,10 @@
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
-import { exchange } from '../exchange.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
+import { probeTcp } from '../exchange.ts'
 import { freePort } from '../ports.ts'
-import { copyOfTemplate, run } from '../template.ts'
+import { copyTemplate, run } from '../template.ts'
 
 export interface MariadbServerOptions {
   /** As in `my.cnf`: `{ 'innodb-lock-wait-timeout': '2' }`. */
@@ -17,11 +17,11 @@ export interface MariadbServerOptions {
 const PROTOCOL_VERSION = 10
 
 /** The server runs as root only with this option. */
-export const asUser = (): string[] => (process.getuid?.() === 0 ? ['--user=root'] : [])
+export const userArgs = (): string[] => (process.getuid?.() === 0 ? ['--user=root'] : [])
 
 /** The server sends the first packet: a greeting, or an error with 255 as its protocol version. */
-export const greets = (port: number): Promise<boolean> =>
-  exchange({
+export const probeGreeting = (port: number): Promise<boolean> =>
+  probeTcp({
     port,
     request: '',
     read: (received) => (received.length > 4 ? received[4] === PROTOCOL_VERSION : undefined),
@@ -29,8 +29,8 @@ export const greets = (port: number): Promise<boolean> =>
 
 /** Starts a MariaDB server for tests: user `root`, no password, database `test`. */
 export async function mariadbServer(options: MariadbServerOptions = {}): Promise<EngineServer> {
-  const running = runningServer('mariadb')
-  if (running !== undefined) return running
+  const external = externalServer('mariadb')
+  if (external !== undefined) return external
   const [port, folder] = [await freePort(), await mariadbData()]
   const settings = {
     datadir: folder,
@@ -50,14 +50,14 @@ export async function mariadbServer(options: MariadbServerOptions = {}): Promise
     port,
     folder,
     file: enginePath('mariadb'),
-    args: ['--no-defaults', '--skip-name-resolve', ...args, ...asUser()],
-    answers: () => greets(port),
+    args: ['--no-defaults', '--skip-name-resolve', ...args, ...userArgs()],
+    isReady: () => probeGreeting(port),
   })
 }
 
 function mariadbData(): Promise<string> {
   const server = enginePath('mariadb')
-  return copyOfTemplate({
+  return copyTemplate({
     engine: 'mariadb',
     owner: {},
     async version() {
@@ -74,7 +74,7 @@ function mariadbData(): Promise<string> {
       ]
       // Packages may install this in /usr/bin and the server elsewhere.
       const installer = join(dirname(dirname(server)), 'bin', 'mariadb-install-db')
-      await run(installer, [...options, ...asUser()])
+      await run(installer, [...options, ...userArgs()])
     },
   })
 }

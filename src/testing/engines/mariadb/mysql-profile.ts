@@ -62,7 +62,7 @@ const account = "app@'127.0.0.1'"
 const createUser = `create user ${account} identified by 'secret'`
 const grantDatabase = `grant all on test.* to ${account}`
 /** MySQL checks the password with `caching_sha2_password`, for which mysql2 needs TLS or the server's public key. */
-const asApp = (url: string): string =>
+const toAppUrl = (url: string): string =>
   `${url.replace('//root@', '//app:secret@')}?allowPublicKeyRetrieval=true`
 
 function start(engine: Engine, settings: Settings = {}): Promise<EngineServer> {
@@ -71,7 +71,7 @@ function start(engine: Engine, settings: Settings = {}): Promise<EngineServer> {
 }
 
 /** Runs statements as `root` with the server's command-line client. */
-async function administer(engine: Engine, { port }: EngineServer, sql: string): Promise<string> {
+async function runAsRoot(engine: Engine, { port }: EngineServer, sql: string): Promise<string> {
   const bin = join(dirname(dirname(enginePath(engine))), 'bin')
   const client = join(bin, engine === 'mariadb' ? 'mariadb' : 'mysql')
   const options = ['--no-defaults', '-h127.0.0.1', `-P${port}`, '-uroot', '-N', '-e', sql]
@@ -86,9 +86,9 @@ export async function mysqlProfile(
   if (name === 'failover') return failoverProfile(engine)
   const server = await start(engine, name === 'unusual-defaults' ? unusualDefaults : {})
   const grant = name === 'least-privilege' ? '' : grantDatabase
-  await administer(engine, server, `${createUser}; ${grant}`)
+  await runAsRoot(engine, server, `${createUser}; ${grant}`)
   const { url: ownerUrl, stop } = server
-  const url = asApp(ownerUrl) + (name === 'busy-pool' ? '&connectionLimit=1' : '')
+  const url = toAppUrl(ownerUrl) + (name === 'busy-pool' ? '&connectionLimit=1' : '')
   return { url, ownerUrl, server, stop, [Symbol.asyncDispose]: stop }
 }
 
@@ -103,34 +103,34 @@ async function failoverProfile(engine: Engine): Promise<MysqlProfile> {
         master_use_gtid = slave_pos`
     : `change replication source to source_host = '127.0.0.1', source_port = ${primary.port}, source_user = 'root',
         source_auto_position = 1, get_source_public_key = 1`
-  await administer(engine, replica, `set global read_only = 1; ${source}; start replica`)
-  await administer(engine, primary, `${createUser}; ${grantDatabase}`)
-  const address = await cutter(primary.url)
+  await runAsRoot(engine, replica, `set global read_only = 1; ${source}; start replica`)
+  await runAsRoot(engine, primary, `${createUser}; ${grantDatabase}`)
+  const proxy = await cutter(primary.url)
 
   let isReplicating = true
   async function stopReplication(): Promise<void> {
     if (!isReplicating) return
     isReplicating = false
     const written = isMariadb ? '@@gtid_binlog_pos' : '@@global.gtid_executed'
-    const position = await administer(engine, primary, `select ${written}`)
+    const position = await runAsRoot(engine, primary, `select ${written}`)
     const wait = `select ${isMariadb ? 'master_gtid_wait' : 'wait_for_executed_gtid_set'}('${position}', 1)`
-    const hasApplied = async () => (await administer(engine, replica, wait)) === '0'
+    const hasApplied = async () => (await runAsRoot(engine, replica, wait)) === '0'
     await until('the replica has caught up', 60_000, hasApplied)
-    await administer(engine, replica, 'stop replica')
+    await runAsRoot(engine, replica, 'stop replica')
   }
   async function stop(): Promise<void> {
-    await Promise.all([address.close(), primary.stop(), replica.stop()])
+    await Promise.all([proxy.close(), primary.stop(), replica.stop()])
   }
   return {
-    url: asApp(address.url),
-    ownerUrl: address.url,
+    url: toAppUrl(proxy.url),
+    ownerUrl: proxy.url,
     server: primary,
     stopReplication,
     async failOver() {
-      await administer(engine, primary, 'set global read_only = 1')
+      await runAsRoot(engine, primary, 'set global read_only = 1')
       await stopReplication()
-      await administer(engine, replica, 'set global read_only = 0')
-      address.moveTo(replica.url, { keepsConnections: true })
+      await runAsRoot(engine, replica, 'set global read_only = 0')
+      proxy.moveTo(replica.url, { keepsConnections: true })
     },
     stop,
     [Symbol.asyncDispose]: stop,

@@ -5,10 +5,10 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
-import { copyOfTemplate, run } from '../template.ts'
-import { asUser, greets } from './mariadb-server.ts'
+import { copyTemplate, run } from '../template.ts'
+import { probeGreeting, userArgs } from './mariadb-server.ts'
 
 export interface MysqlServerOptions {
   /** The suite needs the engine `mysql` for 8.4, and `mysql9` for 9. Default: `'8.4'`. */
@@ -28,8 +28,8 @@ grant all on *.* to root@'127.0.0.1' with grant option;
 /** Starts a MySQL server for tests: user `root`, no password, database `test`. */
 export async function mysqlServer(options: MysqlServerOptions = {}): Promise<EngineServer> {
   const engine = options.version === '9' ? 'mysql9' : 'mysql'
-  const running = runningServer(engine)
-  if (running !== undefined) return running
+  const external = externalServer(engine)
+  if (external !== undefined) return external
   const file = enginePath(engine)
   const [port, folder] = [await freePort(), await mysqlData(engine, file)]
   const settings = {
@@ -58,13 +58,13 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
     port,
     folder,
     file,
-    args: ['--no-defaults', '--skip-name-resolve', smallRedoLog, ...args, ...asUser()],
-    answers: () => greets(port),
+    args: ['--no-defaults', '--skip-name-resolve', smallRedoLog, ...args, ...userArgs()],
+    isReady: () => probeGreeting(port),
   })
 }
 
 function mysqlData(engine: string, server: string): Promise<string> {
-  return copyOfTemplate({
+  return copyTemplate({
     engine,
     owner: {},
     async version() {
@@ -75,7 +75,7 @@ function mysqlData(engine: string, server: string): Promise<string> {
       const script = `${folder}.sql`
       writeFileSync(script, setUp)
       const options = ['--initialize-insecure', `--datadir=${folder}`, `--init-file=${script}`]
-      await run(server, ['--no-defaults', ...options, smallRedoLog, ...asUser()])
+      await run(server, ['--no-defaults', ...options, smallRedoLog, ...userArgs()])
       // It holds the server's UUID, and replication needs a different one on each server.
       rmSync(join(folder, 'auto.cnf'))
     },

@@ -4,14 +4,14 @@
 import { cpSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { certificateAuthority } from '../tls/certificate-authority.ts'
 import { dataFolder } from '../workspace.ts'
 
 /** Starts one OpenSearch node for tests, without the security plugin. This takes many seconds. */
 export async function opensearchServer(): Promise<EngineServer> {
-  const running = runningServer('opensearch')
+  const running = externalServer('opensearch')
   if (running !== undefined) return running
   const jars = dirname(enginePath('opensearch'))
   return start(dataFolder('opensearch'), ['-cp', `${jars}:${jars}/*`], [])
@@ -60,7 +60,7 @@ async function start(
       'cluster.routing.allocation.disk.threshold_enabled=false', // a nearly full disk would refuse writes
       ...settings,
     ],
-    async answers() {
+    async isReady() {
       const health = `http://127.0.0.1:${port}/_cluster/health?wait_for_status=yellow&timeout=1s`
       return (await fetch(health, { headers, signal: AbortSignal.timeout(5_000) })).ok
     },

@@ -55,6 +55,6 @@ export async function pgbouncer(
     args: ['-q', file],
     owner,
     stopSignal: 'SIGINT',
-    answers: async () => (await postgresQuery(port, 'SELECT 1')).length === 1,
+    isReady: async () => (await postgresQuery(port, 'SELECT 1')).length === 1,
   })
 }

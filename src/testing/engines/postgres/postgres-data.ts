@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { enginePath } from '../available.ts'
-import { copyOfTemplate, run } from '../template.ts'
+import { copyTemplate, run } from '../template.ts'
 import type { Owner } from '../workspace.ts'
 
 /** Postgres refuses to run as root; there it runs as the user that its package has made. */
@@ -25,7 +25,7 @@ export function postgresData(engine: 'postgres' | 'postgres18' = 'postgres'): Pr
   const owner = postgresOwner()
   // Without syncing: nothing here has to survive a power cut. Small WAL files make small copies.
   const options = '-U postgres -A trust -E UTF8 --locale=C --wal-segsize=1 --no-sync'.split(' ')
-  return copyOfTemplate({
+  return copyTemplate({
     engine,
     owner,
     async version() {

@@ -23,7 +23,7 @@ export interface PostgresGroup extends AsyncDisposable {
 const WITHIN_MS = 60_000
 const conninfo = (port: number) => `host=127.0.0.1 port=${port} user=postgres`
 // In the file, because `pg_rewind` recovers a crashed server by itself and must keep its log.
-const forRewind = `wal_log_hints = on
+const rewindSettings = `wal_log_hints = on
 wal_keep_size = 512MB
 wal_level = logical
 max_prepared_transactions = 64
@@ -40,7 +40,7 @@ export async function postgresGroup(
   async function start(port: number): Promise<EngineServer> {
     const folder = await postgresData()
     folders.set(port, folder)
-    appendFileSync(join(folder, 'postgresql.conf'), forRewind)
+    appendFileSync(join(folder, 'postgresql.conf'), rewindSettings)
     if (port !== first) {
       writeFileSync(join(folder, 'standby.signal'), '')
       appendFileSync(

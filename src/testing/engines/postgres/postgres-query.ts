@@ -2,7 +2,7 @@
  * Runs one SQL statement over version 3 of the Postgres protocol, which is enough to probe a server. It is not a full client:
  * tests use the client that their driver supports.
  */
-import { exchange } from '../exchange.ts'
+import { probeTcp } from '../exchange.ts'
 
 const PROTOCOL_3_0 = 196_608
 const UTF8 = 'utf8'
@@ -13,22 +13,22 @@ export function postgresQuery(
   sql: string,
   timeoutMs = 2_000,
 ): Promise<(string | null)[][]> {
-  let asked = false
-  return exchange({
+  let isQuerySent = false
+  return probeTcp({
     port,
     request: startupMessage({ user: 'postgres', database: 'postgres' }),
     timeoutMs,
     read(received, send) {
       const rows: (string | null)[][] = []
       let readyCount = 0
-      for (const { type, body } of messages(received)) {
-        if (type === 'E') throw new Error(errorText(body))
-        if (type === 'D') rows.push(valuesOf(body))
+      for (const { type, body } of parseMessages(received)) {
+        if (type === 'E') throw new Error(parseError(body))
+        if (type === 'D') rows.push(parseRow(body))
         if (type === 'Z') readyCount += 1
       }
-      if (readyCount === 1 && !asked) {
-        asked = true
-        send(message('Q', Buffer.from(`${sql}\0`, UTF8)))
+      if (readyCount === 1 && !isQuerySent) {
+        isQuerySent = true
+        send(encodeMessage('Q', Buffer.from(`${sql}\0`, UTF8)))
       }
       return readyCount === 2 ? rows : undefined
     },
@@ -42,7 +42,7 @@ function startupMessage(parameters: Readonly<Record<string, string>>): Buffer {
   return withLength(body)
 }
 
-const message = (type: string, body: Buffer) =>
+const encodeMessage = (type: string, body: Buffer) =>
   Buffer.concat([Buffer.from(type, UTF8), withLength(body)])
 
 /** The length counts itself. */
@@ -52,30 +52,33 @@ function withLength(body: Buffer): Buffer {
   return Buffer.concat([length, body])
 }
 
-function* messages(received: Buffer): Generator<{ type: string; body: Buffer }> {
-  let at = 0
-  while (at + 5 <= received.length) {
-    const end = at + 1 + received.readUInt32BE(at + 1)
+function* parseMessages(received: Buffer): Generator<{ type: string; body: Buffer }> {
+  let offset = 0
+  while (offset + 5 <= received.length) {
+    const end = offset + 1 + received.readUInt32BE(offset + 1)
     if (end > received.length) return
-    yield { type: received.toString('latin1', at, at + 1), body: received.subarray(at + 5, end) }
-    at = end
+    yield {
+      type: received.toString('latin1', offset, offset + 1),
+      body: received.subarray(offset + 5, end),
+    }
+    offset = end
   }
 }
 
-function valuesOf(body: Buffer): (string | null)[] {
+function parseRow(body: Buffer): (string | null)[] {
   const values: (string | null)[] = []
-  let at = 2
+  let offset = 2
   while (values.length < body.readUInt16BE(0)) {
-    const length = body.readInt32BE(at)
-    at += 4
-    values.push(length < 0 ? null : body.toString(UTF8, at, at + length))
-    at += Math.max(length, 0)
+    const length = body.readInt32BE(offset)
+    offset += 4
+    values.push(length < 0 ? null : body.toString(UTF8, offset, offset + length))
+    offset += Math.max(length, 0)
   }
   return values
 }
 
 /** Fields are a letter and a text each: `C` the code, `M` the message. */
-function errorText(body: Buffer): string {
+function parseError(body: Buffer): string {
   const fields = body.toString(UTF8).split('\0')
   const field = (letter: string) => fields.find((text) => text.startsWith(letter))?.slice(1)
   return `${field('C')}: ${field('M')}`

@@ -2,7 +2,7 @@
  * A single Postgres server, ready for two-phase commit and logical decoding. User `postgres`, no password.
  */
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { postgresData, postgresOwner } from './postgres-data.ts'
 import { postgresQuery } from './postgres-query.ts'
@@ -27,7 +27,7 @@ const defaults = {
 /** Starts a Postgres server for tests: user `postgres`, no password. */
 export async function postgresServer(options: PostgresServerOptions = {}): Promise<EngineServer> {
   return (
-    runningServer('postgres') ??
+    externalServer('postgres') ??
     startPostgres(await freePort(), await postgresData(), options.settings)
   )
 }
@@ -49,6 +49,6 @@ export function startPostgres(
     owner: postgresOwner(),
     // SIGTERM would wait for every client to leave, for ever if need be.
     stopSignal: 'SIGINT',
-    answers: async () => (await postgresQuery(port, 'SELECT 1')).length === 1,
+    isReady: async () => (await postgresQuery(port, 'SELECT 1')).length === 1,
   })
 }

@@ -73,7 +73,7 @@ export async function postgresProfile<Name extends keyof PostgresProfiles>(
   return profiles[name](options)
 }
 
-function profileOf(server: EngineServer, stop: () => Promise<void> = server.stop): PostgresProfile {
+function toProfile(server: EngineServer, stop: () => Promise<void> = server.stop): PostgresProfile {
   const { url } = server
   return { url, ownerUrl: url, role: 'postgres', server, stop, [Symbol.asyncDispose]: stop }
 }
@@ -98,48 +98,48 @@ const profiles: {
       await server.stop()
       throw error
     })
-    return { ...profileOf(server, () => pooler.stop().then(server.stop)), url: pooler.url }
+    return { ...toProfile(server, () => pooler.stop().then(server.stop)), url: pooler.url }
   },
   async 'least-privilege'(options) {
     const server = await start(options)
     await postgresQuery(server.port, restrictions, withinMs)
-    return { ...profileOf(server), url: server.url.replace('postgres@', 'app@'), role: 'app' }
+    return { ...toProfile(server), url: server.url.replace('postgres@', 'app@'), role: 'app' }
   },
   async 'busy-pool'(options) {
     const server = await start(options)
-    return { ...profileOf(server), occupy: (pool) => occupy(server, pool) }
+    return { ...toProfile(server), occupy: (pool) => occupy(server, pool) }
   },
   async failover(options) {
     const pair = await postgresReplicated(options)
-    const address = await cutter(pair.primary.url)
-    const ask = (server: EngineServer, sql: string) => postgresQuery(server.port, sql, withinMs)
+    const proxy = await cutter(pair.primary.url)
+    const query = (server: EngineServer, sql: string) => postgresQuery(server.port, sql, withinMs)
     let isStopped = false
     async function stopReplication(): Promise<void> {
       if (isStopped) return
       isStopped = true
-      const [[end] = []] = await ask(pair.primary, 'select pg_current_wal_flush_lsn()')
+      const [[end] = []] = await query(pair.primary, 'select pg_current_wal_flush_lsn()')
       await until('the standby has caught up', withinMs, async () => {
         const sql = `select 1 where pg_last_wal_replay_lsn() >= '${end}'`
-        return (await ask(pair.standby, sql)).length === 1
+        return (await query(pair.standby, sql)).length === 1
       })
       await pair.standby.pause()
       // What is sent meanwhile would wait in the socket, so the sender ends too.
-      await ask(pair.primary, 'select pg_terminate_backend(pid) from pg_stat_replication')
+      await query(pair.primary, 'select pg_terminate_backend(pid) from pg_stat_replication')
     }
     return {
-      ...profileOf(pair.primary, () => address.close().then(pair.stop)),
-      url: address.url,
-      ownerUrl: address.url,
+      ...toProfile(pair.primary, () => proxy.close().then(pair.stop)),
+      url: proxy.url,
+      ownerUrl: proxy.url,
       stopReplication,
       async failOver() {
         await stopReplication()
         await pair.primary.kill()
         pair.standby.resume()
-        address.moveTo((await pair.failOver()).url)
+        proxy.moveTo((await pair.failOver()).url)
       },
     }
   },
-  newest: async (options) => profileOf(await start(options, 'postgres18')),
+  newest: async (options) => toProfile(await start(options, 'postgres18')),
 }
 
 let occupations = 0
@@ -149,17 +149,17 @@ async function occupy(server: EngineServer, pool: OccupiedPool): Promise<() => P
   const text = `select pg_sleep(86400), ${occupations}`
   const { max = 10 } = pool.options
   const running = `from pg_stat_activity where state = 'active' and query = '${text}'`
-  const ask = (sql: string) => postgresQuery(server.port, sql, withinMs)
+  const query = (sql: string) => postgresQuery(server.port, sql, withinMs)
   const queries = Promise.allSettled(
     Array.from({ length: max }, () => ('unsafe' in pool ? pool.unsafe(text) : pool.query(text))),
   )
   await until(
     'every connection of the pool is busy',
     withinMs,
-    async () => (await ask(`select 1 ${running}`)).length === max,
+    async () => (await query(`select 1 ${running}`)).length === max,
   )
   return async () => {
-    await ask(`select pg_cancel_backend(pid) ${running}`)
+    await query(`select pg_cancel_backend(pid) ${running}`)
     await queries
   }
 }

@@ -58,15 +58,15 @@ export async function prometheusServer(
       '--storage.tsdb.path=data',
       `--web.listen-address=127.0.0.1:${port}`,
     ],
-    answers: async () => (await fetch(`${url}/-/ready`, { signal: AbortSignal.timeout(2_000) })).ok,
+    isReady: async () => (await fetch(`${url}/-/ready`, { signal: AbortSignal.timeout(2_000) })).ok,
   })
   return { ...server, query: (expression) => query(url, expression) }
 }
 
 async function query(url: string, expression: string): Promise<readonly PrometheusSample[]> {
-  const answer = await fetch(`${url}/api/v1/query?query=${encodeURIComponent(expression)}`)
-  if (!answer.ok) throw new Error(`Prometheus refuses ${expression}: ${await answer.text()}`)
-  const { data } = (await answer.json()) as {
+  const response = await fetch(`${url}/api/v1/query?query=${encodeURIComponent(expression)}`)
+  if (!response.ok) throw new Error(`Prometheus refuses ${expression}: ${await response.text()}`)
+  const { data } = (await response.json()) as {
     data: { result: { metric: Record<string, string>; value: [number, string] }[] }
   }
   return data.result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }))

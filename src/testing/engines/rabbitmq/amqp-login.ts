@@ -1,7 +1,7 @@
 /**
  * Readiness of a RabbitMQ server: a whole AMQP 0-9-1 login, up to the open virtual host. The port opens earlier.
  */
-import { exchange } from '../exchange.ts'
+import { probeTcp } from '../exchange.ts'
 
 const FRAME_METHOD = 1
 const FRAME_END = 0xce
@@ -14,15 +14,15 @@ const OPEN = 40
 const OPEN_OK = 41
 
 export function amqpLogin(port: number): Promise<true> {
-  let answered = 0
-  return exchange({
+  let handledCount = 0
+  return probeTcp({
     port,
     request: Buffer.from([...Buffer.from('AMQP'), 0, 0, 9, 1]),
     timeoutMs: 5_000,
     read(received, send) {
-      const methods = connectionMethods(received)
-      for (const { method, body } of methods.slice(answered)) {
-        answered += 1
+      const methods = parseMethods(received)
+      for (const { method, body } of methods.slice(handledCount)) {
+        handledCount += 1
         if (method === START) send(frame(START_OK, startOk))
         if (method === TUNE) {
           send(frame(TUNE_OK, body)) // as the server proposes
@@ -59,16 +59,16 @@ function frame(method: number, body: Buffer): Buffer {
   return Buffer.concat([head, body, Buffer.of(FRAME_END)])
 }
 
-function connectionMethods(received: Buffer): { method: number; body: Buffer }[] {
-  const found: { method: number; body: Buffer }[] = []
+function parseMethods(received: Buffer): { method: number; body: Buffer }[] {
+  const methods: { method: number; body: Buffer }[] = []
   let at = 0
   while (at + 7 <= received.length) {
     const end = at + 7 + received.readUInt32BE(at + 3)
     if (end + 1 > received.length) break
     if (received[at] === FRAME_METHOD) {
-      found.push({ method: received.readUInt16BE(at + 9), body: received.subarray(at + 11, end) })
+      methods.push({ method: received.readUInt16BE(at + 9), body: received.subarray(at + 11, end) })
     }
     at = end + 1
   }
-  return found
+  return methods
 }

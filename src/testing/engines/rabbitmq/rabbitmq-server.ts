@@ -11,8 +11,8 @@ import { delimiter, dirname, join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
-import { exchange } from '../exchange.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
+import { probeTcp } from '../exchange.ts'
 import { freePort, freePorts } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 import { amqpLogin } from './amqp-login.ts'
@@ -42,25 +42,25 @@ const defaults = {
 /** Starts a RabbitMQ server for tests. This takes seconds, so share it among tests. */
 export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promise<RabbitmqServer> {
   const { engine = 'rabbitmq' } = options
-  const running = runningServer(engine)
-  if (running !== undefined) {
-    const refusal = `${running.url} was not started by this process, which leaves it alone`
-    return { ...running, ctl: () => Promise.reject(new Error(refusal)) }
+  const external = externalServer(engine)
+  if (external !== undefined) {
+    const refusal = `${external.url} was not started by this process, which leaves it alone`
+    return { ...external, ctl: () => Promise.reject(new Error(refusal)) }
   }
   const file = enginePath(engine)
   // The scripts find their Erlang on the `PATH`.
   const path = [dirname(file), process.env.PATH].join(delimiter)
-  const names = await nameServer(path)
+  const epmd = await getEpmd(path)
   const [port = 0, distributionPort = 0] = await freePorts(2)
   const folder = dataFolder('rabbitmq')
-  const inside = (file: string) => join(folder, file)
+  const inFolder = (file: string) => join(folder, file)
   const settings = Object.entries({ ...defaults, ...options.settings })
   writeFileSync(
-    inside('rabbitmq.conf'),
+    inFolder('rabbitmq.conf'),
     settings.map(([name, value]) => `${name} = ${value}\n`).join(''),
   )
-  writeFileSync(inside('enabled_plugins'), '[].\n')
-  writeFileSync(inside('.erlang.cookie'), 'HOLDFAST', { mode: 0o400 })
+  writeFileSync(inFolder('enabled_plugins'), '[].\n')
+  writeFileSync(inFolder('.erlang.cookie'), 'HOLDFAST', { mode: 0o400 })
   const env = {
     PATH: path,
     HOME: folder,
@@ -71,16 +71,16 @@ export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promi
     RABBITMQ_NODE_IP_ADDRESS: '127.0.0.1',
     RABBITMQ_NODE_PORT: String(port),
     RABBITMQ_DIST_PORT: String(distributionPort),
-    RABBITMQ_MNESIA_BASE: inside('mnesia'),
+    RABBITMQ_MNESIA_BASE: inFolder('mnesia'),
     RABBITMQ_LOG_BASE: folder,
     RABBITMQ_LOGS: '-',
-    RABBITMQ_CONFIG_FILE: inside('rabbitmq.conf'),
-    RABBITMQ_ADVANCED_CONFIG_FILE: inside('none.config'),
-    RABBITMQ_ENABLED_PLUGINS_FILE: inside('enabled_plugins'),
+    RABBITMQ_CONFIG_FILE: inFolder('rabbitmq.conf'),
+    RABBITMQ_ADVANCED_CONFIG_FILE: inFolder('none.config'),
+    RABBITMQ_ENABLED_PLUGINS_FILE: inFolder('enabled_plugins'),
     RABBITMQ_CONF_ENV_FILE: '/dev/null',
-    RABBITMQ_GENERATED_CONFIG_DIR: inside('generated'),
-    RABBITMQ_PID_FILE: inside('pid'),
-    ERL_EPMD_PORT: String(names.port),
+    RABBITMQ_GENERATED_CONFIG_DIR: inFolder('generated'),
+    RABBITMQ_PID_FILE: inFolder('pid'),
+    ERL_EPMD_PORT: String(epmd.port),
     ERL_EPMD_ADDRESS: '127.0.0.1',
     // Two schedulers that sleep when idle: tests share few cores.
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS:
@@ -94,7 +94,7 @@ export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promi
     file,
     args: [],
     env,
-    answers: () => amqpLogin(port),
+    isReady: () => amqpLogin(port),
     startWithinMs: 180_000,
   })
   const ctl = join(dirname(file), 'rabbitmqctl')
@@ -104,14 +104,14 @@ export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promi
   }
 }
 
-let names: Promise<EngineServer> | undefined
+let epmd: Promise<EngineServer> | undefined
 
 /**
  * Starts one `epmd` (Erlang's port mapper) for all RabbitMQ servers of this process. Otherwise they would start one that
  * listens on the network and outlives the tests.
  */
-function nameServer(path: string): Promise<EngineServer> {
-  names ??= freePort().then((port) =>
+function getEpmd(path: string): Promise<EngineServer> {
+  epmd ??= freePort().then((port) =>
     startServer({
       name: 'epmd',
       url: `epmd://127.0.0.1:${port}`,
@@ -121,13 +121,13 @@ function nameServer(path: string): Promise<EngineServer> {
       env: { PATH: path },
       args: ['-address', '127.0.0.1', '-port', String(port)],
       // The response to a NAMES request starts with epmd's port.
-      answers: () =>
-        exchange({
+      isReady: () =>
+        probeTcp({
           port,
           request: Buffer.from([0, 1, 'n'.charCodeAt(0)]),
           read: (received) => received.length >= 4 && received.readUInt32BE(0) === port,
         }),
     }),
   )
-  return names
+  return epmd
 }

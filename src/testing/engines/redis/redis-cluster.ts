@@ -94,7 +94,7 @@ export async function redisCluster(options: RedisClusterOptions = {}): Promise<R
       const slot = String(await redisCommand(source.port, 'CLUSTER', 'KEYSLOT', key))
       const ranges = (await redisCommand(source.port, 'CLUSTER', 'SLOTS')) as SlotRange[]
       const others = servers.filter(
-        (one) => one !== source && ranges.some(([, , [, port]]) => port === one.port),
+        (server) => server !== source && ranges.some(([, , [, port]]) => port === server.port),
       )
       await migrateSlot(slot, source, others, midway)
     },

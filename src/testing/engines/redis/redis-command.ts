@@ -2,7 +2,7 @@
  * Runs Redis commands over one RESP2 connection, which is enough to probe a server. It is not a full client: tests use the
  * client that their driver supports.
  */
-import { exchange } from '../exchange.ts'
+import { probeTcp } from '../exchange.ts'
 
 export type RedisReply = string | number | null | readonly RedisReply[]
 
@@ -11,7 +11,7 @@ export function redisCommands(
   port: number,
   ...commands: readonly (readonly string[])[]
 ): Promise<RedisReply[]> {
-  return exchange({
+  return probeTcp({
     port,
     request: commands.map(encode).join(''),
     read(received) {
@@ -34,7 +34,7 @@ export async function redisCommand(port: number, ...command: string[]): Promise<
 }
 
 /** Converts a reply of alternating names and values to an object. */
-export function fieldsOf(reply: RedisReply | undefined): Record<string, string> {
+export function parseFields(reply: RedisReply | undefined): Record<string, string> {
   const fields: Record<string, string> = {}
   if (!Array.isArray(reply)) return fields
   for (let index = 0; index + 1 < reply.length; index += 2) {
@@ -46,12 +46,12 @@ export function fieldsOf(reply: RedisReply | undefined): Record<string, string> 
 const encode = (command: readonly string[]) =>
   `*${command.length}\r\n${command.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`
 
-interface Parsed {
+interface ParseResult {
   readonly reply: RedisReply
   readonly end: number
 }
 
-function parse(text: string, start: number): Parsed | undefined {
+function parse(text: string, start: number): ParseResult | undefined {
   const lineEnd = text.indexOf('\r\n', start)
   if (lineEnd < 0) return undefined
   const line = text.slice(start + 1, lineEnd)
@@ -75,7 +75,7 @@ function parse(text: string, start: number): Parsed | undefined {
   }
 }
 
-function parseList(text: string, start: number, length: number): Parsed | undefined {
+function parseList(text: string, start: number, length: number): ParseResult | undefined {
   const reply: RedisReply[] = []
   let end = start
   while (reply.length < length) {

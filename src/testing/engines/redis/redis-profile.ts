@@ -61,7 +61,7 @@ type Starters = {
 const start = async (options: RedisServerOptions, engine?: 'redis8' | 'valkey') =>
   startRedis(await freePort(), options, engine)
 
-function profileOf(server: EngineServer, stop = server.stop): RedisProfile {
+function toProfile(server: EngineServer, stop = server.stop): RedisProfile {
   return { url: server.url, ownerUrl: server.url, server, stop, [Symbol.asyncDispose]: stop }
 }
 
@@ -75,22 +75,22 @@ const starters: Starters = {
     ]
     const login = ['app', 'on', '>secret', 'resetchannels']
     await redisCommand(server.port, 'ACL', 'SETUSER', ...login, ...rules)
-    return { ...profileOf(server), url: server.url.replace('//', '//app:secret@') }
+    return { ...toProfile(server), url: server.url.replace('//', '//app:secret@') }
   },
-  failover: behindOneAddress,
+  failover: startFailover,
   async 'memory-full'(options) {
     const server = await start(options)
     const limit = async (bytes: string): Promise<void> => {
       await redisCommand(server.port, 'CONFIG', 'SET', 'maxmemory', bytes)
     }
-    return { ...profileOf(server), fill: () => limit('1'), free: () => limit('0') }
+    return { ...toProfile(server), fill: () => limit('1'), free: () => limit('0') }
   },
   async cluster(options) {
     const cluster = await redisCluster({ downAfterMs: 3_000, ...options })
-    return { ...profileOf(cluster.servers[0] as EngineServer, cluster.stop), cluster }
+    return { ...toProfile(cluster.servers[0] as EngineServer, cluster.stop), cluster }
   },
-  newest: async (options) => profileOf(await start(options, 'redis8')),
-  valkey: async (options) => profileOf(await start(options, 'valkey')),
+  newest: async (options) => toProfile(await start(options, 'redis8')),
+  valkey: async (options) => toProfile(await start(options, 'valkey')),
 }
 
 /**
@@ -112,7 +112,7 @@ export async function redisProfile<Name extends keyof RedisProfiles>(
   )
 }
 
-async function behindOneAddress(options: RedisServerOptions): Promise<RedisProfiles['failover']> {
+async function startFailover(options: RedisServerOptions): Promise<RedisProfiles['failover']> {
   let [primary, replica] = [await start(options), await start(options)]
   async function follow(): Promise<void> {
     await redisCommand(replica.port, 'REPLICAOF', primary.host, String(primary.port))
@@ -124,7 +124,7 @@ async function behindOneAddress(options: RedisServerOptions): Promise<RedisProfi
 
   const clients = new Set<Socket>()
   const upstreams = new Set<Socket>()
-  const address = createServer({ noDelay: true }, (client) => {
+  const proxy = createServer({ noDelay: true }, (client) => {
     const upstream = connect({ host: primary.host, port: primary.port, noDelay: true })
     clients.add(client)
     upstreams.add(upstream)
@@ -135,10 +135,10 @@ async function behindOneAddress(options: RedisServerOptions): Promise<RedisProfi
     for (const socket of [client, upstream]) socket.on('error', () => {}).unref()
   })
   const port = await freePort()
-  await new Promise<void>((resolve) => address.listen(port, '127.0.0.1', resolve).unref())
+  await new Promise<void>((resolve) => proxy.listen(port, '127.0.0.1', resolve).unref())
 
   async function stop(): Promise<void> {
-    address.close()
+    proxy.close()
     for (const client of clients) client.destroy()
     await Promise.all([primary.stop(), replica.stop()])
   }

@@ -10,7 +10,7 @@ import { type EngineServer, startServer } from '../engine-server.ts'
 import { freePort, freePorts } from '../ports.ts'
 import { until } from '../until.ts'
 import { dataFolder } from '../workspace.ts'
-import { fieldsOf, type RedisReply, redisCommand, redisCommands } from './redis-command.ts'
+import { parseFields, type RedisReply, redisCommand, redisCommands } from './redis-command.ts'
 import { type RedisServerOptions, startRedis } from './redis-server.ts'
 
 export interface RedisSentinelOptions extends RedisServerOptions {
@@ -48,7 +48,7 @@ export async function redisSentinel(
   const servers = await startReplicated(options.replicas ?? 2, options)
   const sentinels = await startSentinels(servers, options.downAfterMs ?? 500)
   await until('the Sentinels know each other and the replicas', WITHIN_MS, async () => {
-    const ready = await Promise.all(sentinels.map(({ port }) => isWatching(port, servers.length)))
+    const ready = await Promise.all(sentinels.map(({ port }) => canFailOver(port, servers.length)))
     return ready.every(Boolean)
   })
 
@@ -56,9 +56,9 @@ export async function redisSentinel(
     const port = await until('most Sentinels name one primary', WITHIN_MS, () =>
       agreedPrimary(sentinels),
     )
-    const found = servers.find((server) => server.port === port)
-    if (found === undefined) throw new Error(`port ${port} is none of ours`)
-    return found
+    const match = servers.find((server) => server.port === port)
+    if (match === undefined) throw new Error(`port ${port} is none of ours`)
+    return match
   }
   const stop = async () => {
     await Promise.all([...sentinels, ...servers].map((server) => server.stop()))
@@ -139,31 +139,31 @@ async function startSentinels(servers: readonly EngineServer[], downAfterMs: num
         folder,
         file: enginePath('redis'),
         args: [file, '--sentinel'],
-        answers: async () => (await redisCommand(port, 'PING')) === 'PONG',
+        isReady: async () => (await redisCommand(port, 'PING')) === 'PONG',
       })
     }),
   )
 }
 
-const list = (reply: RedisReply | undefined) => (Array.isArray(reply) ? reply : [])
+const asList = (reply: RedisReply | undefined) => (Array.isArray(reply) ? reply : [])
 
 /** Whether this Sentinel has a quorum, and sees all other Sentinels and all replicas connected. */
-async function isWatching(port: number, servers: number): Promise<boolean> {
+async function canFailOver(port: number, servers: number): Promise<boolean> {
   const [quorum, others, replicas] = await redisCommands(
     port,
     ['SENTINEL', 'CKQUORUM', NAME],
     ['SENTINEL', 'SENTINELS', NAME],
     ['SENTINEL', 'REPLICAS', NAME],
   )
-  const connected = list(others).filter((other) => fieldsOf(other).flags === 'sentinel')
-  const inStep = list(replicas).filter((replica) => {
-    const { flags, 'master-link-status': link } = fieldsOf(replica)
+  const connected = asList(others).filter((other) => parseFields(other).flags === 'sentinel')
+  const inSync = asList(replicas).filter((replica) => {
+    const { flags, 'master-link-status': link } = parseFields(replica)
     return flags === 'slave' && link === 'ok'
   })
   return (
     String(quorum).startsWith('OK') &&
     connected.length === SENTINELS - 1 &&
-    inStep.length === servers - 1
+    inSync.length === servers - 1
   )
 }
 
@@ -172,11 +172,11 @@ async function agreedPrimary(
   sentinels: readonly EngineServer[],
   votes = QUORUM,
 ): Promise<number | undefined> {
-  const answers = await Promise.allSettled(
+  const replies = await Promise.allSettled(
     sentinels.map(({ port }) => redisCommand(port, 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', NAME)),
   )
-  const ports = answers.map((answer) =>
-    answer.status === 'fulfilled' ? Number(list(answer.value)[1]) : undefined,
+  const ports = replies.map((reply) =>
+    reply.status === 'fulfilled' ? Number(asList(reply.value)[1]) : undefined,
   )
   return ports.find(
     (port) => port !== undefined && ports.filter((other) => other === port).length >= votes,

@@ -2,7 +2,7 @@
  * A single Redis or Valkey server. Every acknowledged write survives `kill`, by its append-only file.
  */
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 import { redisCommand } from './redis-command.ts'
@@ -19,12 +19,12 @@ export interface RedisServerOptions {
 
 /** Starts a Redis or Valkey server for tests, with an append-only file. */
 export async function redisServer(options: RedisServerOptions = {}): Promise<EngineServer> {
-  return runningServer('redis') ?? startRedis(await freePort(), options)
+  return externalServer('redis') ?? startRedis(await freePort(), options)
 }
 
 /** Starts a Valkey server for tests. Valkey has the protocol and settings of Redis, and further commands from version 9. */
 export async function valkeyServer(options: RedisServerOptions = {}): Promise<EngineServer> {
-  return runningServer('valkey') ?? startRedis(await freePort(), options, 'valkey')
+  return externalServer('valkey') ?? startRedis(await freePort(), options, 'valkey')
 }
 
 export function startRedis(
@@ -52,6 +52,6 @@ export function startRedis(
     file: enginePath(engine),
     args: Object.entries(settings).flatMap(([name, value]) => [`--${name}`, ...value.split(' ')]),
     // A server that still loads its data answers with an error.
-    answers: async () => (await redisCommand(port, 'PING')) === 'PONG',
+    isReady: async () => (await redisCommand(port, 'PING')) === 'PONG',
   })
 }

@@ -5,14 +5,14 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 
 /** Starts a MinIO server for tests, with the empty bucket `holdfast`. */
 export async function s3Server(): Promise<EngineServer> {
-  const running = runningServer('s3')
-  if (running !== undefined) return running
+  const external = externalServer('s3')
+  if (external !== undefined) return external
   const port = await freePort()
   const folder = dataFolder('s3')
   mkdirSync(join(folder, 'data/holdfast'), { recursive: true })
@@ -29,7 +29,7 @@ export async function s3Server(): Promise<EngineServer> {
       MINIO_BROWSER: 'off',
       MINIO_UPDATE: 'off', // disables the online update check
     },
-    async answers() {
+    async isReady() {
       const health = `http://127.0.0.1:${port}/minio/health/cluster`
       return (await fetch(health, { signal: AbortSignal.timeout(2_000) })).ok
     },

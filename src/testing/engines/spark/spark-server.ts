@@ -7,7 +7,7 @@ import { connect } from 'node:http2'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { hasEnded, processTree, signalAll } from '../process-tree.ts'
 import { until } from '../until.ts'
@@ -39,7 +39,7 @@ const smallJvm = '-XX:+UseSerialGC -XX:-UsePerfData -XX:TieredStopAtLevel=1'
  * console.log(server.url)
  */
 export async function sparkServer(options: SparkServerOptions = {}): Promise<SparkServer> {
-  const running = runningServer('spark')
+  const external = externalServer('spark')
   const folder = dataFolder('spark')
   const executorPids = () => pidsWith(['CoarseGrainedExecutorBackend', `-Dtest.folder=${folder}`])
   async function killExecutor(pid: number): Promise<void> {
@@ -47,7 +47,7 @@ export async function sparkServer(options: SparkServerOptions = {}): Promise<Spa
     signalAll(processTree(pid), 'SIGKILL')
     await until('the executor is gone', 20_000, () => hasEnded(pid))
   }
-  return { ...(running ?? (await start(folder, options))), executorPids, killExecutor }
+  return { ...(external ?? (await start(folder, options))), executorPids, killExecutor }
 }
 
 async function start(folder: string, options: SparkServerOptions): Promise<EngineServer> {
@@ -89,7 +89,7 @@ async function start(folder: string, options: SparkServerOptions): Promise<Engin
       SPARK_WORKER_DIR: join(folder, 'work'),
       ...(token !== undefined && { SPARK_CONNECT_AUTHENTICATE_TOKEN: token }),
     },
-    answers: () => speaksHttp2(port),
+    isReady: () => speaksHttp2(port),
     startWithinMs: 600_000,
   })
 }

@@ -41,15 +41,15 @@ export function certificateAuthority(): CertificateAuthority {
   ])
   return {
     issue(names, { validUntil = new Date(Date.now() + 86_400_000) } = {}) {
-      const listed = names.map((name) => `${isIP(name) ? 'IP' : 'DNS'}:${name}`).join()
-      const named = settings + (listed && `subjectAltName = ${listed}\n`)
+      const altNames = names.map((name) => `${isIP(name) ? 'IP' : 'DNS'}:${name}`).join()
+      const named = settings + (altNames && `subjectAltName = ${altNames}\n`)
       const dates = `-startdate 20000101000000Z -enddate ${validUntil.toISOString().replace(/[-:T]|\.\d+/g, '')}`
       const signer = '-config settings -name signing -cert rootCert -keyfile rootKey'
-      const own = openssl({ settings: named, index: '', rootCert: root.cert, rootKey: root.key }, [
+      const leaf = openssl({ settings: named, index: '', rootCert: root.cert, rootKey: root.key }, [
         `req -new ${newKey} -subj /CN=test -out request`,
         `ca -batch -notext ${signer} -extensions leaf ${dates} -in request -out cert`,
       ])
-      return { ca: root.cert, ...own }
+      return { ca: root.cert, ...leaf }
     },
   }
 }

@@ -3,14 +3,14 @@
  * them.
  */
 import { enginePath } from '../available.ts'
-import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 
 /** Starts a Zipkin server for tests, which keeps spans in memory. */
 export async function zipkinServer(): Promise<EngineServer> {
-  const running = runningServer('zipkin')
-  if (running !== undefined) return running
+  const external = externalServer('zipkin')
+  if (external !== undefined) return external
   const [port = 0] = await freePorts(1)
   const url = `http://127.0.0.1:${port}`
   const listen = ['ip=127.0.0.1', `port=${port}`, 'protocols[0]=http']
@@ -23,9 +23,9 @@ export async function zipkinServer(): Promise<EngineServer> {
     args: [
       ...['-Xmx192m', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-XX:TieredStopAtLevel=1'],
       '-Dcom.linecorp.armeria.useJdkDnsResolver=true', // its own resolver listens on every address
-      ...['-jar', enginePath('zipkin'), ...listen.map((one) => `--armeria.ports[0].${one}`)],
+      ...['-jar', enginePath('zipkin'), ...listen.map((flag) => `--armeria.ports[0].${flag}`)],
     ],
-    answers: async () => (await fetch(`${url}/health`, { signal: AbortSignal.timeout(5_000) })).ok,
+    isReady: async () => (await fetch(`${url}/health`, { signal: AbortSignal.timeout(5_000) })).ok,
     startWithinMs: 240_000,
   })
 }

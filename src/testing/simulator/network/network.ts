@@ -23,7 +23,13 @@ import { type HttpReceiver, httpClient } from '../http/http-client.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { createDraws, type Draws, hashBytes } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'
-import { handshake, type Presented, present, type Side, type Verdict } from '../tls/handshake.ts'
+import {
+  type Credentials,
+  type HandshakeResult,
+  handshake,
+  loadCredentials,
+  type Peer,
+} from '../tls/handshake.ts'
 import { randomStream } from './network-conditions.ts'
 import { createStreams, type Streams } from './stream.ts'
 import { streamEnd } from './stream-end.ts'
@@ -94,7 +100,7 @@ export function createNetwork(
     address: string,
     options: StreamOptions,
     word: number,
-    presented: Presented | undefined,
+    presented: Credentials | undefined,
   ): Promise<ByteStream> {
     const parsed = parseAddress(address)
     const host = localNames.has(parsed.host) ? source : parsed.host
@@ -140,7 +146,7 @@ export function createNetwork(
         const from = `${source}:${freePort++}`
         const far = streamEnd(listener.owner, host, from, createDraws(draws.word()))
         tcp.join(near, far)
-        const connected = (result?: Verdict['client']): void => {
+        const connected = (result?: HandshakeResult['client']): void => {
           scheduler.after(owner, backUs, 'connected', () => {
             const stream = tcp.stream(near)
             if (!open || result instanceof Error) stream.destroy()
@@ -220,13 +226,13 @@ export function createNetwork(
     }
     return {
       async listen(address, accept, options = {}) {
-        if (options.tls !== undefined) await present(options.tls, wallMs)
+        if (options.tls !== undefined) await loadCredentials(options.tls, wallMs)
         if (!owner.alive) return never()
         const claimed = claim(listeners, host, address)
         return register(listeners, owner, claimed, { ...options, owner, accept, wallMs })
       },
       async connect(address, options) {
-        const presented = options.tls && (await present(options.tls, wallMs))
+        const presented = options.tls && (await loadCredentials(options.tls, wallMs))
         if (!owner.alive) return never()
         return connect(
           owner,
@@ -301,13 +307,13 @@ function named(stream: ByteStream, peerNames: readonly string[] | undefined): By
 async function negotiateTls(
   { tls, wallMs }: ListenerEntry,
   address: string,
-  client: Side,
+  client: Peer,
   serverName: string,
-): Promise<Verdict> {
+): Promise<HandshakeResult> {
   try {
     return handshake(
       client,
-      { address, presented: tls && (await present(tls, wallMs)) },
+      { address, presented: tls && (await loadCredentials(tls, wallMs)) },
       serverName,
     )
   } catch (error) {

@@ -13,7 +13,7 @@ interface Line {
   readonly fault?: boolean
 }
 
-const signs: Readonly<Record<MarkKind, string>> = {
+const symbols: Readonly<Record<MarkKind, string>> = {
   start: '○',
   exit: '□',
   kill: '✗',
@@ -28,7 +28,7 @@ const signs: Readonly<Record<MarkKind, string>> = {
 
 const width = 3
 
-export function timelineText(recording: Recording, title: string, linesMax: number): string {
+export function renderTimelineText(recording: Recording, title: string, linesMax: number): string {
   const { lanes, roles } = recording
   const lines: Line[] = [
     ...recording.messages.map((message) => messageLine(message, lanes)),
@@ -42,17 +42,17 @@ export function timelineText(recording: Recording, title: string, linesMax: numb
     ]),
   ]
   // Sorting is stable: what happened at one instant stays in the order of recording.
-  const last = shown(
+  const visible = selectLines(
     lines.sort((left, right) => left.atUs - right.atUs),
     linesMax,
   )
-  const legend = lanes.map((lane, index) => `  ${letterOf(index)} = ${lane}`)
-  const head = lanes.map((_, index) => letterOf(index).padEnd(width)).join('')
+  const legend = lanes.map((lane, index) => `  ${laneLetter(index)} = ${lane}`)
+  const head = lanes.map((_, index) => laneLetter(index).padEnd(width)).join('')
   return [
     title,
     ...legend,
     `${'ms'.padStart(12)}  ${head}`,
-    ...last.map((line) => draw(line, lanes, roles)),
+    ...visible.map((line) => formatLine(line, lanes, roles)),
     `${'ms'.padStart(12)}  ${head}`,
     'legend: ○ start  □ end  ✗ death  ⏸ pause  ■ durable  ! violation  ─▶ arrived  ┄× never came',
     ...(roles.length === 0
@@ -66,7 +66,7 @@ export function timelineText(recording: Recording, title: string, linesMax: numb
  * Selects the last lines of the run. If a checker reported conflicting operations, it selects those, the faults between them,
  * and the lines that lead up to the last one.
  */
-function shown(lines: readonly Line[], linesMax: number): readonly Line[] {
+function selectLines(lines: readonly Line[], linesMax: number): readonly Line[] {
   const first = lines.findIndex(({ blamed }) => blamed === true)
   if (first < 0) return lines.slice(-linesMax)
   const end = lines.findLastIndex(({ blamed }) => blamed === true)
@@ -76,46 +76,46 @@ function shown(lines: readonly Line[], linesMax: number): readonly Line[] {
   })
 }
 
-function letterOf(index: number): string {
+function laneLetter(index: number): string {
   const letter = String.fromCharCode(65 + (index % 26))
   return index < 26 ? letter : `${letter}${Math.floor(index / 26)}`
 }
 
-function draw(
+function formatLine(
   { atUs, cells, text }: Line,
   lanes: readonly string[],
   roles: readonly RoleSpan[],
 ): string {
   const time = (atUs / 1_000).toFixed(3).padStart(12)
-  const drawn = lanes.map((lane, index) => {
+  const columns = lanes.map((lane, index) => {
     const cell = cells[index] ?? idle
     return cell === idle ? roleCell(lane, atUs, roles) : cell
   })
-  return `${time}  ${drawn.join('')}${text}`.trimEnd()
+  return `${time}  ${columns.join('')}${text}`.trimEnd()
 }
 
 /** The cell of a lane without an event. */
 const idle = '│  '
-const roleSigns: Readonly<Record<string, string>> = { leader: '┃', follower: '│' }
+const roleSymbols: Readonly<Record<string, string>> = { leader: '┃', follower: '│' }
 
 /** Shows the process's role and the last two digits of its term. */
 function roleCell(lane: string, atUs: number, roles: readonly RoleSpan[]): string {
   const span = roles.findLast(
-    (each) => each.lane === lane && each.fromUs <= atUs && (each.untilUs ?? atUs) >= atUs,
+    (role) => role.lane === lane && role.fromUs <= atUs && (role.untilUs ?? atUs) >= atUs,
   )
   if (span === undefined) return idle
-  return `${roleSigns[span.role] ?? '╎'}${span.term % 100}`.padEnd(width)
+  return `${roleSymbols[span.role] ?? '╎'}${span.term % 100}`.padEnd(width)
 }
 
-function laneOf(name: string | undefined, lanes: readonly string[]): number {
+function findLane(name: string | undefined, lanes: readonly string[]): number {
   if (name === undefined) return -1
   const exact = lanes.indexOf(name)
   return exact >= 0 ? exact : lanes.findIndex((lane) => lane.startsWith(`${name}/`))
 }
 
 function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): Line {
-  const at = laneOf(lane, lanes)
-  const cells = lanes.map((_, index) => (index === at ? `${signs[kind]}  ` : '│  '))
+  const at = findLane(lane, lanes)
+  const cells = lanes.map((_, index) => (index === at ? `${symbols[kind]}  ` : '│  '))
   const label = kind === 'note' ? '' : kind === 'violation' ? 'VIOLATION ' : `${kind} `
   const fault = kind === 'kill' || kind === 'power-cut' || kind === 'pause' || kind === 'violation'
   return { atUs, cells, text: `${lane === undefined ? '' : `${lane}: `}${label}${text}`, fault }
@@ -124,10 +124,10 @@ function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): L
 /** Returns the lines for a call and its result, marked if they are part of the violation. */
 function operationLines(operation: TimelineOperation, lanes: readonly string[]): readonly Line[] {
   const { lane, text, fromUs, untilUs, answer, blamed } = operation
-  const at = laneOf(lane, lanes)
-  const line = (atUs: number, sign: string, said: string): Line => {
+  const at = findLane(lane, lanes)
+  const line = (atUs: number, sign: string, label: string): Line => {
     const cells = lanes.map((_, index) => (index === at ? `${blamed ? '!' : sign}  ` : '│  '))
-    return { atUs, cells, text: `${lane}: ${blamed ? 'VIOLATION ' : ''}${said}`, blamed }
+    return { atUs, cells, text: `${lane}: ${blamed ? 'VIOLATION ' : ''}${label}`, blamed }
   }
   const open = untilUs === undefined
   const call = line(fromUs, '┬', `calls ${text}${open ? ', never answered' : ''}`)
@@ -137,23 +137,23 @@ function operationLines(operation: TimelineOperation, lanes: readonly string[]):
 
 function messageLine(message: Message, lanes: readonly string[]): Line {
   const { source, target, sentUs, arrivedUs, kind, sizeBytes, dropped } = message
-  const from = laneOf(source, lanes)
-  const to = laneOf(target, lanes)
-  const came = arrivedUs !== undefined
-  const dash = came ? '─' : '┄'
+  const from = findLane(source, lanes)
+  const to = findLane(target, lanes)
+  const arrived = arrivedUs !== undefined
+  const dash = arrived ? '─' : '┄'
   const cells = lanes.map((_, index) => {
     const [low, high] = from < to ? [from, to] : [to, from]
     if (index < low || index > high || low < 0) return '│  '
-    if (from === to) return came ? '↻  ' : '×  '
+    if (from === to) return arrived ? '↻  ' : '×  '
     if (from < to) {
-      if (index === to) return `${came ? '▶' : '×'}  `
+      if (index === to) return `${arrived ? '▶' : '×'}  `
       return `${index === from ? '├' : dash}${dash}${dash}`
     }
     if (index === from) return '┤  '
-    return `${index === to ? (came ? '◀' : '×') : dash}${dash}${dash}`
+    return `${index === to ? (arrived ? '◀' : '×') : dash}${dash}${dash}`
   })
   const sent = `sent at ${(sentUs / 1_000).toFixed(3)}`
-  const end = came ? sent : `${sent}, ${dropped ?? 'still on its way'}`
+  const end = arrived ? sent : `${sent}, ${dropped ?? 'still on its way'}`
   const text = `${source} to ${target}: ${kind} of ${sizeBytes} bytes, ${end}`
   return { atUs: arrivedUs ?? sentUs, cells, text }
 }

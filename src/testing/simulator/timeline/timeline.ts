@@ -5,13 +5,13 @@
 import type { Timeline } from '../world.ts'
 import type { Recording } from './recorder.ts'
 import { renderTimelinePage } from './timeline-page.ts'
-import { timelineText } from './timeline-text.ts'
+import { renderTimelineText } from './timeline-text.ts'
 
 const linesShown = 40
 
-export function timelineOf(recording: Recording, title: string): Timeline {
+export function createTimeline(recording: Recording, title: string): Timeline {
   return {
-    text: (lines = linesShown) => timelineText(recording, title, lines),
+    text: (lines = linesShown) => renderTimelineText(recording, title, lines),
     html: () => renderTimelinePage(recording, title),
   }
 }

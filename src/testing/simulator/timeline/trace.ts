@@ -25,19 +25,19 @@ interface Line {
   text: string
 }
 
-interface Kind {
+interface KindInfo {
   readonly key: number
   readonly quiet: boolean
 }
 
-export function trace(): Trace {
+export function createTrace(): Trace {
   let left = 0x243f6a88
   let right = 0x85a308d3
   let count = 0
   const ring: Line[] = []
-  const kinds = new Map<string, Kind>()
+  const kinds = new Map<string, KindInfo>()
 
-  function keep(atUs: number, owner: string, kind: string, text: string): void {
+  function appendLine(atUs: number, owner: string, kind: string, text: string): void {
     const line = ring[count++ % linesMax]
     if (line === undefined) {
       ring.push({ atUs, owner, kind, text })
@@ -48,28 +48,28 @@ export function trace(): Trace {
     line.kind = kind
     line.text = text
   }
-  function add(first: number, second: number, third: number): void {
+  function updateHash(first: number, second: number, third: number): void {
     left = mix(left, first ^ second)
     right = mix(right ^ third, left)
   }
-  function known(kind: string): Kind {
-    let found = kinds.get(kind)
-    if (found === undefined) {
-      found = { key: hashText(kind), quiet: quietKinds.has(kind) }
-      kinds.set(kind, found)
+  function getKind(kind: string): KindInfo {
+    let info = kinds.get(kind)
+    if (info === undefined) {
+      info = { key: hashText(kind), quiet: quietKinds.has(kind) }
+      kinds.set(kind, info)
     }
-    return found
+    return info
   }
 
   return {
     event(atUs, owner, ownerKey, kind, digest) {
-      const { key, quiet } = known(kind)
-      add(atUs | 0, ownerKey, key ^ digest)
-      if (!quiet) keep(atUs, owner, kind, '')
+      const { key, quiet } = getKind(kind)
+      updateHash(atUs | 0, ownerKey, key ^ digest)
+      if (!quiet) appendLine(atUs, owner, kind, '')
     },
     note(atUs, owner, kind, text) {
-      add(atUs | 0, hashText(text), known(kind).key)
-      keep(atUs, owner, kind, text)
+      updateHash(atUs | 0, hashText(text), getKind(kind).key)
+      appendLine(atUs, owner, kind, text)
     },
     hash: () => left.toString(16).padStart(8, '0') + right.toString(16).padStart(8, '0'),
     lines() {

@@ -41,17 +41,17 @@ export function simulatedCertificate(
   return { ca: `${authority}\n`, cert, key: 'simulated' }
 }
 
-interface Certified extends CertificateInfo {
+interface Certificate extends CertificateInfo {
   readonly authority: string
   readonly trusted: readonly string[]
   /** The holder's wall time. */
   readonly nowMs: number
 }
 
-export type Presented = PreSharedKeys | Certified
+export type Credentials = PreSharedKeys | Certificate
 
 /** @throws {ConfigurationError} the local certificate is invalid. */
-export async function present(tls: NetworkTls, wallMs: () => number): Promise<Presented> {
+export async function loadCredentials(tls: NetworkTls, wallMs: () => number): Promise<Credentials> {
   if (isPreShared(tls)) return tls
   const { ca, cert = '' } = await loadTls(tls, 'mutual')
   if (!cert.startsWith(prefix)) {
@@ -59,48 +59,49 @@ export async function present(tls: NetworkTls, wallMs: () => number): Promise<Pr
       'tls.cert cannot be read in a world; expected simulatedCertificate(…)',
     )
   }
-  const own: Certified = {
+  const certificate: Certificate = {
     ...JSON.parse(cert.slice(prefix.length)),
     trusted: ca.split('\n'),
     nowMs: wallMs(),
   }
-  const problem = validityProblem(own, own.nowMs) ?? nameProblem(own)
+  const problem = validityProblem(certificate, certificate.nowMs) ?? nameProblem(certificate)
   if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
-  return own
+  return certificate
 }
 
-export interface Side {
+export interface Peer {
   readonly address: string
   /** `undefined` if the peer does not use TLS. */
-  readonly presented: Presented | undefined
+  readonly presented: Credentials | undefined
 }
 
 /** For each side, the names of its peer or an error. */
-export type Verdict = Readonly<Record<'client' | 'server', readonly string[] | Error>>
+export type HandshakeResult = Readonly<Record<'client' | 'server', readonly string[] | Error>>
 
-export function handshake(client: Side, server: Side, serverName: string): Verdict {
-  const [offered, own] = [client.presented, server.presented]
-  const refused = (byClient = notAccepted, byServer = notAccepted): Verdict => ({
+export function handshake(client: Peer, server: Peer, serverName: string): HandshakeResult {
+  const [offered, serverSide] = [client.presented, server.presented]
+  const refused = (byClient = notAccepted, byServer = notAccepted): HandshakeResult => ({
     client: handshakeError(server.address, byClient),
     server: handshakeError(client.address, byServer),
   })
-  if (offered === undefined || own === undefined) return refused()
-  if ('keys' in offered && 'keys' in own) {
+  if (offered === undefined || serverSide === undefined) return refused()
+  if ('keys' in offered && 'keys' in serverSide) {
     const [first] = offered.keys
-    const key = own.keys.find(({ secret }) => secret.join() === first?.secret.join())
-    if (first && key && own.scope === offered.scope)
+    const key = serverSide.keys.find(({ secret }) => secret.join() === first?.secret.join())
+    if (first && key && serverSide.scope === offered.scope)
       return { client: [first.name], server: [key.name] }
     const unknown = handshakeError(client.address, 'expected one of our pre-shared keys')
     return { client: keyRefusedError(server.address), server: unknown }
   }
-  if ('keys' in offered || 'keys' in own) return refused()
-  const byClient = problemOf(own, offered) ?? nameProblem(own, serverName)
-  const byServer = problemOf(offered, own)
+  if ('keys' in offered || 'keys' in serverSide) return refused()
+  const byClient = trustProblem(serverSide, offered) ?? nameProblem(serverSide, serverName)
+  const byServer = trustProblem(offered, serverSide)
   if (byClient !== undefined || byServer !== undefined) return refused(byClient, byServer)
-  return { client: own.names, server: offered.names }
+  return { client: serverSide.names, server: offered.names }
 }
 
-function problemOf(shown: Certified, verifier: Certified): string | undefined {
-  if (verifier.trusted.includes(shown.authority)) return validityProblem(shown, verifier.nowMs)
-  return authorityProblem(shown, `signed by "${shown.authority}"`)
+function trustProblem(certificate: Certificate, verifier: Certificate): string | undefined {
+  if (verifier.trusted.includes(certificate.authority))
+    return validityProblem(certificate, verifier.nowMs)
+  return authorityProblem(certificate, `signed by "${certificate.authority}"`)
 }

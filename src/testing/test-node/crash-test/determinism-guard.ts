@@ -77,7 +77,7 @@ let guardsOpen = 0
 let exemptCalls = 0
 
 /** Exempts Holdfast's own work inside a flow call from the guard. */
-function exempted<Values extends unknown[], Result>(
+function exemptCall<Values extends unknown[], Result>(
   call: (...values: Values) => Result,
 ): (...values: Values) => Result {
   return (...values) => {
@@ -120,17 +120,17 @@ export function determinismGuard(
   return {
     wrap: (runtime) => ({
       ...runtime,
-      ...(runtime.runSalt && { runSalt: exempted(runtime.runSalt) }),
-      random: { ...runtime.random, bytes: exempted(runtime.random.bytes) },
+      ...(runtime.runSalt && { runSalt: exemptCall(runtime.runSalt) }),
+      random: { ...runtime.random, bytes: exemptCall(runtime.random.bytes) },
       guardTurn: (listener) =>
         listener.isShared
           ? (runtime.guardTurn?.(listener) ?? (() => {}))
           : guardTurn(runtime, listener),
     }),
     exempt(observer) {
-      observer.event = exempted(observer.event.bind(observer))
-      observer.count = exempted(observer.count.bind(observer))
-      observer.measure = exempted(observer.measure.bind(observer))
+      observer.event = exemptCall(observer.event.bind(observer))
+      observer.count = exemptCall(observer.count.bind(observer))
+      observer.measure = exemptCall(observer.measure.bind(observer))
     },
     close() {
       for (const end of open) end()
@@ -157,9 +157,9 @@ function onRead(call: string, remedy: string, called: Callable): void {
   const caller = frames.find((frame) => !frame.includes('(<anonymous>)')) ?? ''
   if (/[( ]node:/.test(caller)) return
   if (frames.some((frame) => telemetryFrame.test(frame.replaceAll('\\', '/')))) return
-  const own = frames.find((frame) => !/node_modules|[( ]node:|\(<anonymous>\)/.test(frame))
+  const userFrame = frames.find((frame) => !/node_modules|[( ]node:|\(<anonymous>\)/.test(frame))
   const { workflow, id } = turn.about
-  const message = `the function of workflow "${workflow}" called ${call} outside a step, in run "${id}", ${(own ?? caller).trim()}. A replay would get another value: ${remedy}, or move the call into flow.step()`
+  const message = `the function of workflow "${workflow}" called ${call} outside a step, in run "${id}", ${(userFrame ?? caller).trim()}. A replay would get another value: ${remedy}, or move the call into flow.step()`
   turn.violation = new Error(message)
   turn.violation.stack = [`Error: ${message}`, ...frames].join('\n')
 }
@@ -213,12 +213,12 @@ function replaceAll(sources: readonly Source[]): Restore {
 
 /** A frozen object stays as it is. So does a value that other code has replaced in the meantime. */
 function replace(owner: object, name: string, value: unknown): Restore {
-  const before = Object.getOwnPropertyDescriptor(owner, name)
-  const enumerable = before?.enumerable ?? false
+  const original = Object.getOwnPropertyDescriptor(owner, name)
+  const enumerable = original?.enumerable ?? false
   Reflect.defineProperty(owner, name, { value, enumerable, configurable: true, writable: true })
   return () => {
     if (Reflect.get(owner, name) !== value) return
-    if (before === undefined) Reflect.deleteProperty(owner, name)
-    else Reflect.defineProperty(owner, name, before)
+    if (original === undefined) Reflect.deleteProperty(owner, name)
+    else Reflect.defineProperty(owner, name, original)
   }
 }

@@ -40,7 +40,7 @@ export class SuspensionWatcher {
     const { store, pacer } = this.#machine
     if (this.#held.size === 0 || this.#writesSeen === store.writes) return
     this.#writesSeen = store.writes
-    pacer.stir()
+    pacer.wake()
     for (const run of this.#held) void this.#inspect(run)
   }
 
@@ -49,16 +49,16 @@ export class SuspensionWatcher {
     const { find, onSuspended, onError } = this.#options
     const view = await this.#machine.scopes.run(nodeScope, () => find(workflow, id)).catch(onError)
     if (view?.status !== 'running' && view?.status !== 'compensating') return
-    const wait = view.steps.map(waitOf).findLast((text) => text !== undefined)
+    const wait = view.steps.map(describeWait).findLast((text) => text !== undefined)
     const key = JSON.stringify([workflow, id])
-    const state = stateOf(view)
+    const state = stateKey(view)
     if (wait === undefined || this.#states.get(key) === state) return
     this.#states.set(key, state)
     onSuspended(`while \`${workflow}\` ${wait}`)
   }
 }
 
-function waitOf({ kind, name, status, compensation }: WorkflowCall): string | undefined {
+function describeWait({ kind, name, status, compensation }: WorkflowCall): string | undefined {
   if (compensation?.status === 'waiting') return `waited to retry the compensation of \`${name}\``
   if (status !== (kind === 'child' ? 'running' : 'waiting')) return undefined
   if (kind === 'step') return `waited to retry \`${name}\``
@@ -66,7 +66,7 @@ function waitOf({ kind, name, status, compensation }: WorkflowCall): string | un
   return kind === 'sleep' ? `slept in \`${name}\`` : `waited for the ${kind} \`${name}\``
 }
 
-function stateOf({ createdAtMs, continuations, steps }: View): string {
+function stateKey({ createdAtMs, continuations, steps }: View): string {
   const calls = steps.map(({ status, attempts, compensation }) => [
     ...[status, attempts],
     ...[compensation?.status, compensation?.attempts],

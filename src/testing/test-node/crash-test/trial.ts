@@ -63,7 +63,7 @@ export class Trial<App, Result> {
   #abortReason: Error | undefined
   #process: TestProcess | undefined
   #restart: Restart | undefined
-  #ran: { readonly result: Result } | undefined
+  #runResult: { readonly result: Result } | undefined
   #stage = ''
   #isCounting = true
 
@@ -116,11 +116,11 @@ export class Trial<App, Result> {
   /** Runs one process until all work has ended. @returns `undefined` if it has reached the point of the restart. */
   #runProcess(guard: DeterminismGuard): Promise<{ readonly app: App } | undefined> {
     const isRestarted = this.#restart !== undefined
-    const { node: given, point } = this.#options
+    const { node: options, point } = this.#options
     return new Promise((resolve, reject) => {
-      const reached = (name: string, restart: Restart): void => {
+      const onPoint = (name: string, restart: Restart): void => {
         this.#limit.countPoint(name)
-        if (!this.#isCounting || this.#count(name) !== point) return
+        if (!this.#isCounting || this.#recordPoint(name) !== point) return
         this.#isCounting = false
         this.#restart = restart
         if (restart === 'crash') process.crash()
@@ -133,14 +133,14 @@ export class Trial<App, Result> {
           : new SuspensionWatcher(this.#machine, {
               find: async (name, id) =>
                 this.#isCounting ? process.workflows.get(name)?.find(id) : undefined,
-              onSuspended: (name) => reached(name, 'deploy'),
+              onSuspended: (name) => onPoint(name, 'deploy'),
               onError: (error) => this.#isCounting && reject(error),
             })
       const process = testProcess(this.#machine, {
-        ...given,
-        observe: [...(given.observe ?? []), this.#parked.observer, this.#versionObserver],
+        ...options,
+        observe: [...(options.observe ?? []), this.#parked.observer, this.#versionObserver],
         seed: isRestarted ? 2 : 1,
-        reached: (name) => reached(name, 'crash'),
+        reached: (name) => onPoint(name, 'crash'),
         wrapRuntime: guard.wrap,
         ...(suspensions && { aroundRun: (run, work) => suspensions.aroundRun(run, work) }),
       })
@@ -162,9 +162,9 @@ export class Trial<App, Result> {
     if (!isConnected()) return undefined
     this.#stage = isRestarted ? 'run, which was called again after the restart,' : 'run'
     const running = (async (): Promise<void> => {
-      if (this.#ran !== undefined) return
+      if (this.#runResult !== undefined) return
       const result = await scenario.run(app, node)
-      if (isConnected()) this.#ran = { result }
+      if (isConnected()) this.#runResult = { result }
     })()
     running.catch(() => {}) // it is awaited below
     if (isRestarted) {
@@ -189,12 +189,12 @@ export class Trial<App, Result> {
 
   async #check(app: App): Promise<void> {
     this.#stage = 'check'
-    const result = this.#ran?.result as Result
+    const result = this.#runResult?.result as Result
     const verdict = await this.#unlessAborted(this.#scenario.check(app, result))
     const verdicts: readonly unknown[] = Array.isArray(verdict) ? verdict : [verdict]
-    for (const one of await this.#unlessAborted(Promise.all(verdicts))) {
-      if (one === false) throw new Error('it returned false')
-      if (one instanceof Error) throw one
+    for (const value of await this.#unlessAborted(Promise.all(verdicts))) {
+      if (value === false) throw new Error('it returned false')
+      if (value instanceof Error) throw value
     }
     this.#stage = 'stop'
     await this.#unlessAborted(this.#process?.node.stop())
@@ -206,7 +206,7 @@ export class Trial<App, Result> {
     return this.#machine.scopes.run(nodeScope, () => this.#parked.describe(process))
   }
 
-  #count(name: string): string {
+  #recordPoint(name: string): string {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)
     const point = count === 1 ? name : `${name} (#${count})`
@@ -218,7 +218,7 @@ export class Trial<App, Result> {
     const { point } = this.#options
     if (this.#points.length === 0) {
       const message = `the scenario ran no handler or step, so there was nothing to crash. Does define() add a consumer, and does run() begin work?`
-      throw new CrashTestError([message, ...this.#reported()].join('\n'), undefined)
+      throw new CrashTestError([message, ...this.#nodeErrors()].join('\n'), undefined)
     }
     if (point === undefined) return
     throw new InvalidArgumentError(
@@ -226,11 +226,11 @@ export class Trial<App, Result> {
     )
   }
 
-  #reported(): readonly string[] {
+  #nodeErrors(): readonly string[] {
     return (this.#process?.errors ?? []).map((error) => `The node reported ${error}`)
   }
 
-  #when(): string {
+  #describePoint(): string {
     const { point } = this.#options
     if (this.#restart === undefined) return 'without any crash'
     if (this.#restart === 'deploy') return `after a graceful deploy ${point}`
@@ -246,7 +246,11 @@ export class Trial<App, Result> {
     const parked = await this.#findParked().catch(() => [])
     const isStuck = cause instanceof DeadlineExceededError
     const [first, ...others] = new Set(isStuck ? [...parked, message] : [message, ...parked])
-    const lines = [`${stage} failed ${this.#when()}: ${first}`, ...others, ...this.#reported()]
+    const lines = [
+      `${stage} failed ${this.#describePoint()}: ${first}`,
+      ...others,
+      ...this.#nodeErrors(),
+    ]
     const point = this.#restart === undefined ? undefined : this.#options.point
     if (point !== undefined)
       lines.push(
