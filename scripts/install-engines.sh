@@ -9,7 +9,7 @@ usage() {
   exit 2
 }
 
-# The same packages as in src/testing/engines/available.ts; a test compares them.
+# The same packages as in src/testing/engines/availability.ts; a test compares them.
 packages_of() {
   case "$1" in
     redis) echo redis-server redis-sentinel ;;

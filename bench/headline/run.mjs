@@ -51,7 +51,7 @@ function nodeOfPeers() {
 }
 
 async function serverVersions() {
-  const { enginePath } = await import('../../dist/testing/engines/available.js')
+  const { enginePath } = await import('../../dist/testing/engines/availability.js')
   const of = (name) =>
     /\d+(\.\d+)+/.exec(run(enginePath(name), ['--version'], { stdio: 'pipe' }))[0]
   return `Redis ${of('redis')}, Postgres ${of('postgres')}`

@@ -75,16 +75,16 @@ export type {
   Timeline,
 } from './simulator/world.ts'
 export { checkReplay, type ReplayReport } from './test-node/check-replay.ts'
+export { crashAtEveryStep } from './test-node/crash-at-every-step.ts'
+export { CrashTestError } from './test-node/crash-test/trial.ts'
+export { testNode } from './test-node/test-node.ts'
 export type {
   CrashOptions,
   CrashReport,
   CrashScenario,
   TestNode,
   TestNodeOptions,
-} from './test-node/contract.ts'
-export { crashAtEveryStep } from './test-node/crash-at-every-step.ts'
-export { CrashTestError } from './test-node/crash-test/trial.ts'
-export { testNode } from './test-node/test-node.ts'
+} from './test-node/types.ts'
 export {
   inVirtualTime,
   type Scenario,

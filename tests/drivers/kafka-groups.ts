@@ -16,7 +16,7 @@ import { type Topic, topic } from '../../src/messaging/index.ts'
 import { holdfast } from '../../src/node/index.ts'
 import type { Driver } from '../../src/ports/driver.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { enginePath } from '../../src/testing/engines/available.ts'
+import { enginePath } from '../../src/testing/engines/availability.ts'
 import {
   type KafkaServer,
   type KafkaServerOptions,

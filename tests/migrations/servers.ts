@@ -6,7 +6,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
 import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
-import { enginePath } from '../../src/testing/engines/available.ts'
+import { enginePath } from '../../src/testing/engines/availability.ts'
 import { newStore, runSql } from '../golden/stores.mjs'
 
 export const sqlEngines = ['postgres', 'mariadb', 'mysql'] as const

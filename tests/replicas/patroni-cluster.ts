@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { enginePath } from '../../src/testing/engines/available.ts'
+import { enginePath } from '../../src/testing/engines/availability.ts'
 import { startServer } from '../../src/testing/engines/engine-server.ts'
 import { freePorts } from '../../src/testing/engines/ports.ts'
 import { postgresOwner } from '../../src/testing/engines/postgres/postgres-data.ts'

@@ -2,12 +2,12 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { failure, openedDriver, patiently } from '../../../tests/drivers/opened-driver.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { probeTcp } from '../../testing/engines/exchange.ts'
 import {
   certificateAuthority,
   engineSuiteWith,
   memcachedServer,
 } from '../../testing/engines/index.ts'
+import { probeTcp } from '../../testing/engines/tcp-probe.ts'
 import { memcached } from './index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -8,7 +8,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import process from 'node:process'
-import { type EngineName, externalUrl } from './available.ts'
+import { type EngineName, externalUrl } from './availability.ts'
 import { hasEnded, pauseTree, processTree, signalAll } from './process-tree.ts'
 import { until } from './until.ts'
 import { logFile, type Owner, openWorkspace } from './workspace.ts'

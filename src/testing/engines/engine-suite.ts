@@ -2,7 +2,7 @@
  * Live suites that name the engines they need. Without them a suite is skipped, and its title says how to install
  * what is missing; if the engines were asked for, the suite fails.
  */
-import { decideSuite, type EngineName } from './available.ts'
+import { decideSuite, type EngineName } from './availability.ts'
 
 /** The part of a runner's `describe` that is used here; Vitest, Jest and `node:test` have it. */
 export interface DescribeFunction {

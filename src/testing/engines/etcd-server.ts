@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Tls } from '../../runtime/tls/credentials.ts'
-import { enginePath } from './available.ts'
+import { enginePath } from './availability.ts'
 import { type EngineServer, externalServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
 import { untilOne } from './until.ts'

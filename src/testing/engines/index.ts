@@ -5,7 +5,7 @@ export {
   type Availability,
   type EngineName,
   engineAvailable,
-} from './available.ts'
+} from './availability.ts'
 export { type Cutter, cutter, type Direction } from './cutter.ts'
 export type { EngineServer } from './engine-server.ts'
 export {

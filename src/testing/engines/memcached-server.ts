@@ -5,10 +5,10 @@ import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import type { Tls } from '../../runtime/tls/credentials.ts'
-import { enginePath } from './available.ts'
+import { enginePath } from './availability.ts'
 import { type EngineServer, externalServer, startServer } from './engine-server.ts'
-import { probeTcp } from './exchange.ts'
 import { freePorts } from './ports.ts'
+import { probeTcp } from './tcp-probe.ts'
 import { dataFolder } from './workspace.ts'
 
 export interface MemcachedServerOptions {

@@ -3,7 +3,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { enginePath } from './available.ts'
+import { enginePath } from './availability.ts'
 import { type EngineServer, externalServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'

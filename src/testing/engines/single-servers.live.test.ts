@@ -1,14 +1,14 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { EngineName } from './available.ts'
+import type { EngineName } from './availability.ts'
 import type { EngineServer } from './engine-server.ts'
 import { engineSuiteWith } from './engine-suite.ts'
 import { etcdServer } from './etcd-server.ts'
-import { probeTcp } from './exchange.ts'
 import { mariadbServer } from './mariadb/mariadb-server.ts'
 import { mysqlServer } from './mariadb/mysql-server.ts'
 import { memcachedServer } from './memcached-server.ts'
 import { natsServer } from './nats-server.ts'
 import { valkeyServer } from './redis/redis-server.ts'
+import { probeTcp } from './tcp-probe.ts'
 import { zookeeperServer } from './zookeeper-server.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -4,10 +4,10 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Tls } from '../../runtime/tls/credentials.ts'
-import { enginePath } from './available.ts'
+import { enginePath } from './availability.ts'
 import { type EngineServer, externalServer, startServer } from './engine-server.ts'
-import { probeTcp } from './exchange.ts'
 import { freePort, freePorts } from './ports.ts'
+import { probeTcp } from './tcp-probe.ts'
 import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
 

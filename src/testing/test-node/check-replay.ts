@@ -5,8 +5,8 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { checkExportedRun, type Misfit } from '../../jobs/workflow/export.ts'
 import type { ExportedRun } from '../../jobs/workflow/types.ts'
 import { requireFunction, shownValue } from '../../ports/arguments.ts'
-import type { TestNode } from './contract.ts'
 import { testNode } from './test-node.ts'
+import type { TestNode } from './types.ts'
 
 export interface ReplayReport {
   /** The number of runs that were replayed, including the misfits. */

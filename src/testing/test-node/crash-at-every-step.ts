@@ -2,9 +2,9 @@
  * `crashAtEveryStep()`: one run without a crash finds the crash points, and one run for each of them follows.
  */
 import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
-import type { CrashOptions, CrashReport, CrashScenario } from './contract.ts'
 import { Trial } from './crash-test/trial.ts'
 import { resolveStartMs } from './test-node.ts'
+import type { CrashOptions, CrashReport, CrashScenario } from './types.ts'
 
 type ScenarioFactory<App, Result> = () =>
   | CrashScenario<App, Result>

@@ -4,9 +4,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOptions } from '../../ports/arguments.ts'
 import { standardErrorEvents } from '../../runtime/nodejs/observers/standard-error.ts'
-import type { TestNode, TestNodeOptions } from './contract.ts'
 import { TestMachine } from './test-machine.ts'
 import { testProcess } from './test-process.ts'
+import type { TestNode, TestNodeOptions } from './types.ts'
 
 const optionNames: readonly string[] = [
   ...['namespace', 'process', 'release', 'secrets'],

@@ -10,13 +10,13 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type CallContext, isThenable, pace, trackCall, trackCalls } from './calls.ts'
-import type { TestNode, TestNodeOptions } from './contract.ts'
+import { type CallContext, isThenable, pace, trackCall, trackCalls } from './call-tracking.ts'
 import { memoryDrivers } from './memory-store.ts'
 import { nodeScope } from './scopes.ts'
 import { parseHandlerSpan, parseRunSpan, parseStoredNote, type RunRef } from './spans.ts'
 import type { TestMachine } from './test-machine.ts'
 import { testRuntimes } from './test-runtime.ts'
+import type { TestNode, TestNodeOptions } from './types.ts'
 
 export interface TestProcessOptions extends Omit<TestNodeOptions, 'now'> {
   readonly seed?: number

@@ -3,10 +3,10 @@
  */
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
-import { probeTcp } from '../exchange.ts'
 import { freePorts } from '../ports.ts'
+import { probeTcp } from '../tcp-probe.ts'
 import { run } from '../template.ts'
 import { dataFolder } from '../workspace.ts'
 

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, startServer } from '../engine-server.ts'
 import { etcdCluster } from '../etcd-server.ts'
 import { freePort } from '../ports.ts'

@@ -3,10 +3,10 @@
  */
 import { dirname, join } from 'node:path'
 import process from 'node:process'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
-import { probeTcp } from '../exchange.ts'
 import { freePort } from '../ports.ts'
+import { probeTcp } from '../tcp-probe.ts'
 import { copyTemplate, run } from '../template.ts'
 
 export interface MariadbServerOptions {

@@ -2,7 +2,7 @@
  * MySQL and MariaDB as production runs them. Each profile is a server and the URL that a service would be given.
  */
 import { dirname, join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { cutter } from '../cutter.ts'
 import type { EngineServer } from '../engine-server.ts'
 import { run } from '../template.ts'

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { copyTemplate, run } from '../template.ts'
 import type { Owner } from '../workspace.ts'
 

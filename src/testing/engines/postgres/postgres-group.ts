@@ -3,7 +3,7 @@
  */
 import { appendFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import type { EngineServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { run } from '../template.ts'

@@ -2,7 +2,7 @@
  * Runs one SQL statement over version 3 of the Postgres protocol, which is enough to probe a server. It is not a full client:
  * tests use the client that their driver supports.
  */
-import { probeTcp } from '../exchange.ts'
+import { probeTcp } from '../tcp-probe.ts'
 
 const PROTOCOL_3_0 = 196_608
 const UTF8 = 'utf8'

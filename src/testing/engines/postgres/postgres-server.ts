@@ -1,7 +1,7 @@
 /**
  * A single Postgres server, ready for two-phase commit and logical decoding. User `postgres`, no password.
  */
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { postgresData, postgresOwner } from './postgres-data.ts'

@@ -1,7 +1,7 @@
 /**
  * Readiness of a RabbitMQ server: a whole AMQP 0-9-1 login, up to the open virtual host. The port opens earlier.
  */
-import { probeTcp } from '../exchange.ts'
+import { probeTcp } from '../tcp-probe.ts'
 
 const FRAME_METHOD = 1
 const FRAME_END = 0xce

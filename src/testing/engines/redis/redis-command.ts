@@ -2,7 +2,7 @@
  * Runs Redis commands over one RESP2 connection, which is enough to probe a server. It is not a full client: tests use the
  * client that their driver supports.
  */
-import { probeTcp } from '../exchange.ts'
+import { probeTcp } from '../tcp-probe.ts'
 
 export type RedisReply = string | number | null | readonly RedisReply[]
 

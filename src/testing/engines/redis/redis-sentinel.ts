@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, startServer } from '../engine-server.ts'
 import { freePort, freePorts } from '../ports.ts'
 import { until } from '../until.ts'

@@ -1,7 +1,7 @@
 /**
  * A single Redis or Valkey server. Every acknowledged write survives `kill`, by its append-only file.
  */
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePort } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'

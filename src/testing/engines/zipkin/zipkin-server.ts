@@ -2,7 +2,7 @@
  * One Zipkin server that keeps its spans in memory. It acknowledges spans before they are readable, so tests must poll for
  * them.
  */
-import { enginePath } from '../available.ts'
+import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { decideSuite, type EngineName, engineAvailable, engineNames } from './available.ts'
+import { decideSuite, type EngineName, engineAvailable, engineNames } from './availability.ts'
 
 const installer = fileURLToPath(new URL('../../../scripts/install-engines.sh', import.meta.url))
 
