@@ -63,7 +63,7 @@ export function createSessionsPart<Data>(
   const customStorage = store.storage?.(node, name)
   const storage = () => customStorage ?? node.port('records')
   const records = createSessionRecords(node, name, storage, options)
-  const values = versionedValues(node, subject, options)
+  const { values, encodeContent, decodeContent } = createContentCodec(node, subject, options)
   const serialize = createWriteQueue(runtime, subject)
   const lifecycle = createLifecycle(`the sessions "${name}"`)
   const touches = trackOutage(node, {
@@ -94,20 +94,6 @@ export function createSessionsPart<Data>(
     return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.ttlMs(record) })
   }
 
-  /** Reads the data back first, so nothing is stored that the next request cannot read. */
-  async function encodeContent(input: Data): Promise<Content<Data>> {
-    if (catchRejection(input, () => {})) {
-      throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
-    }
-    return decodeContent(await values.store(input))
-  }
-
-  async function decodeContent(stored: StoredValue): Promise<Content<Data>> {
-    requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
-    const data = await values.read(stored)
-    return { stored, data, owner: deriveOwner(subject, options.owner, data) }
-  }
-
   async function open(
     lookup: SessionLookup,
     stored = lookup.data,
@@ -133,16 +119,11 @@ export function createSessionsPart<Data>(
     return { proof: digest(secret), owner, epoch, aliases, loginMs, usedMs, ...revision }
   }
 
-  const applyUpdate: Transition<Data> = async (
-    claims,
-    { record, derivedOwner },
-    { stored, owner },
-  ) => {
-    if (owner === derivedOwner)
-      return [
-        claims,
-        addRevision(markUsed(withAlias(record, owner), claims.revision, nowMs()), stored),
-      ]
+  const applyUpdate: Transition<Data> = async (claims, session, { stored, owner }) => {
+    if (owner === session.derivedOwner) {
+      const used = markUsed(withAlias(session.record, owner), claims.revision, nowMs())
+      return [claims, addRevision(used, stored)]
+    }
     throw new InvalidArgumentError(
       `update gives ${subject} another owner; expected renew(id, change), which also changes the id`,
     )
@@ -265,6 +246,30 @@ export function createSessionsPart<Data>(
     },
     start: async () => void (await storage()),
   }
+}
+
+function createContentCodec<Data>(
+  node: HoldfastNode,
+  subject: string,
+  options: SessionsOptions<Data>,
+) {
+  const values = versionedValues(node, subject, options)
+
+  /** Reads the data back first, so nothing is stored that the next request cannot read. */
+  async function encodeContent(input: Data): Promise<Content<Data>> {
+    if (catchRejection(input, () => {})) {
+      throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
+    }
+    return decodeContent(await values.store(input))
+  }
+
+  async function decodeContent(stored: StoredValue): Promise<Content<Data>> {
+    requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
+    const data = await values.read(stored)
+    return { stored, data, owner: deriveOwner(subject, options.owner, data) }
+  }
+
+  return { values, encodeContent, decodeContent }
 }
 
 function requireId(subject: string, id: string): void {
