@@ -62,6 +62,19 @@ function grouping(dist) {
     users.set(id, known.add(entry))
     for (const imported of graph.getModuleInfo(id)?.importedIds ?? []) reach(entry, imported, graph)
   }
+  const lazy = new Map()
+  function reachesDynamicImport(id, graph) {
+    if (!lazy.has(id)) {
+      lazy.set(id, false)
+      const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(id) ?? {}
+      lazy.set(
+        id,
+        dynamicallyImportedIds.some((one) => !one.startsWith('node:')) ||
+          importedIds.some((one) => reachesDynamicImport(one, graph)),
+      )
+    }
+    return lazy.get(id)
+  }
   return (id, graph) => {
     if (users === undefined) {
       users = new Map()
@@ -71,8 +84,10 @@ function grouping(dist) {
     }
     const entries = [...(users.get(id) ?? [])]
     if (entries.length === 0) return null
-    if (entries.includes('core') || entries.length >= coreUsersMin) return 'core'
-    return entries.join('-')
+    const isCore = entries.includes('core') || entries.length >= coreUsersMin
+    const name = isCore ? 'core' : entries.join('-')
+    // webpack follows each `import()` of a file that it uses, also in dead code, so these modules stay apart.
+    return reachesDynamicImport(id, graph) ? `${name}-dynamic` : name
   }
 }
 

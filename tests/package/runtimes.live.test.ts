@@ -135,6 +135,25 @@ describe('TypeScript 5, without any optional peer', () => {
     export const node = holdfast({ namespace: 'shop' })
     node.on('shipped', ({ parcel }) => void parcel.length)`
 
+  it('emits declarations for inferred types that are not public, with moduleResolution node', () => {
+    app.write({
+      'driver.ts': `import { postgres } from 'holdfast/drivers/postgres'\nexport const driver = postgres('')`,
+    })
+    const args = [
+      '--declaration',
+      '--skipLibCheck',
+      '--target',
+      'es2022',
+      '--module',
+      'commonjs',
+      'driver.ts',
+    ]
+    expect(app.run(join(tools.jest(), 'typescript/bin/tsc'), { args })).toMatchObject({
+      status: 0,
+      stdout: '',
+    })
+  })
+
   it.each([
     ['node', 'commonjs', ['orders.ts']],
     ['node16', 'node16', ['orders.cts', 'orders.mts']],
