@@ -49,15 +49,22 @@ it('the README runs code by its 12th line', () => {
   expect(lines.indexOf('```js') + 1).toBeLessThanOrEqual(12)
 })
 
-it('has the pages that its README and llms.txt link to, and not the tools of the site', () => {
+it('has every file and image that its pages link to, and not the tools of the site', () => {
   const home = join(folder, 'node_modules/holdfast')
-  const links = ['README.md', 'README.zh-CN.md', 'llms.txt'].flatMap((page) =>
-    [...readFileSync(join(home, page), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g)].map(
-      ([, link]) => link,
-    ),
+  const pages = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    /\.md$|^llms\.txt$/.test(path),
   )
-  expect(links).toContain('docs/tutorial.md')
-  expect(links.filter((link) => !existsSync(join(home, link)))).toEqual([])
+  const links = pages.flatMap((page) => {
+    const prose = readFileSync(join(home, page), 'utf8').replace(
+      /^```[\s\S]*?^```$|`[^`\n]*`/gm,
+      '',
+    )
+    const targets =
+      prose.match(/(?<=\]\(|\b(?:src|srcset|href)="|^\[.+\]: )(?!\w+:)[^)#"\s]+/gm) ?? []
+    return targets.map((target) => ({ page, target: join(page, '..', target) }))
+  })
+  expect(links).toContainEqual({ page: 'README.md', target: 'docs/tutorial.md' })
+  expect(links.filter(({ target }) => !existsSync(join(home, target)))).toEqual([])
   const docs = readdirSync(join(home, 'docs'), { recursive: true, encoding: 'utf8' })
   expect(
     docs.filter((path) => /node_modules|\.vitepress|^reference\/api\/|\.json$/.test(path)),
