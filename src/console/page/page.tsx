@@ -1,5 +1,5 @@
 /**
- * The console: one page, live, that shows what the processes publish. What is not published is not drawn.
+ * The entry point of the console's single-page application.
  */
 
 import { type JSX, render } from 'preact'
@@ -97,7 +97,7 @@ function Current({ view: now }: { readonly view: ConsoleView }): JSX.Element {
   )
 }
 
-/** `#token=…` in the address that was printed; it is not kept in the history of the browser. */
+/** Reads `#token=…` from the URL, and removes it from the browser's history. */
 function tokenInAddress(): string | undefined {
   const [, token] = /^#token=(.+)$/.exec(location.hash) ?? []
   if (token !== undefined) history.replaceState(null, '', location.pathname)

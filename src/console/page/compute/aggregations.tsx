@@ -1,5 +1,5 @@
 /**
- * The panel of windowed aggregations: how far event time has come, and how many events were set aside.
+ * The panel of windowed aggregations, with their watermarks and their late and rejected events.
  */
 import type { JSX } from 'preact'
 import type { PublishedAggregation } from '../../../compute/windows/published-aggregation.ts'

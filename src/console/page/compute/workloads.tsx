@@ -1,5 +1,5 @@
 /**
- * The panels of workloads: how many copies are ready, why others wait, where each runs, and what the agents have left.
+ * The panels of workloads: the state and placement of their replicas, and the capacity of the agents.
  */
 import type { JSX } from 'preact'
 import type {

@@ -1,5 +1,5 @@
 /**
- * Commands: what a process does on request only, as `observer.command` offers it.
+ * Runs the commands that processes register with `observer.command`.
  */
 import { useEffect, useState } from 'preact/hooks'
 import { apiUrl, type ConsoleView } from './view.ts'
@@ -10,7 +10,7 @@ export interface Offer {
   readonly access: 'view' | 'act'
 }
 
-/** Who offers one command by its name, or a family by the beginning that ends in a slash. */
+/** Finds the processes that offer a command, by its name or by a prefix that ends in a slash. */
 export function offers(view: ConsoleView, wanted: string): Offer[] {
   const instances = new Set([...view.processes.map(({ instance }) => instance), 'supervisor'])
   return [...instances].flatMap((instance) =>
@@ -30,8 +30,8 @@ export function offerer(
 }
 
 /**
- * Runs a command in one process. The time is 2 s unless given.
- * @throws an `Error` with a message for people, a `code` and an `outcome`.
+ * Runs a command in one process. The default timeout is 2 s.
+ * @throws an `Error` with a readable message, a `code` and an `outcome`.
  */
 export async function ask<Output = unknown>(
   instance: string,
@@ -52,13 +52,16 @@ export async function ask<Output = unknown>(
   throw Object.assign(error, { code: 'outcome-unknown', outcome: 'unknown' }, body?.error)
 }
 
-/** Neither field is set while the first answer is on its way. */
+/** Both fields are absent until the first response. */
 export interface Answer<Output> {
   readonly output?: Output
   readonly error?: string
 }
 
-/** For commands that change nothing. Asks when an argument changes, `revision` included, and again 2 s after a failure that may pass. Without an instance it asks nobody. */
+/**
+ * Runs a read-only command whenever an argument changes, and retries transient failures after 2 s. It does nothing without an
+ * instance.
+ */
 export function useAnswer<Output>(
   instance: string | undefined,
   name: string,

@@ -1,5 +1,5 @@
 /**
- * Histories of single numbers, fetched from the server while a chart shows them.
+ * Time series, which are polled while a chart shows them.
  */
 import { computed, type ReadonlySignal, type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
@@ -20,7 +20,7 @@ export const ranges = [
   { text: 'Last 24 h', stepMs: 1_440_000 },
 ] as const
 
-/** What the reader chose; until then the page chooses. */
+/** The resolution that the user has selected, if any. */
 export const chosenStepMs: Signal<number | undefined> = signal(undefined)
 /** A system that has just begun would fill only the right edge of 30 minutes. */
 export const stepMs: ReadonlySignal<number> = computed(() => {

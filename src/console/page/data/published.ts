@@ -1,6 +1,6 @@
 /**
- * Sections that processes publish, with who published them and when. Everything in them is optional: a process
- * may be of another version, or not answer.
+ * Reads the snapshot sections of processes. Any content can be missing, because a process may run another version or be
+ * unresponsive.
  */
 import { isFailure } from '../../server/view.ts'
 import type { ConsoleView } from './view.ts'
@@ -8,14 +8,14 @@ import type { ConsoleView } from './view.ts'
 export interface Published<Part> {
   readonly section: string
   readonly instance: string
-  /** Wall time at which the process said so. */
+  /** The wall time of the snapshot. */
   readonly atMs: number
-  /** Is it dead, or has it not answered for a while? Then its last values stay. */
+  /** Whether the snapshot is stale, because its process is dead or unresponsive. */
   readonly old: boolean
   readonly part: Part
 }
 
-/** One section by its name, or a family of them by the beginning that ends in a slash. */
+/** Selects sections by name, or by a prefix that ends in a slash. */
 export function published<Part>(view: ConsoleView, name: string): Published<Part>[] {
   const { snapshots, silentSnapshots } = view
   return view.processes.flatMap(({ instance, answeredAtMs: atMs = 0 }) => {
@@ -29,7 +29,7 @@ export function published<Part>(view: ConsoleView, name: string): Published<Part
   })
 }
 
-/** What processes that answer could not read, mostly because an engine fails. */
+/** Lists the sections that responsive processes failed to read, usually because of an engine failure. */
 export function unreadable(view: ConsoleView): Record<'section' | 'instance' | 'error', string>[] {
   return Object.entries(view.snapshots).flatMap(([instance, sections]) =>
     Object.entries(sections).flatMap(([section, part]) =>
@@ -38,7 +38,7 @@ export function unreadable(view: ConsoleView): Record<'section' | 'instance' | '
   )
 }
 
-/** What several processes see alike, as the one saw it that looked last. */
+/** Keeps the latest report of each section that several processes publish. */
 export function newest<Part>(parts: readonly Published<Part>[]): Published<Part>[] {
   const found = new Map<string, Published<Part>>()
   for (const each of parts) {
@@ -47,7 +47,6 @@ export function newest<Part>(parts: readonly Published<Part>[]): Published<Part>
   return [...found.values()]
 }
 
-/** Computes once what several parts of the page want to know of one view. */
 export function perView<Result>(
   read: (view: ConsoleView) => Result,
 ): (view: ConsoleView) => Result {

@@ -1,5 +1,5 @@
 /**
- * The live view: follows the server's stream for as long as the page is open, and says whether it is alive.
+ * Subscribes to the server's stream of views, and tracks the state of the connection.
  */
 import { type Signal, signal } from '@preact/signals'
 import type { ConsoleView, Session } from '../../server/view.ts'
@@ -13,7 +13,7 @@ export const connection: Signal<'opening' | 'live' | 'lost' | 'locked'> = signal
 
 export const session: Signal<Session | undefined> = signal(undefined)
 
-/** Only for what is drawn: the server decides. */
+/** This affects only rendering. The server enforces access. */
 export const mayAct = (): boolean => session.value?.access === 'act'
 
 /** Under `dashboard()` this script and the API are named by the query alone, whatever the prefix is. */
@@ -22,11 +22,14 @@ export function apiUrl(route: string, query = ''): string {
   return `/api/console/${route}${query && `?${query}`}`
 }
 
-/** `allow` has said no since the page was loaded. */
+/** Whether `allow` has denied access since the page was loaded. */
 export const isRefused: Signal<boolean> = signal(false)
 
 const retryMs = 2_000
-/** A server that is paused or cut off closes nothing. Large views come less often, by a millisecond for each kilobyte. */
+/**
+ * A paused or partitioned server does not close the stream, so a timeout detects it. Large views arrive less often, so each
+ * kilobyte adds a millisecond.
+ */
 const silentMs = 15_000
 let silence: ReturnType<typeof setTimeout> | undefined
 
@@ -54,12 +57,12 @@ export function follow(): void {
   }
 }
 
-/** Follows if the server lets us; otherwise the page asks for the token. */
+/** Opens a session and subscribes, or shows the login form if a token is required. */
 export async function open(token?: string): Promise<void> {
   const init =
     token === undefined ? {} : { method: 'POST', headers: { authorization: `Bearer ${token}` } }
   const answer = await fetch(apiUrl('session'), init).catch(() => undefined)
-  // A browser takes an answer that nobody reads for broken off.
+  // The body is always read, because browsers report an unread response as aborted.
   const body: Session | undefined = await answer?.json().catch(() => undefined)
   if (answer?.ok) session.value = body
   isRefused.value = answer?.status === 403

@@ -10,7 +10,7 @@ import { EntryForm } from './entry-form.tsx'
 import { ForkForm } from './fork-form.tsx'
 import { openForm } from './form.tsx'
 
-/** It stands outside the page, so that a form stays open when its button goes. */
+/** Rendered outside the page, so that a form stays open when its button unmounts. */
 export const OpenForm = (): JSX.Element | null => openForm.value ?? null
 
 function Opens(props: {

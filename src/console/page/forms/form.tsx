@@ -21,7 +21,7 @@ export const sentence = (message: string): string =>
     .replace(/^[a-z]+\b/, (word) => word.charAt(0).toUpperCase() + word.slice(1))
     .replace(/[^.]$/, '$&.')
 
-/** What the server says about a form. `undefined` while it loads, and without a request. */
+/** Loads a form's state from the server. It is `undefined` while loading, or without a request. */
 export function useFormState(asked: FormRequest | undefined, afterMs = 0): FormState | undefined {
   const key = JSON.stringify(asked)
   const [answer, setAnswer] = useState<{ readonly key: string; readonly state: FormState }>()
@@ -98,7 +98,7 @@ export function useSubmission(
   }
 }
 
-/** Unlike `Modal`, it stays open at a click beside it, which would lose what was typed. */
+/** Unlike `Modal`, it ignores clicks on the backdrop, which would discard the user's input. */
 export function FormDialog(props: {
   readonly title: string
   readonly children: ComponentChildren

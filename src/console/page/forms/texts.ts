@@ -86,7 +86,7 @@ function timeOf(text: string): number {
   return atMs
 }
 
-/** What stands for a date that is typed in part, which the browser does not give. */
+/** A placeholder for an incomplete date, whose text the browser does not expose. */
 export const partialTime = 'partial'
 
 const parsers: Readonly<Record<string, (text: string) => unknown>> = {

@@ -18,7 +18,7 @@ function typedTiming({ texts }: Draft): FormTiming | undefined {
   try {
     return timingOf(texts)
   } catch {
-    return undefined // it is not whole yet; submitting says so
+    return undefined // The input is incomplete. Submitting the form shows the error.
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The frame around every page: the bar on top, the navigation with what needs somebody, and how old all of it is.
+ * The layout of every page: the top bar, the navigation with its badges, and the connection status.
  */
 
 import type { ComponentChildren, JSX } from 'preact'
@@ -153,7 +153,7 @@ function Side(): JSX.Element {
 
 const compact = new Intl.NumberFormat('en', { notation: 'compact' })
 
-/** Only what needs somebody has a number. */
+/** Counts only the items that need attention. */
 function Badge(props: {
   readonly page: Place['page']
   readonly now: ConsoleView

@@ -1,5 +1,5 @@
 /**
- * Keys: where to go, what to find, and from row to row.
+ * Keyboard shortcuts for navigation, search and rows.
  */
 import { ask } from '../parts/dialog.tsx'
 import { finding } from './find.tsx'
@@ -31,7 +31,7 @@ export function listenToKeys(): void {
   })
 }
 
-/** The text stays: Escape would clear it, and with it the rows that it has found. */
+/** Moves the focus and keeps the text, which Escape would otherwise clear. */
 function leaveSearch(key: string): boolean {
   if (key !== 'ArrowDown' && key !== 'Escape') return false
   document.querySelector<HTMLElement>(key === 'Escape' ? 'main' : rowLinks)?.focus()

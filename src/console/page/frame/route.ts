@@ -32,7 +32,7 @@ export interface Place {
   readonly name: string
   /** Pressed after `g`. */
   readonly key: string
-  /** The page reads only this of the store. */
+  /** Set if the page shows only this kind of stored data. */
   readonly stored?: WorkKind | 'actions'
 }
 

@@ -1,5 +1,5 @@
 /**
- * Light or dark: by the system, until the reader turns it.
+ * The theme follows the system's setting until the user toggles it.
  */
 const root = document.documentElement
 

@@ -13,7 +13,7 @@ export interface HeldLock {
   readonly remainingMs: number
   /** Wall time at which it was taken. */
   readonly sinceMs: number
-  /** The process that says so. */
+  /** The process that reported it. */
   readonly instance: string
   readonly old: boolean
   readonly atMs: number
@@ -63,7 +63,7 @@ export interface Member {
   readonly role: string
   readonly commit: number | undefined
   readonly logBytes: number | undefined
-  /** Entries that are agreed on and not applied there yet; `undefined` if nobody can say. */
+  /** The number of committed entries that it has not applied, if that is known. */
   readonly behind: number | undefined
 }
 
@@ -71,7 +71,7 @@ export interface Cluster {
   readonly leader: string | undefined
   readonly term: number
   readonly members: readonly Member[]
-  /** How many more voters may be lost before locks are refused. Negative: they are. */
+  /** How many more voters the cluster can lose. It is negative if the quorum is lost. */
   readonly spare: number
 }
 
@@ -88,7 +88,7 @@ export function clusterOf(view: ConsoleView): Cluster | undefined {
   const ids = [...new Set([...voters, ...outgoing, ...learners])].sort()
   const members = ids.map((id) => {
     const member = heard.find((each) => each.id === id)
-    // Of one that is silent, the leader knows how much of the log it had.
+    // For an unresponsive member, the leader's match index is used.
     const reached = member?.applied ?? leader?.followers.find((each) => each.id === id)?.match
     const known = leader !== undefined && reached !== undefined
     const role = member?.role ?? 'silent'

@@ -1,5 +1,5 @@
 /**
- * Locks and leaders: who holds what, for how long still, and who leads the cluster that grants it.
+ * The page of locks and leaders: the holders, their remaining time, and the state of the cluster.
  */
 
 import type { JSX } from 'preact'

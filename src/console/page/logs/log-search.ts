@@ -33,7 +33,7 @@ export const patternOf = (line: Line): string =>
     .slice(0, 200)
     .replace(/\w*\d[\w.,]*/g, '…')
 
-/** The pattern of at least ten lines and half of all, if there is one. */
+/** Returns a pattern that matches at least ten lines and at least half of all lines. */
 export function repeatedIn(lines: readonly Line[]): readonly [string, number] | undefined {
   const counts = new Map<string, number>()
   for (const pattern of lines.map(patternOf)) counts.set(pattern, (counts.get(pattern) ?? 0) + 1)
@@ -48,8 +48,8 @@ export interface Request {
 }
 
 /**
- * Asks for each new `request` object. In the live tail, and while the collector is behind, it asks again a second after
- * each answer, unless the reader has scrolled down.
+ * Searches whenever `request` changes. During a live tail, or while the collector lags, it polls every second unless the user
+ * has scrolled down.
  */
 export function useLogs({ instance, name }: Offer, request: Request): Answer<FoundLogs> {
   const [answer, setAnswer] = useState<Answer<FoundLogs>>({})

@@ -65,7 +65,7 @@ export function Charts({ view }: { readonly view: ConsoleView }): JSX.Element {
   )
 }
 
-/** Chosen anew so often: a chart whose lines change all the time cannot be read. */
+/** The selection changes rarely, because a chart whose lines keep changing is unreadable. */
 const chosenForMs = 30_000
 
 function useBusiest(view: ConsoleView): readonly string[] {

@@ -1,6 +1,6 @@
 /**
- * Findings: what needs somebody, deduced from what the processes publish. Causes come before what may follow from
- * them: a paused process before the queue that waits for it.
+ * Derives the problems that need attention from the processes' snapshots. Likely causes come before their effects, such as a
+ * paused process before the queue that waits for it.
  */
 
 import type { WorkRef } from '../../work/types.ts'
@@ -18,7 +18,7 @@ import { brokenOf } from './invariants.ts'
 
 export interface Finding {
   readonly tone: 'bad' | 'warn'
-  /** The number for the pain, and what it counts. */
+  /** The impact, as a number and its label. */
   readonly hurt: readonly [number: string, of: string]
   readonly title: string
   readonly why: string
@@ -26,14 +26,14 @@ export interface Finding {
   readonly remedy?: string
   /** A list of stored work, which takes the place of `at`. */
   readonly work?: WorkRef & { readonly status?: string | undefined }
-  /** The page and the object that say more. */
+  /** The page and object to link to. */
   readonly at: readonly [page: string, id?: string]
 }
 
-/** A transaction under way for longer is looked at, though it may yet end by itself. */
+/** A transaction that runs longer is reported, although it may still finish. */
 const slowMs = 60_000
 
-/** What hurts most first. */
+/** Returns the most severe findings first. */
 export function findingsOf(view: ConsoleView): readonly Finding[] {
   const found = [
     ...invariants(view),
@@ -83,7 +83,7 @@ function cluster(view: ConsoleView): readonly Finding[] {
   ]
 }
 
-/** One for all: an engine that fails does so for many processes and queues at once. */
+/** Returns a single finding, because an engine failure affects many processes and queues at once. */
 function unread(view: ConsoleView): readonly Finding[] {
   const all = unreadable(view).sort(
     (one, other) => byName(one.section, other.section) || byName(one.instance, other.instance),

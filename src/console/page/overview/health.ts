@@ -11,7 +11,7 @@ import { type StoreAnswers, storeFindings } from './store-findings.ts'
 export interface HealthInput {
   readonly view: ConsoleView
   readonly isLive: boolean
-  /** `undefined` until the server has told. */
+  /** `undefined` until the session has loaded. */
   readonly readsStore: boolean | undefined
   readonly kinds: readonly WorkKind[]
   readonly answers: StoreAnswers
@@ -22,7 +22,7 @@ export interface HealthInput {
 export interface Health {
   /** Most severe first. */
   readonly findings: readonly Finding[]
-  /** Stands under the title. */
+  /** The subtitle of the overview. */
   readonly verdict: string | undefined
 }
 

@@ -1,5 +1,5 @@
 /**
- * Invariants, as the process that checks them all the time said last.
+ * The latest results of the application's continuous invariant checks.
  */
 import { published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
@@ -12,7 +12,7 @@ export interface Check {
 
 export interface Checks {
   readonly atMs: number
-  /** Can nobody check right now? */
+  /** Whether the results are stale. */
   readonly old: boolean
   readonly checks: readonly Check[]
 }

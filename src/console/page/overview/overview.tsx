@@ -1,5 +1,5 @@
 /**
- * The overview: what needs somebody, what must always hold, what is under way, and what happened.
+ * The overview page: problems, invariants, work in progress and recent events.
  */
 
 import type { JSX } from 'preact'

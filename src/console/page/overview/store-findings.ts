@@ -155,7 +155,7 @@ function waiting(named: Named): Finding[] {
   return finding('warn', title, remedy, more)
 }
 
-/** It must have grown in both halves of the time, so a burst that is being worked off does not count. */
+/** The backlog must have grown in both halves of the window, so a draining burst does not count. */
 function grownFrom({ backlog, ready, oldestMs }: WorkHealth) {
   const [first, middle] = [backlog[0], backlog[Math.floor(backlog.length / 2)]]
   if (first === undefined || middle === undefined) return undefined

@@ -1,5 +1,5 @@
 /**
- * The answer to a command: a word while it is on its way, its error, or what is drawn of its output.
+ * Renders a command's loading state, error or output.
  */
 import type { ComponentChildren, JSX } from 'preact'
 import type { Answer } from '../data/ask.ts'

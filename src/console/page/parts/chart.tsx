@@ -10,7 +10,7 @@ import { clock } from './quantity.tsx'
 
 export interface Line {
   readonly name: string
-  /** The history behind it. */
+  /** The name of its time series. */
   readonly of: string
   readonly color: 'accent' | 'quiet' | 'warn' | 'bad'
   /** What the legend shows without a cursor, in place of the last value: a total, for example. */
@@ -21,11 +21,11 @@ interface ChartProps {
   readonly title: string
   readonly histories: Histories
   readonly lines: readonly Line[]
-  /** A value with its unit, as people read it. */
+  /** Formats a value with its unit. */
   tell(value: number): string
-  /** A dashed line where trouble begins. */
+  /** A threshold, drawn as a dashed line. */
   readonly limit?: readonly [value: number, text: string]
-  /** The scale reaches at least so high: noise near zero must not look like a storm. */
+  /** The minimum range of the axis, so that noise near zero does not look like a spike. */
   readonly least: number
   /** The last interval is not over, so the line to it is dashed. */
   readonly isLastPartial?: boolean
@@ -174,7 +174,7 @@ function Plot(
 const isolated = (points: readonly (number | null)[]): (number | null)[] =>
   points.map((value, at) => ((points[at - 1] ?? points[at + 1] ?? null) === null ? value : null))
 
-/** A break where there was nothing to measure. With a `floor`, each piece is closed down to it. */
+/** Builds an SVG path with gaps at missing values. With `floor`, each segment becomes a closed area. */
 export function pathOf(
   points: readonly (number | null)[],
   x: (index: number) => number,
@@ -197,7 +197,7 @@ export function pathOf(
   return path
 }
 
-/** Round times of the reader's day, up to seven, away from the edges. */
+/** Returns up to seven round local times, away from the edges. */
 function timesOf(nowMs: number, lengthMs: number): readonly number[] {
   const minutes = [1, 5, 10, 30, 240].find((each) => each * 60_000 * 6.5 > lengthMs) ?? 1_440
   const everyMs = minutes * 60_000
@@ -210,7 +210,7 @@ function timesOf(nowMs: number, lengthMs: number): readonly number[] {
   )
 }
 
-/** Round numbers: 1, 2 or 5 of something. */
+/** Chooses a grid step of 1, 2 or 5 times a power of ten. */
 function scale(most: number): { readonly high: number; readonly gap: number } {
   const raw = most / 3
   const ten = 10 ** Math.floor(Math.log10(raw))
@@ -231,7 +231,7 @@ function useWidth(): [{ current: HTMLElement | null }, number] {
   return [element, width]
 }
 
-/** The same in a table: only its shape counts. */
+/** A small chart without axes, for table cells. */
 export function Spark(props: {
   readonly values: readonly (number | null)[] | undefined
   readonly least: number

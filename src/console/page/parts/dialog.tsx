@@ -1,5 +1,5 @@
 /**
- * Modal dialogs that ask before something happens and say what will, and short notices of what did.
+ * Confirmation dialogs and toast notifications.
  */
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
@@ -7,12 +7,12 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 
 export interface Question {
   readonly title: string
-  /** What will happen, to whom, and what cannot be taken back. */
+  /** Explains the effect of the action, and whether it can be undone. */
   readonly say: string
-  /** What the button does. Without it the dialog only tells. */
+  /** The label of the confirm button. Without it, the dialog only informs. */
   readonly verb?: string
   readonly hard?: boolean
-  /** Must be typed first. */
+  /** A word that the user must type to confirm. */
   readonly word?: string
 }
 
@@ -24,7 +24,7 @@ const asked: Signal<Asked | undefined> = signal(undefined)
 const notice: Signal<string> = signal('')
 let noticeTimer: ReturnType<typeof setTimeout> | undefined
 
-/** @returns whether the reader said yes. */
+/** @returns whether the user confirmed. */
 export function ask(question: Question): Promise<boolean> {
   asked.value?.answer(false)
   return new Promise((answer) => {
@@ -89,7 +89,7 @@ function Ask({ question }: { readonly question: Asked }): JSX.Element {
   )
 }
 
-/** Takes the focus while it is open, and gives it back. `data-first` says where it goes. */
+/** Moves the focus to the `data-first` element, and restores it on close. */
 export function Modal(props: {
   readonly label: string
   closed(): void

@@ -1,5 +1,5 @@
 /**
- * Icons, drawn in lines of one weight. They never stand for anything alone: a word is always beside them.
+ * Line icons of one stroke width. They are decorative, and always come with a label.
  */
 import type { ComponentChildren, JSX } from 'preact'
 
@@ -57,7 +57,7 @@ export function Icon({ name }: { readonly name: IconName }): JSX.Element {
 
 export type Tone = 'warn' | 'bad' | 'acc' | ''
 
-/** A state: a shape, a word, and only then a colour. */
+/** Shows a state as an icon and a word, so that it does not depend on colour. */
 export function State(props: {
   readonly icon: IconName
   readonly tone?: Tone

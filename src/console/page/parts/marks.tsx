@@ -1,5 +1,5 @@
 /**
- * Marks in a chart where a process ended, was paused or resumed: what may have caused the change beside them.
+ * Chart annotations for process exits, pauses and resumptions, which may explain a change in the data.
  */
 import type { JSX } from 'preact'
 import { type ConsoleEvent, view } from '../data/view.ts'

@@ -1,5 +1,5 @@
 /**
- * The page of something that nobody publishes, or no longer.
+ * The page for an object that no process reports.
  */
 import type { JSX } from 'preact'
 import { hrefOf } from '../frame/route.ts'

@@ -1,5 +1,5 @@
 /**
- * The pieces that every page is laid out with: its head, its panels, and a sentence where there is nothing.
+ * The layout components of every page: the heading, panels and empty states.
  */
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
@@ -18,7 +18,7 @@ export function Head(props: {
   const { title, say, up, within, children } = props
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => {
-    // Readers of screens hear where they are after they have followed a link.
+    // Focusing the heading makes screen readers announce the new page.
     if (opened.count > 0) heading.current?.focus({ preventScroll: true })
   }, [])
   return (

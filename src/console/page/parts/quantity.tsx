@@ -1,6 +1,5 @@
 /**
- * Numbers as people read them: three digits and always a unit. In a table the unit has a column of its own, so
- * that digits line up.
+ * Formats numbers with their units. In tables the unit is a separate element, so that the digits line up.
  */
 import type { JSX } from 'preact'
 
@@ -15,7 +14,7 @@ export function Quantity({ of: [number, unit] }: { readonly of: Parts }): JSX.El
   )
 }
 
-/** Old values say so. */
+/** Shows the time of a stale value. */
 export function AsOf(props: { readonly old: boolean; readonly atMs: number }): JSX.Element | null {
   return props.old ? <small class="as-of">as of {clock(props.atMs)}</small> : null
 }
@@ -64,7 +63,7 @@ export function counted(count: number, one: string, many = `${one}s`): string {
   return `${whole(count)} ${count === 1 ? one : many}`
 }
 
-/** The time of day, as the reader's clock has it. */
+/** Formats the time of day in the browser's time zone. */
 export function clock(atMs: number, withSeconds = true): string {
   const at = new Date(atMs)
   const parts = [at.getHours(), at.getMinutes(), ...(withSeconds ? [at.getSeconds()] : [])]

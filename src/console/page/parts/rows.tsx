@@ -47,7 +47,7 @@ export interface Choice<Key extends string> {
   readonly text: string
 }
 
-/** One of a few: filters of the rows below. */
+/** A segmented control. */
 export function Pick<Key extends string>(props: {
   readonly label: string
   readonly choices: readonly Choice<Key>[]

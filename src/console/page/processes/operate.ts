@@ -7,7 +7,7 @@ import { notify } from '../parts/dialog.tsx'
 
 export const notOperable = 'Its service has not called allowOperator(node).'
 
-/** @returns whether it surely happened. */
+/** @returns whether the command is known to have succeeded. */
 export async function act(
   instance: string,
   command: string,

@@ -1,6 +1,5 @@
 /**
- * Fault injection by hand: kill, pause and resume a process. It is off until somebody turns it on, and ends by
- * itself.
+ * Manual fault injection: kill, pause and resume a process. It must be enabled, and turns itself off after 15 minutes.
  */
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
@@ -18,7 +17,7 @@ const untilMs: Signal<number> = signal(0)
 const isOn = (): boolean => Date.now() < untilMs.value
 
 export function PracticeNote(): JSX.Element | null {
-  // The view's beat is what ends it: nothing else redraws the page.
+  // Reading the view subscribes to its updates, which hide the note when the time is up.
   if (view.value === undefined || !isOn()) return null
   return (
     <div class="note bad" role="status">
@@ -132,7 +131,7 @@ function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
   )
 }
 
-/** Mends, so it neither asks nor needs practice to be on. */
+/** Resuming is harmless, so it needs neither confirmation nor practice mode. */
 export function Resume({ instance }: { readonly instance: string }): JSX.Element {
   return (
     <button type="button" class="go" onClick={() => void send(instance, 'SIGCONT', 'goes on')}>

@@ -1,5 +1,5 @@
 /**
- * Processes with what they use and how they are; who needs somebody comes first, then who is busy.
+ * Lists processes with their usage and state: unhealthy ones first, then busy ones.
  */
 import { perView, published } from '../data/published.ts'
 import type { ConsoleView, ProcessView } from '../data/view.ts'
@@ -14,10 +14,10 @@ interface Usage {
 }
 
 export interface Process extends ProcessView {
-  /** What a reader calls its state. */
+  /** The state to display. */
   readonly shown: string
   readonly usage: Usage | undefined
-  /** Does it not answer although it runs? */
+  /** Whether its snapshot is stale. */
   readonly old: boolean
 }
 
@@ -74,7 +74,7 @@ function shownState(process: ProcessView, old: boolean, usage?: Usage): string {
   const { state, paused, pid, startedAtMs, answeredAtMs = 0 } = process
   if (paused && pid !== null) return 'paused'
   if (state !== 'ready') return state
-  // One that has just started has yet to say its first word.
+  // A process that has just started has not sent a snapshot yet.
   if (old && answeredAtMs > startedAtMs) return 'silent'
   return !old && (usage?.loopBusyPercent ?? 0) >= busyPercent ? 'overloaded' : 'ready'
 }

@@ -1,5 +1,5 @@
 /**
- * Processes: who needs somebody first, then who is busy.
+ * The page that lists processes.
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'

@@ -1,5 +1,5 @@
 /**
- * The hot spot of a profile: the function that weighs most by itself, and the program's own function that leads there.
+ * Finds the function with the largest self weight in a profile, and the application function that calls it.
  */
 import { type Frame, stackOf } from '../../../observability/profiling/call-tree.ts'
 

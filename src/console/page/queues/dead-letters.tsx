@@ -1,6 +1,6 @@
 /**
- * The dead letters of one queue, asked of a process page by page. For brokers, where a list that refreshes itself would keep
- * taking the letters out, and for a console without a store.
+ * Pages through a queue's dead letters by commands to a process. It serves consoles without a store, and brokers, where a
+ * polling list would keep consuming the messages.
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'

@@ -1,5 +1,5 @@
 /**
- * Queues and their consumers, merged from what all processes publish; the one that waits longest comes first.
+ * Merges the queues and consumers that processes report. Queues with overdue messages come first.
  */
 import type { Activity } from '../../publishing/sections.ts'
 import type { WorkName } from '../../work/types.ts'
@@ -36,11 +36,11 @@ export interface Consumer extends ConsumerPart {
 
 export interface Queue extends QueuePart {
   readonly consumers: readonly Consumer[]
-  /** The process that says so. */
+  /** The process that reported it. */
   readonly instance: string
   readonly sentPerSecond: number
   readonly handledPerSecond: number
-  /** Does a message wait too long? */
+  /** Whether its oldest message has waited too long. */
   readonly ages: boolean
   readonly old: boolean
   readonly atMs: number
@@ -48,7 +48,7 @@ export interface Queue extends QueuePart {
   readonly isPaused?: boolean
 }
 
-/** A queue is healthy when nothing waits long, however much is in it. */
+/** A queue's health depends on the age of its messages, not on their number. */
 export const agesAfterMs = 5_000
 
 export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) => {

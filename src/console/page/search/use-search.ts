@@ -16,7 +16,7 @@ export interface Search extends WorkPage {
 
 interface State extends Omit<Search, 'stop' | 'resume' | 'restart'> {
   readonly key: string
-  /** It stops by itself when it has so many entries. */
+  /** The search pauses when it has this many entries. */
   readonly wanted: number
   readonly answers: number
 }

@@ -1,9 +1,9 @@
 /**
- * Services and the calls between them, merged from the activity of all processes. The cause comes first: a slow service that
- * spends most of its time in calls to another slow one waits, and is not marked as slow itself.
+ * Builds the service graph from the activity of all processes. A slow service that spends most of its time calling another
+ * slow service is marked as waiting, so that the root cause comes first.
  *
- * The time that a service takes itself is an estimate from the sums of each process: time in handlers less time in calls, per
- * call. Calls that are made side by side, or outside handlers, make it too low.
+ * A service's self time is estimated per call as handler time minus outgoing call time. Concurrent calls, and calls outside
+ * handlers, make the estimate too low.
  */
 import type { Activity, CallSummary, NodeInfo } from '../../publishing/sections.ts'
 import { grouped, perView, published } from '../data/published.ts'
@@ -42,7 +42,7 @@ const failingShare = 0.1
 const callsMin = 5
 const ranks = ['slow', 'failing', 'silent', 'waits', 'well']
 
-/** One slow call among few is no finding. */
+/** Requires a minimum number of calls, so that one outlier does not count. */
 export function isSlow({ calls, p50Ms, p99Ms }: CallSummary): boolean {
   return (calls >= callsMin && p50Ms >= slowMedianMs) || (calls >= 100 && p99Ms >= slowTailMs)
 }
@@ -109,7 +109,7 @@ function serviceOf(
   outgoing: Edge[] = [],
   incoming: Edge[] = [],
 ): Service {
-  // Of a service whose processes publish nothing, its callers know most.
+  // If a service's processes publish nothing, its callers' measurements are used.
   const figures = merged(name, instances.length > 0 ? instances : incoming)
   const { calls, errors, totalMs } = figures
   // Whether it waits is judged by all calls of its processes.

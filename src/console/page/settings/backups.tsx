@@ -26,7 +26,7 @@ type Row = BackupPart & { readonly instance: string }
 
 const steps: Readonly<Record<string, string>> = { base: 'base backup', log: 'upload of the log' }
 
-/** The process that has archived last knows best. */
+/** For each backup, uses the report of the process that archived most recently. */
 function backupsOf(view: ConsoleView): Row[] {
   const rows = published<BackupPart>(view, 'backups/').map(({ part, instance }) => ({
     ...part,

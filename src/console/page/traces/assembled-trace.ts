@@ -15,9 +15,9 @@ export interface SpanRow extends LocatedSpan {
   readonly depth: number
   /** Added to `startMs`, since the clock of its process contradicted its parent's. */
   readonly shiftMs: number
-  /** Its time in which nothing below it ran. */
+  /** The self time, during which no descendant ran. */
   readonly ownMs: number
-  /** Of a call, the process that answered: what a caller spends itself, it spends waiting for that one. */
+  /** For a call, the process that served it. The call's self time is attributed to that process. */
   readonly callee: string | undefined
 }
 
@@ -80,7 +80,7 @@ export function assemble(traceId: string, parts: readonly TracePart[]): Assemble
   }
 }
 
-/** Nothing begins before its cause, and a call that was answered contains its handler. */
+/** Estimates clock skew from two rules: a child starts after its parent, and a successful call contains its handler. */
 function skewMs(parent: RecordedSpan, child: RecordedSpan): number {
   const leadMs = parent.startMs - child.startMs
   const spareMs = parent.tookMs - child.tookMs

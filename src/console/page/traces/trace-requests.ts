@@ -1,6 +1,6 @@
 /**
- * Scatter and gather for traces: every process has only its part, so all are asked. One that is silent is named, and the
- * others' parts are shown.
+ * Each process has only its part of a trace, so all are queried. Unresponsive ones are reported, and the other parts are
+ * shown.
  */
 import { useEffect, useState } from 'preact/hooks'
 import type {

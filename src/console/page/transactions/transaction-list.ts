@@ -83,7 +83,7 @@ export const transactionsOf: (view: ConsoleView) => readonly Listed[] = perView(
   )
 })
 
-/** An end is the last word; else whoever took it over last knows it best. */
+/** A finished report is final. Otherwise the report with the highest epoch wins. */
 function isLater(saga: Transaction, before: Transaction): boolean {
   if (before.endedAtMs !== undefined) return false
   return saga.endedAtMs !== undefined || BigInt(saga.epoch ?? 0) > BigInt(before.epoch ?? 0)
@@ -94,13 +94,13 @@ function groupOf({ status, endedAtMs }: Transaction): Group {
   return endedAtMs === undefined ? 'open' : 'ended'
 }
 
-/** Sagas that are due and that no process knows how to go on with: `name@version`, and how many. */
+/** Counts the due sagas whose definition a process lacks, by `name@version`. */
 export function unclaimableOf(view: ConsoleView): ReadonlyMap<string, number> {
   const parts = partsOf(view)
   return new Map(parts.flatMap(({ part }) => Object.entries(part.unclaimable ?? {})))
 }
 
-/** Whole time so far. One that has begun since the view was taken has none yet. */
+/** Returns the elapsed time, or 0 if the transaction started after the view was taken. */
 export function lengthMs({ startedAtMs, endedAtMs }: Transaction, nowMs: number): number {
   return Math.max(0, (endedAtMs ?? nowMs) - (startedAtMs ?? nowMs))
 }

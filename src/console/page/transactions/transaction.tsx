@@ -52,10 +52,10 @@ function Stored({
   return <EntryPage kind="saga" name={name} id={id} />
 }
 
-/** What the running processes remember. */
+/** Shows a transaction from the snapshots of running processes. */
 function Published(props: Shown): JSX.Element {
   const { view, id } = props
-  // Processes forget what has ended; who reads about it must not lose it.
+  // Processes drop finished transactions, so the page keeps the last report.
   const last = useRef<Listed>(undefined)
   const found = transactionsOf(view).find(({ key }) => key === id)
   if (found !== undefined) last.current = found

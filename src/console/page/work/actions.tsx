@@ -1,6 +1,6 @@
 /**
- * Buttons for actions on stored work. They count what matches a filter, ask, repeat the request until it is done or stopped,
- * and say what happened.
+ * Buttons for actions on stored work. They count the matches of a filter, ask for confirmation, apply the action in batches
+ * and report the result.
  */
 
 import { type Signal, signal } from '@preact/signals'
@@ -21,9 +21,9 @@ interface Subject {
   readonly kind: WorkKind
   readonly name: string
   readonly target: WorkTarget
-  /** For the question: `job 42`. A filter gets its words from its count. */
+  /** Names the target in the dialog, such as `job 42`. For a filter it is derived from the count. */
   readonly what?: string
-  /** More to say in the question. */
+  /** Additional text for the dialog. */
   readonly note?: string
   /** Suggestions for `signal`. */
   readonly signals?: readonly string[] | undefined
@@ -274,7 +274,7 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
   )
 }
 
-/** @returns what is wrong, as a string. */
+/** @returns the payload, or an error message. */
 function parse(text: string): { readonly payload?: unknown } | string {
   try {
     return text.trim() === '' ? {} : { payload: parseExactJson(text) }

@@ -11,7 +11,7 @@ export interface Entries extends Partial<WorkPage> {
 }
 
 const pageSize = 50
-/** After so many the operator decides whether the search goes on. */
+/** After this many requests, the operator decides whether to continue. */
 const requestsMax = 40
 
 /** @param isFrozen rows must not move, because some are selected. */

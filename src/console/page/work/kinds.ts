@@ -1,5 +1,5 @@
 /**
- * The words and the place in the navigation of each kind of stored work, and the words of each action.
+ * The labels and pages of each kind of stored work, and the labels of each action.
  */
 import type { WorkAction, WorkKind } from '../../work/types.ts'
 
@@ -118,7 +118,7 @@ export interface ActionWords {
   readonly effect: string
   /** It cannot be undone. */
   readonly isHard?: true
-  /** For one entry or one name, it happens without a question. */
+  /** It needs no confirmation for a single entry or name. */
   readonly isImmediate?: true
 }
 

@@ -1,5 +1,5 @@
 /**
- * Requests to the routes under `work/`, and hooks that keep their answers fresh.
+ * Requests to the routes under `work/`, and hooks that poll them.
  */
 import { type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
@@ -40,8 +40,9 @@ export async function request<Output>(
 }
 
 /**
- * Calls `read` now, and again after `everyMs` while the page is visible. A slow store is asked less often.
- * @param read must not reject. @returns stops.
+ * Calls `read` now, and then every `everyMs` while the page is visible. It backs off if the store is slow.
+ * @param read must not reject.
+ * @returns a function that stops the polling.
  */
 export function poll(read: () => Promise<unknown>, everyMs: number): () => void {
   let timer: ReturnType<typeof setTimeout> | undefined
