@@ -3,12 +3,12 @@
  */
 import { expect, it } from 'vitest'
 import type { ConsoleView, ProcessView } from '../../src/console/page/data/view.ts'
-import { clusterOf } from '../../src/console/page/locks/lock-list.ts'
-import { findingsOf } from '../../src/console/page/overview/findings.ts'
+import { selectCluster } from '../../src/console/page/locks/lock-list.ts'
+import { collectFindings } from '../../src/console/page/overview/findings.ts'
 import { matches } from '../../src/console/page/parts/rows.tsx'
-import { queuesOf } from '../../src/console/page/queues/queue-list.ts'
-import { servicesOf } from '../../src/console/page/services/service-list.ts'
-import { transactionsOf } from '../../src/console/page/transactions/transaction-list.ts'
+import { selectQueues } from '../../src/console/page/queues/queue-list.ts'
+import { selectServices } from '../../src/console/page/services/service-list.ts'
+import { selectTransactions } from '../../src/console/page/transactions/transaction-list.ts'
 import { trackActivity } from '../../src/console/publishing/activity.ts'
 import { trackRecentEvents } from '../../src/console/publishing/recent-events.ts'
 
@@ -56,13 +56,13 @@ const saga = (id: string, more: object): object => ({ name: 'pay', id, steps: []
 
 it('a healthy system needs nobody, however much is in its queues', () => {
   const busy = queue('orders', { ready: 5_000, oldestMs: 900 })
-  expect(findingsOf(view({ 'order-1': { 'queues/orders': busy } }))).toEqual([])
+  expect(collectFindings(view({ 'order-1': { 'queues/orders': busy } }))).toEqual([])
 })
 
 it('queues that cannot be read are one finding, not a healthy system', () => {
   const down = { error: 'connection refused' }
   const sections = { 'queues/receipts': down, 'queues/orders': down }
-  expect(findingsOf(view({ 'order-2': sections, 'order-1': sections }))).toMatchObject([
+  expect(collectFindings(view({ 'order-2': sections, 'order-1': sections }))).toMatchObject([
     {
       title: 'queues/orders and 1 more cannot be read',
       why: expect.stringContaining('order-1 says: connection refused'),
@@ -71,7 +71,7 @@ it('queues that cannot be read are one finding, not a healthy system', () => {
 })
 
 it('what is broken comes before what is slow, and a cause before its effects', () => {
-  const found = findingsOf(
+  const found = collectFindings(
     view(
       {
         'order-1': {
@@ -104,7 +104,7 @@ it('what is broken comes before what is slow, and a cause before its effects', (
 
 it('of two processes that see one queue, the one that looked last is right', () => {
   const [queues] = [
-    queuesOf(
+    selectQueues(
       view(
         {
           'a-1': { 'queues/q': queue('q', { ready: 9 }) },
@@ -124,7 +124,7 @@ it('several consumers of one process are listed apart, so that each can be pause
     'consumers/q': consumer(1),
     'consumers/q 2': consumer(2),
   }
-  const [found] = queuesOf(view({ 'a-1': parts }, [running('a-1')]))
+  const [found] = selectQueues(view({ 'a-1': parts }, [running('a-1')]))
   expect(found?.consumers).toMatchObject([
     { label: 'q', inHand: 1 },
     { label: 'q 2', inHand: 2 },
@@ -135,12 +135,12 @@ it('of two processes that led one transaction, the later one is right, and an en
   const led = (epoch: string, more: object) => ({
     sagas: { running: [saga('o-1', { status: 'forward', epoch, ...more })] },
   })
-  const taken = transactionsOf(view({ 'a-1': led('10', {}), 'b-1': led('9', {}) }))
+  const taken = selectTransactions(view({ 'a-1': led('10', {}), 'b-1': led('9', {}) }))
   expect(taken.map(({ instance }) => instance)).toEqual(['a-1'])
   const ended = {
     sagas: { recent: [saga('o-1', { status: 'completed', epoch: '9', endedAtMs: 5 })] },
   }
-  const [over] = transactionsOf(view({ 'a-1': led('10', {}), 'b-1': ended }))
+  const [over] = selectTransactions(view({ 'a-1': led('10', {}), 'b-1': ended }))
   expect(over).toMatchObject({ status: 'completed', group: 'ended' })
 })
 
@@ -162,11 +162,11 @@ it('a cluster without a majority says so; its dead leader no longer leads', () =
     b: member('b', 'follower'),
     c: member('c', 'follower'),
   }
-  expect(clusterOf(view(snapshots))).toMatchObject({ leader: 'a', spare: 1 })
+  expect(selectCluster(view(snapshots))).toMatchObject({ leader: 'a', spare: 1 })
   const dead = { pid: null, state: 'resting' }
   const halved = view(snapshots, [running('a', dead), running('b', dead), running('c')])
-  expect(clusterOf(halved)).toMatchObject({ leader: undefined, spare: -1 })
-  expect(findingsOf(halved)[0]).toMatchObject({
+  expect(selectCluster(halved)).toMatchObject({ leader: undefined, spare: -1 })
+  expect(collectFindings(halved)[0]).toMatchObject({
     tone: 'bad',
     title: 'The cluster has no leader: locks are refused',
     why: 'a and b do not answer, and the others are no majority.',
@@ -181,7 +181,7 @@ it('a search wants every word, in any case and order', () => {
 
 it('a caller that is refused often is an alert', () => {
   const alert = { caller: 'search', service: 'bank', procedure: 'pay', atMs: nowMs }
-  expect(findingsOf(view({ 'bank-1': { 'refused-callers': [alert] } }))).toMatchObject([
+  expect(collectFindings(view({ 'bank-1': { 'refused-callers': [alert] } }))).toMatchObject([
     { tone: 'bad', title: 'search is refused again and again', at: ['processes', 'bank-1'] },
   ])
 })
@@ -203,7 +203,7 @@ function measured(
   return { activity: read() }
 }
 const findingTitles = (snapshots: ConsoleView['snapshots']) =>
-  findingsOf(view(snapshots)).map(({ title }) => title)
+  collectFindings(view(snapshots)).map(({ title }) => title)
 
 it.each([
   [5, 5, 5, []],
@@ -263,7 +263,7 @@ it('the calls of a process with two services are drawn once, under its own name'
   const serving = (...names: string[]) => ({
     activity: { served: names.map(figures), made: [figures('payment')], sent: [], handled: [] },
   })
-  const services = servicesOf(
+  const services = selectServices(
     view({
       'office-1': serving('office', 'gift-cards'),
       'app-1': serving('a', 'b'),

@@ -2,7 +2,7 @@
  * What the overview concludes from the store.
  */
 import { expect, it } from 'vitest'
-import { healthOf } from '../../src/console/page/overview/health.ts'
+import { assessHealth } from '../../src/console/page/overview/health.ts'
 import { storeFindings } from '../../src/console/page/overview/store-findings.ts'
 import { trackRecentEvents } from '../../src/console/publishing/recent-events.ts'
 import { workStatuses } from '../../src/console/work/jobs/actions.ts'
@@ -108,7 +108,7 @@ const answers = answer('job', { health: well })
 const read = { view, isLive: true, readsStore: true, kinds: ['job'], answers, stale: [] }
 
 it('is calm once all of the store has been read', () => {
-  expect(healthOf(read)).toEqual({ findings: [], verdict: 'Nothing needs you now.' })
+  expect(assessHealth(read)).toEqual({ findings: [], verdict: 'Nothing needs you now.' })
 })
 
 it.each([
@@ -133,7 +133,7 @@ it.each([
     },
   ],
 ])('is not calm while %s', (_, change) => {
-  const { findings, verdict } = healthOf({ ...read, ...change })
+  const { findings, verdict } = assessHealth({ ...read, ...change })
   expect(verdict ?? findings[0].title).not.toBe('Nothing needs you now.')
 })
 

@@ -4,14 +4,14 @@
 
 import { type JSX, render } from 'preact'
 import { Compute } from './compute/compute.tsx'
-import { type ConsoleView, connection, open, session, view } from './data/view.ts'
+import { type ConsoleView, connection, openSession, session, view } from './data/view.ts'
 import { OpenForm } from './forms/buttons.tsx'
-import { Find, finding } from './frame/find.tsx'
+import { Find, isFindOpen } from './frame/find.tsx'
 import { Frame } from './frame/frame.tsx'
 import { listenToKeys } from './frame/keyboard.ts'
 import { Login } from './frame/login.tsx'
-import { type Place, route, workHref } from './frame/route.ts'
-import { keepTheme } from './frame/theme.ts'
+import { type NavItem, route, workHref } from './frame/route.ts'
+import { restoreTheme } from './frame/theme.ts'
 import { Locks } from './locks/locks.tsx'
 import { Logs } from './logs/logs.tsx'
 import { Overview } from './overview/overview.tsx'
@@ -40,7 +40,7 @@ import { Workers } from './workers/workers.tsx'
 type Page = (props: { readonly view: ConsoleView }) => JSX.Element
 type ObjectPage = (props: { readonly view: ConsoleView; readonly id: string }) => JSX.Element
 
-const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
+const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   overview: [Overview],
   jobs: [() => <KindPage kind="job" />],
   workflows: [() => <KindPage kind="workflow" />],
@@ -67,18 +67,18 @@ function Console(): JSX.Element {
   if (connection.value === 'locked') return <Login />
   return (
     <>
-      <Frame>{view.value ? <Current view={view.value} /> : <p class="q">Opening …</p>}</Frame>
+      <Frame>{view.value ? <CurrentPage view={view.value} /> : <p class="q">Opening …</p>}</Frame>
       <Dialogs />
       <ActionDialogs />
       <OpenForm />
-      {finding.value && <Find />}
+      {isFindOpen.value && <Find />}
     </>
   )
 }
 
-function Current({ view: now }: { readonly view: ConsoleView }): JSX.Element {
+function CurrentPage({ view: now }: { readonly view: ConsoleView }): JSX.Element {
   const { page, id, work } = route.value
-  const [List, One] = pages[page]
+  const [List, Detail] = pages[page]
   document.title = `${page === 'overview' ? '' : `${work?.id ?? work?.name ?? id ?? page} · `}${now.name} · Holdfast`
   if (work !== undefined) {
     const key = workHref(work)
@@ -90,21 +90,21 @@ function Current({ view: now }: { readonly view: ConsoleView }): JSX.Element {
       <EntryPage key={key} {...work} id={work.id} />
     )
   }
-  return id === undefined || One === undefined ? (
+  return id === undefined || Detail === undefined ? (
     <List key={page} view={now} />
   ) : (
-    <One key={id} view={now} id={id} />
+    <Detail key={id} view={now} id={id} />
   )
 }
 
 /** Reads `#token=…` from the URL, and removes it from the browser's history. */
-function tokenInAddress(): string | undefined {
+function takeUrlToken(): string | undefined {
   const [, token] = /^#token=(.+)$/.exec(location.hash) ?? []
   if (token !== undefined) history.replaceState(null, '', location.pathname)
   return token
 }
 
-keepTheme()
+restoreTheme()
 listenToKeys()
-void open(tokenInAddress())
+void openSession(takeUrlToken())
 render(<Console />, document.body)

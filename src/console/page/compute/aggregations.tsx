@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import type { PublishedAggregation } from '../../../compute/windows/published-aggregation.ts'
-import { type Published, published } from '../data/published.ts'
+import { type Published, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
@@ -34,12 +34,12 @@ const columns: readonly Column<Row>[] = [
 
 export function Aggregations({ view }: { readonly view: ConsoleView }): JSX.Element | null {
   // After a takeover, the newer report replaces that of the dead process.
-  const reports = [...published<PublishedAggregation>(view, 'aggregations/')].sort(
-    (one, other) => one.atMs - other.atMs,
+  const reports = [...readSections<PublishedAggregation>(view, 'aggregations/')].sort(
+    (a, b) => a.atMs - b.atMs,
   )
   const rows = [...new Map(reports.map((row) => [keyOf(row), row])).values()]
   if (rows.length === 0) return null
-  rows.sort((one, other) => keyOf(one).localeCompare(keyOf(other)))
+  rows.sort((a, b) => keyOf(a).localeCompare(keyOf(b)))
   return (
     <Panel id="aggregations" title="Windows">
       <ColumnTable label="Aggregations" rows={rows} columns={columns} keyOf={keyOf} />

@@ -3,13 +3,13 @@
  */
 import type { JSX } from 'preact'
 import type { ComputationStatus } from '../../../compute/tasks/computation-status.ts'
-import { type Published, published } from '../data/published.ts'
+import { type Published, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
-import { ask } from '../parts/dialog.tsx'
+import { showDialog } from '../parts/dialog.tsx'
 import { State } from '../parts/icon.tsx'
-import { Nothing, Panel } from '../parts/panel.tsx'
-import { AsOf, bytes, counted, Quantity, time } from '../parts/quantity.tsx'
+import { EmptyState, Panel } from '../parts/panel.tsx'
+import { AsOf, byteParts, pluralize, Quantity, timeParts } from '../parts/quantity.tsx'
 import { act } from '../processes/operate.ts'
 
 type Row = ComputationStatus & Omit<Published<unknown>, 'part'>
@@ -21,12 +21,12 @@ const columns: readonly Column<Row>[] = [
   ['state', (job) => <Status job={job} />],
   [
     'input',
-    ({ sizeBytes, isQuery }) => (isQuery ? 'SQL' : <Quantity of={bytes(sizeBytes)} />),
+    ({ sizeBytes, isQuery }) => (isQuery ? 'SQL' : <Quantity of={byteParts(sizeBytes)} />),
     'num w',
   ],
   [
     'time',
-    ({ end, atMs, beganAtMs }) => <Quantity of={time((end?.atMs ?? atMs) - beganAtMs)} />,
+    ({ end, atMs, beganAtMs }) => <Quantity of={timeParts((end?.atMs ?? atMs) - beganAtMs)} />,
     'num w',
   ],
   ['coordinator', ({ instance }) => instance, 'w'],
@@ -46,10 +46,10 @@ export function Jobs({ view }: { readonly view: ConsoleView }): JSX.Element {
   return (
     <Panel id="jobs" title="Map-reduce, SQL and training">
       {rows.length === 0 ? (
-        <Nothing title="No job has run in these processes">
+        <EmptyState title="No job has run in these processes">
           Jobs of mapReduce(node, name, …), sqlJob(node, name, …) and training(node, name, …) appear
           here with their progress.
-        </Nothing>
+        </EmptyState>
       ) : (
         <ColumnTable label="Jobs" rows={rows} columns={columns} keyOf={keyOf} />
       )}
@@ -59,7 +59,7 @@ export function Jobs({ view }: { readonly view: ConsoleView }): JSX.Element {
 
 /** Running jobs first. After a takeover, the newer report replaces that of the dead coordinator. */
 function rowsOf(view: ConsoleView): Row[] {
-  const reports = published<readonly ComputationStatus[]>(view, 'jobs/')
+  const reports = readSections<readonly ComputationStatus[]>(view, 'jobs/')
     .flatMap(({ part, ...source }) => part.map((job) => ({ ...job, ...source })))
     .sort((one, other) => one.beganAtMs - other.beganAtMs || one.atMs - other.atMs)
   const rows = [...new Map(reports.map((row) => [keyOf(row), row])).values()].reverse()
@@ -79,7 +79,7 @@ function Status({ job: { end, progress, old, atMs } }: { readonly job: Row }): J
   if (end?.skipped)
     return (
       <State icon="warn" tone="warn">
-        done, {counted(end.skipped, 'record')} skipped
+        done, {pluralize(end.skipped, 'record')} skipped
       </State>
     )
   if (end) return <State icon="ok">done</State>
@@ -95,9 +95,9 @@ function Status({ job: { end, progress, old, atMs } }: { readonly job: Row }): J
       <p>
         {stage}:{' '}
         {percent === undefined
-          ? `${done} of ${counted(tasks, 'task')} done, ${running} running`
+          ? `${done} of ${pluralize(tasks, 'task')} done, ${running} running`
           : `${percent}% done`}
-        {rows ? `, ${counted(rows, 'row')}` : ''}
+        {rows ? `, ${pluralize(rows, 'row')}` : ''}
         {repeated > 0 && `, ${repeated} repeated`} <AsOf old={old} atMs={atMs} />
       </p>
       {error && <p>Last failure: {error}</p>}
@@ -110,6 +110,6 @@ async function cancel({ instance, kind, name, id }: Row): Promise<void> {
     kind === 'sql-job'
       ? 'Its statement is interrupted. One that writes may still take effect, in whole or in part.'
       : 'Its tasks stop and its files are removed. To run it again, give it a new id.'
-  if (!(await ask({ title: `Cancel ${name} ${id}?`, say, verb: 'Cancel the job' }))) return
+  if (!(await showDialog({ title: `Cancel ${name} ${id}?`, say, verb: 'Cancel the job' }))) return
   await act(instance, 'jobs/cancel', { kind, name, id }, () => `${name} ${id} is cancelled.`)
 }

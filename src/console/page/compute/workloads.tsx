@@ -7,53 +7,57 @@ import type {
   WorkloadStatus,
   WorkloadsSection,
 } from '../../../compute/workload/status.ts'
-import { newest, published } from '../data/published.ts'
+import { latestBySection, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
-import { ask } from '../parts/dialog.tsx'
+import { showDialog } from '../parts/dialog.tsx'
 import { State } from '../parts/icon.tsx'
-import { Nothing, Panel } from '../parts/panel.tsx'
-import { AsOf, whole } from '../parts/quantity.tsx'
+import { EmptyState, Panel } from '../parts/panel.tsx'
+import { AsOf, formatCount } from '../parts/quantity.tsx'
 import { act } from '../processes/operate.ts'
 
-type Copy = WorkloadStatus['copies'][number]
+type Replica = WorkloadStatus['copies'][number]
 
 const nameOf = ({ name }: { readonly name: string }): string => name
 
-const copyColumns: readonly Column<Copy>[] = [
+const replicaColumns: readonly Column<Replica>[] = [
   ['copy', ({ id }) => id],
   ['agent', ({ agent }) => agent, 'w'],
   ['state', ({ state, lastExit }) => (lastExit ? `${state}, after ${lastExit}` : state)],
-  ['restarts', ({ restarts }) => whole(restarts), 'num w'],
+  ['restarts', ({ restarts }) => formatCount(restarts), 'num w'],
   ['cpu', ({ cpu }) => cpu?.toFixed(2) ?? '–', 'num w'],
-  ['MB', ({ memoryMb }) => (memoryMb === undefined ? '–' : whole(memoryMb)), 'num w'],
+  ['MB', ({ memoryMb }) => (memoryMb === undefined ? '–' : formatCount(memoryMb)), 'num w'],
 ]
 
 const agentColumns: readonly Column<AgentStatus>[] = [
   ['agent', nameOf],
   ['cpu', ({ cpu }) => `${Number(cpu.reserved.toFixed(3))} of ${cpu.offered}`, 'num'],
-  ['MB', ({ memoryMb }) => `${whole(memoryMb.reserved)} of ${whole(memoryMb.offered)}`, 'num'],
+  [
+    'MB',
+    ({ memoryMb }) => `${formatCount(memoryMb.reserved)} of ${formatCount(memoryMb.offered)}`,
+    'num',
+  ],
 ]
 
 export function Workloads({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [source] = newest(published<WorkloadsSection>(view, 'workloads'))
+  const [source] = latestBySection(readSections<WorkloadsSection>(view, 'workloads'))
   if (source === undefined || source.part.workloads.length === 0) {
     return (
       <Panel id="workloads" title="Workloads">
-        <Nothing title="No process defines a workload">
+        <EmptyState title="No process defines a workload">
           The copies of workload(node, name, …) appear here, with the agents that run them.
-        </Nothing>
+        </EmptyState>
       </Panel>
     )
   }
   const { workloads, agents } = source.part
   // The table draws only the first rows, so those that are not ready come first.
   const copies = workloads
-    .flatMap((one) => one.copies)
-    .sort((one, other) => Number(one.state === 'ready') - Number(other.state === 'ready'))
+    .flatMap((item) => item.copies)
+    .sort((item, other) => Number(item.state === 'ready') - Number(other.state === 'ready'))
   const columns: readonly Column<WorkloadStatus>[] = [
     ['workload', nameOf],
-    ['state', (one) => <Summary of={one} instance={source.instance} />],
+    ['state', (item) => <Summary of={item} instance={source.instance} />],
     ['last scaled because', ({ scaled }) => scaled ?? '–', 'w'],
   ]
   return (
@@ -62,7 +66,7 @@ export function Workloads({ view }: { readonly view: ConsoleView }): JSX.Element
         <ColumnTable label="Workloads" rows={workloads} columns={columns} keyOf={nameOf} />
       </Panel>
       <Panel id="copies" title="Copies" size="c8">
-        <ColumnTable label="Copies" rows={copies} columns={copyColumns} keyOf={({ id }) => id} />
+        <ColumnTable label="Copies" rows={copies} columns={replicaColumns} keyOf={({ id }) => id} />
       </Panel>
       <Panel id="agents" title="Reserved on agents" size="c4">
         <ColumnTable label="Agents" rows={agents} columns={agentColumns} keyOf={nameOf} />
@@ -79,7 +83,13 @@ function Summary(props: { readonly of: WorkloadStatus; readonly instance: string
   async function resume(): Promise<void> {
     const say =
       'New copies take the places of the quarantined ones. If the cause is still there, they are quarantined again.'
-    if (!(await ask({ title: `End the quarantine of ${name}?`, say, verb: 'End the quarantine' })))
+    if (
+      !(await showDialog({
+        title: `End the quarantine of ${name}?`,
+        say,
+        verb: 'End the quarantine',
+      }))
+    )
       return
     await act(props.instance, 'workloads/resume', { name }, () => `${name} gets new copies.`)
   }

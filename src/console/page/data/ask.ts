@@ -11,17 +11,19 @@ export interface Offer {
 }
 
 /** Finds the processes that offer a command, by its name or by a prefix that ends in a slash. */
-export function offers(view: ConsoleView, wanted: string): Offer[] {
+export function findOffers(view: ConsoleView, nameOrPrefix: string): Offer[] {
   const instances = new Set([...view.processes.map(({ instance }) => instance), 'supervisor'])
   return [...instances].flatMap((instance) =>
     Object.entries((view.snapshots[instance]?.commands ?? {}) as Record<string, Offer['access']>)
-      .filter(([name]) => (wanted.endsWith('/') ? name.startsWith(wanted) : name === wanted))
+      .filter(([name]) =>
+        nameOrPrefix.endsWith('/') ? name.startsWith(nameOrPrefix) : name === nameOrPrefix,
+      )
       .map(([name, access]) => ({ instance, name, access })),
   )
 }
 
 /** The first of these instances that offers the command. */
-export function offerer(
+export function findInstance(
   view: ConsoleView,
   name: string,
   instances: readonly string[],
@@ -33,18 +35,18 @@ export function offerer(
  * Runs a command in one process. The default timeout is 2 s.
  * @throws an `Error` with a readable message, a `code` and an `outcome`.
  */
-export async function ask<Output = unknown>(
+export async function sendCommand<Output = unknown>(
   instance: string,
   name: string,
   input: unknown = null,
   { timeoutMs }: { readonly timeoutMs?: number } = {},
 ): Promise<Output> {
-  const answer = await fetch(apiUrl('ask'), {
+  const response = await fetch(apiUrl('ask'), {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ instance, name, input, timeoutMs }),
   }).catch(() => undefined)
-  const body: { output?: Output; error?: object } | undefined = await answer
+  const body: { output?: Output; error?: object } | undefined = await response
     ?.json()
     .catch(() => undefined)
   if (body?.output !== undefined) return body.output
@@ -53,7 +55,7 @@ export async function ask<Output = unknown>(
 }
 
 /** Both fields are absent until the first response. */
-export interface Answer<Output> {
+export interface QueryState<Output> {
   readonly output?: Output
   readonly error?: string
 }
@@ -62,29 +64,29 @@ export interface Answer<Output> {
  * Runs a read-only command whenever an argument changes, and retries transient failures after 2 s. It does nothing without an
  * instance.
  */
-export function useAnswer<Output>(
+export function useCommand<Output>(
   instance: string | undefined,
   name: string,
   input: unknown = null,
   revision: unknown = 0,
-): Answer<Output> {
-  const [answer, setAnswer] = useState<Answer<Output>>({})
+): QueryState<Output> {
+  const [state, setState] = useState<QueryState<Output>>({})
   const [retries, setRetries] = useState(0)
   useEffect(() => {
     if (instance === undefined) return
-    let current = true
-    ask<Output>(instance, name, input, { timeoutMs: retries === 0 ? 2_000 : 10_000 }).then(
-      (output) => current && setAnswer({ output }),
+    let isCurrent = true
+    sendCommand<Output>(instance, name, input, { timeoutMs: retries === 0 ? 2_000 : 10_000 }).then(
+      (output) => isCurrent && setState({ output }),
       ({ message, outcome, code }) => {
-        if (!current) return
-        setAnswer({ error: message })
+        if (!isCurrent) return
+        setState({ error: message })
         if (outcome !== 'invalid' && code !== 'refused')
-          setTimeout(() => current && setRetries(retries + 1), 2_000)
+          setTimeout(() => isCurrent && setRetries(retries + 1), 2_000)
       },
     )
     return () => {
-      current = false
+      isCurrent = false
     }
   }, [instance, name, JSON.stringify(input), revision, retries])
-  return answer
+  return state
 }

@@ -29,27 +29,27 @@ export const stepMs: ReadonlySignal<number> = computed(() => {
 })
 
 const refreshMs = 2_000
-const nothing: Histories = { stepMs: 5_000, nowMs: 0, series: {} }
+const empty: Histories = { stepMs: 5_000, nowMs: 0, series: {} }
 
 export function useHistories(names: readonly string[]): Histories {
-  const [found, setFound] = useState(nothing)
+  const [histories, setHistories] = useState(empty)
   const query = new URLSearchParams([
     ['step', String(stepMs.value)],
     ...names.map((name) => ['of', name]),
   ]).toString()
   useEffect(() => {
-    let open = true
+    let isCurrent = true
     const read = async (): Promise<void> => {
       if (connection.value !== 'live') return
-      const answer = await fetch(apiUrl('histories', query)).catch(() => undefined)
-      if (open && answer?.ok) setFound((await answer.json()) as Histories)
+      const response = await fetch(apiUrl('histories', query)).catch(() => undefined)
+      if (isCurrent && response?.ok) setHistories((await response.json()) as Histories)
     }
     void read()
     const timer = setInterval(() => void read(), refreshMs)
     return () => {
-      open = false
+      isCurrent = false
       clearInterval(timer)
     }
   }, [query])
-  return found
+  return histories
 }

@@ -16,7 +16,7 @@ export interface Published<Part> {
 }
 
 /** Selects sections by name, or by a prefix that ends in a slash. */
-export function published<Part>(view: ConsoleView, name: string): Published<Part>[] {
+export function readSections<Part>(view: ConsoleView, name: string): Published<Part>[] {
   const { snapshots, silentSnapshots } = view
   return view.processes.flatMap(({ instance, answeredAtMs: atMs = 0 }) => {
     const fresh = snapshots[instance]
@@ -30,7 +30,9 @@ export function published<Part>(view: ConsoleView, name: string): Published<Part
 }
 
 /** Lists the sections that responsive processes failed to read, usually because of an engine failure. */
-export function unreadable(view: ConsoleView): Record<'section' | 'instance' | 'error', string>[] {
+export function listReadErrors(
+  view: ConsoleView,
+): Record<'section' | 'instance' | 'error', string>[] {
   return Object.entries(view.snapshots).flatMap(([instance, sections]) =>
     Object.entries(sections).flatMap(([section, part]) =>
       isFailure(part) ? [{ section, instance, error: part.error }] : [],
@@ -39,27 +41,27 @@ export function unreadable(view: ConsoleView): Record<'section' | 'instance' | '
 }
 
 /** Keeps the latest report of each section that several processes publish. */
-export function newest<Part>(parts: readonly Published<Part>[]): Published<Part>[] {
-  const found = new Map<string, Published<Part>>()
-  for (const each of parts) {
-    if (each.atMs > (found.get(each.section)?.atMs ?? -1)) found.set(each.section, each)
+export function latestBySection<Part>(parts: readonly Published<Part>[]): Published<Part>[] {
+  const latest = new Map<string, Published<Part>>()
+  for (const entry of parts) {
+    if (entry.atMs > (latest.get(entry.section)?.atMs ?? -1)) latest.set(entry.section, entry)
   }
-  return [...found.values()]
+  return [...latest.values()]
 }
 
-export function perView<Result>(
+export function memoizeByView<Result>(
   read: (view: ConsoleView) => Result,
 ): (view: ConsoleView) => Result {
-  const known = new WeakMap<ConsoleView, Result>()
+  const cache = new WeakMap<ConsoleView, Result>()
   return (view) => {
-    const result = known.has(view) ? (known.get(view) as Result) : read(view)
-    known.set(view, result)
+    const result = cache.has(view) ? (cache.get(view) as Result) : read(view)
+    cache.set(view, result)
     return result
   }
 }
 
 /** In the order in which keys first appear. */
-export function grouped<Item>(
+export function groupBy<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
 ): Map<string, [Item, ...Item[]]> {

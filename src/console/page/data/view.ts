@@ -31,19 +31,19 @@ const retryMs = 2_000
  * kilobyte adds a millisecond.
  */
 const silentMs = 15_000
-let silence: ReturnType<typeof setTimeout> | undefined
+let silenceTimer: ReturnType<typeof setTimeout> | undefined
 
 function expectView(withinMs: number): void {
-  clearTimeout(silence)
-  silence = setTimeout(lose, withinMs)
+  clearTimeout(silenceTimer)
+  silenceTimer = setTimeout(markLost, withinMs)
 }
 
-function lose(): void {
+function markLost(): void {
   if (connection.value !== 'locked') connection.value = 'lost'
 }
 
 /** The browser reconnects by itself, except after a refusal. */
-export function follow(): void {
+export function subscribe(): void {
   const source = new EventSource(apiUrl('stream'))
   expectView(silentMs)
   source.onmessage = ({ data }) => {
@@ -52,24 +52,24 @@ export function follow(): void {
     connection.value = 'live'
   }
   source.onerror = () => {
-    lose()
-    if (source.readyState === EventSource.CLOSED) setTimeout(() => void open(), retryMs)
+    markLost()
+    if (source.readyState === EventSource.CLOSED) setTimeout(() => void openSession(), retryMs)
   }
 }
 
 /** Opens a session and subscribes, or shows the login form if a token is required. */
-export async function open(token?: string): Promise<void> {
+export async function openSession(token?: string): Promise<void> {
   const init =
     token === undefined ? {} : { method: 'POST', headers: { authorization: `Bearer ${token}` } }
-  const answer = await fetch(apiUrl('session'), init).catch(() => undefined)
+  const response = await fetch(apiUrl('session'), init).catch(() => undefined)
   // The body is always read, because browsers report an unread response as aborted.
-  const body: Session | undefined = await answer?.json().catch(() => undefined)
-  if (answer?.ok) session.value = body
-  isRefused.value = answer?.status === 403
-  if (answer?.status === 401) {
+  const body: Session | undefined = await response?.json().catch(() => undefined)
+  if (response?.ok) session.value = body
+  isRefused.value = response?.status === 403
+  if (response?.status === 401) {
     connection.value = 'locked'
   } else {
     if (connection.value === 'locked') connection.value = 'opening'
-    follow()
+    subscribe()
   }
 }

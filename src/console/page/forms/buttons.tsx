@@ -13,7 +13,7 @@ import { openForm } from './form.tsx'
 /** Rendered outside the page, so that a form stays open when its button unmounts. */
 export const OpenForm = (): JSX.Element | null => openForm.value ?? null
 
-function Opens(props: {
+function FormButton(props: {
   readonly label: string
   readonly form: JSX.Element
   readonly isSmall?: boolean
@@ -43,14 +43,17 @@ export function NameForms({
   const { name } = of
   if (kind === 'job' || kind === 'workflow')
     return (
-      <Opens
+      <FormButton
         label={`Begin a ${kinds[kind].one}`}
         form={<EntryForm asked={{ form: 'begin', kind, name }} />}
       />
     )
   if (kind !== 'schedule' || !isSet(of)) return null
   return (
-    <Opens label="Create a schedule" form={<EntryForm asked={{ form: 'create', kind, name }} />} />
+    <FormButton
+      label="Create a schedule"
+      form={<EntryForm asked={{ form: 'create', kind, name }} />}
+    />
   )
 }
 
@@ -58,20 +61,22 @@ export function EntryForms({ detail }: { readonly detail: WorkDetail }): JSX.Ele
   const { kind, name, id, status, timeline = [] } = detail
   if (kind === 'job' && (status === 'delayed' || status === 'waiting'))
     return (
-      <Opens
+      <FormButton
         label="Reschedule"
         form={<EntryForm asked={{ form: 'reschedule', kind, name, id }} />}
       />
     )
   if (kind === 'schedule' && isSet(detail))
-    return <Opens label="Edit" form={<EntryForm asked={{ form: 'edit', kind, name, id }} />} />
+    return <FormButton label="Edit" form={<EntryForm asked={{ form: 'edit', kind, name, id }} />} />
   const point = timeline.findLast(({ fork }) => fork !== undefined)?.fork
-  return point ? <Opens label="Fork" form={<ForkForm detail={detail} point={point} />} /> : null
+  return point ? (
+    <FormButton label="Fork" form={<ForkForm detail={detail} point={point} />} />
+  ) : null
 }
 
 export function ForkButton(props: {
   readonly detail: WorkDetail
   readonly point: ForkPoint
 }): JSX.Element {
-  return <Opens label="Fork from here" form={<ForkForm {...props} />} isSmall />
+  return <FormButton label="Fork from here" form={<ForkForm {...props} />} isSmall />
 }

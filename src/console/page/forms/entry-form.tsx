@@ -12,16 +12,16 @@ import {
   Field,
   FormBody,
   FormDialog,
-  sentence,
+  toSentence,
   useFormState,
   useSubmission,
 } from './form.tsx'
-import { fieldsOf, ownZone, textsOf } from './texts.ts'
+import { localZone, parseFields, toTexts } from './texts.ts'
 import { Timing } from './timing.tsx'
 
-export type EntryRequest = FormRequest & { readonly form: keyof typeof words }
+export type EntryRequest = FormRequest & { readonly form: keyof typeof labels }
 
-const words = {
+const labels = {
   begin: { verb: 'Begin', done: 'Began' },
   reschedule: { verb: 'Reschedule', done: 'Rescheduled' },
   create: { verb: 'Create', done: 'Created' },
@@ -36,13 +36,13 @@ function titleOf({ form, kind, name, id }: EntryRequest): string {
 
 export function EntryForm({ asked }: { readonly asked: EntryRequest }): JSX.Element {
   const state = useFormState(asked)
-  const error = state?.refusal && sentence(state.refusal.message)
+  const error = state?.refusal && toSentence(state.refusal.message)
   return (
     <FormDialog title={titleOf(asked)}>
       {state?.values ? (
-        <Loaded asked={asked} state={state} />
+        <LoadedForm asked={asked} state={state} />
       ) : (
-        <FormBody verb={words[asked.form].verb} error={error}>
+        <FormBody verb={labels[asked.form].verb} error={error}>
           {state === undefined && <p class="q">Loading …</p>}
         </FormBody>
       )}
@@ -50,7 +50,7 @@ export function EntryForm({ asked }: { readonly asked: EntryRequest }): JSX.Elem
   )
 }
 
-function Loaded({
+function LoadedForm({
   asked,
   state,
 }: {
@@ -60,17 +60,17 @@ function Loaded({
   const { form, kind, name } = asked
   const { values = {}, hints = {}, begins } = state
   const [isChange, isSchedule] = [form === 'edit' || form === 'reschedule', kind === 'schedule']
-  const [before] = useState(() => textsOf(values))
-  const [texts, setTexts] = useState(before)
+  const [initialTexts] = useState(() => toTexts(values))
+  const [texts, setTexts] = useState(initialTexts)
 
-  function done({ id, isApplied }: SubmitResult): void {
-    const what = `${kinds[kind].one} ${id}`
-    const unchanged = isChange ? 'Nothing changed.' : `The ${what} exists already.`
-    notify(isApplied ? `${words[form].done} ${what}.` : unchanged)
+  function onSubmitted({ id, isApplied }: SubmitResult): void {
+    const subject = `${kinds[kind].one} ${id}`
+    const unchanged = isChange ? 'Nothing changed.' : `The ${subject} exists already.`
+    notify(isApplied ? `${labels[form].done} ${subject}.` : unchanged)
     if (!isChange) location.assign(workHref({ kind, name, id }))
   }
 
-  const { errors, isBusy, submit, clear } = useSubmission(asked, done)
+  const { errors, isBusy, submit, clear } = useSubmission(asked, onSubmitted)
   const draft: Draft = {
     texts,
     errors,
@@ -80,16 +80,20 @@ function Loaded({
     },
   }
   function send(): void {
-    const { fields, errors: found } = fieldsOf(texts, isSchedule, isChange ? before : undefined)
+    const { fields, errors: fieldErrors } = parseFields(
+      texts,
+      isSchedule,
+      isChange ? initialTexts : undefined,
+    )
     const isKeyMissing = form === 'create' && fields.id === undefined
     const all = { id: values.id, revision: values.revision, ...fields }
-    submit(all, isKeyMissing ? { id: 'Enter a key.', ...found } : found)
+    submit(all, isKeyMissing ? { id: 'Enter a key.', ...fieldErrors } : fieldErrors)
   }
 
   const hasInput = !isChange || values.input !== undefined
   const inputHint = `JSON; empty for none. ${hints.input ?? ''}`
   return (
-    <FormBody verb={words[form].verb} error={errors['']} isBusy={isBusy} submit={send}>
+    <FormBody verb={labels[form].verb} error={errors['']} isBusy={isBusy} submit={send}>
       {form === 'create' && <Field draft={draft} name="id" label="Key" isWide />}
       {isSchedule && <Timing asked={asked} draft={draft} />}
       {form === 'reschedule' && <DueTime draft={draft} />}
@@ -127,7 +131,7 @@ const DueTime = ({ draft }: { readonly draft: Draft }): JSX.Element => (
     name="dueAtMs"
     label="Due time"
     type="time"
-    hint={`In ${ownZone}. Empty for now.`}
+    hint={`In ${localZone}. Empty for now.`}
   />
 )
 

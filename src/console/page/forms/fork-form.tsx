@@ -7,7 +7,7 @@ import type { ForkPoint } from '../../work/runs/types.ts'
 import type { WorkDetail } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { notify } from '../parts/dialog.tsx'
-import { Field, FormBody, FormDialog, sentence, useFormState, useSubmission } from './form.tsx'
+import { Field, FormBody, FormDialog, toSentence, useFormState, useSubmission } from './form.tsx'
 
 export function ForkForm(props: {
   readonly detail: WorkDetail
@@ -23,7 +23,7 @@ export function ForkForm(props: {
     location.assign(workHref({ kind, name, id: fork.id }))
   })
   const { refusal, values, hints } = state ?? {}
-  const all = { ...errors, ...(refusal && { [refusal.field ?? '']: sentence(refusal.message) }) }
+  const all = { ...errors, ...(refusal && { [refusal.field ?? '']: toSentence(refusal.message) }) }
   function change(field: string, text: string): void {
     choose(text)
     clear(field)

@@ -16,23 +16,26 @@ function close(): void {
 }
 
 /** The server's messages are written to follow a colon. */
-export const sentence = (message: string): string =>
+export const toSentence = (message: string): string =>
   message
     .replace(/^[a-z]+\b/, (word) => word.charAt(0).toUpperCase() + word.slice(1))
     .replace(/[^.]$/, '$&.')
 
 /** Loads a form's state from the server. It is `undefined` while loading, or without a request. */
-export function useFormState(asked: FormRequest | undefined, afterMs = 0): FormState | undefined {
-  const key = JSON.stringify(asked)
-  const [answer, setAnswer] = useState<{ readonly key: string; readonly state: FormState }>()
+export function useFormState(
+  formRequest: FormRequest | undefined,
+  afterMs = 0,
+): FormState | undefined {
+  const key = JSON.stringify(formRequest)
+  const [loaded, setLoaded] = useState<{ readonly key: string; readonly state: FormState }>()
   useEffect(() => {
-    if (asked === undefined) return
+    if (formRequest === undefined) return
     let isCurrent = true
     async function read(): Promise<void> {
-      const state = await request<FormState>('form', {}, asked).catch(({ message }) => ({
+      const state = await request<FormState>('form', {}, formRequest).catch(({ message }) => ({
         refusal: { message },
       }))
-      if (isCurrent) setAnswer({ key, state })
+      if (isCurrent) setLoaded({ key, state })
     }
     const timer = setTimeout(() => void read(), afterMs)
     return () => {
@@ -40,7 +43,7 @@ export function useFormState(asked: FormRequest | undefined, afterMs = 0): FormS
       clearTimeout(timer)
     }
   }, [key])
-  return answer !== undefined && answer.key === key ? answer.state : undefined
+  return loaded !== undefined && loaded.key === key ? loaded.state : undefined
 }
 
 export interface Submission {
@@ -52,31 +55,33 @@ export interface Submission {
 }
 
 export function useSubmission(
-  asked: FormRequest,
-  done: (result: SubmitResult) => void,
+  formRequest: FormRequest,
+  onSubmitted: (result: SubmitResult) => void,
 ): Submission {
   const [errors, setErrors] = useState<Errors>({})
   const [isBusy, setBusy] = useState(false)
   // The second click of a double click can come before the next render.
   const isSent = useRef(false)
 
-  function fail(found: Errors): void {
-    setErrors(found)
+  function fail(fieldErrors: Errors): void {
+    setErrors(fieldErrors)
     setTimeout(() => document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus())
   }
 
   async function send(fields: FormFields): Promise<void> {
     try {
-      const result = await request<SubmitResult>('submit', {}, { ...asked, fields })
+      const result = await request<SubmitResult>('submit', {}, { ...formRequest, fields })
       const { refusal } = result
-      if (refusal !== undefined) return fail({ [refusal.field ?? '']: sentence(refusal.message) })
+      if (refusal !== undefined) return fail({ [refusal.field ?? '']: toSentence(refusal.message) })
       close()
       revision.value += 1
-      done(result)
+      onSubmitted(result)
     } catch (error) {
       const { message, outcome } = error as Error & { outcome: string }
-      const doubt = 'It may have been saved. Sending it again does not repeat it.'
-      fail({ '': `${sentence(message)} ${outcome === 'unknown' ? doubt : 'Nothing was saved.'}` })
+      const unknownNote = 'It may have been saved. Sending it again does not repeat it.'
+      fail({
+        '': `${toSentence(message)} ${outcome === 'unknown' ? unknownNote : 'Nothing was saved.'}`,
+      })
     }
   }
 
@@ -84,9 +89,9 @@ export function useSubmission(
     errors,
     isBusy,
     clear: (field) => setErrors((last) => ({ ...last, [field]: undefined })),
-    submit(fields, found = {}) {
+    submit(fields, fieldErrors = {}) {
       if (isSent.current) return
-      if (Object.keys(found).length > 0) return fail(found)
+      if (Object.keys(fieldErrors).length > 0) return fail(fieldErrors)
       isSent.current = true
       setErrors({})
       setBusy(true)
@@ -105,12 +110,12 @@ export function FormDialog(props: {
 }): JSX.Element {
   const box = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
-    const before = document.activeElement
+    const previousFocus = document.activeElement
     box.current?.showModal()
     addEventListener('hashchange', close)
     return () => {
       removeEventListener('hashchange', close)
-      if (before instanceof HTMLElement) setTimeout(() => before.focus())
+      if (previousFocus instanceof HTMLElement) setTimeout(() => previousFocus.focus())
     }
   }, [])
   return (
@@ -134,12 +139,12 @@ export function FormBody(props: {
   useLayoutEffect(() => {
     form.current?.querySelector<HTMLElement>('input, textarea, select, button')?.focus()
   }, [])
-  function submitted(event: Event): void {
+  function handleSubmit(event: Event): void {
     event.preventDefault()
     submit?.()
   }
   return (
-    <form ref={form} noValidate onSubmit={submitted}>
+    <form ref={form} noValidate onSubmit={handleSubmit}>
       <div class="fields">{children}</div>
       <div class="end-of-form">
         <Failure error={error} />
@@ -178,31 +183,31 @@ export function Field(props: {
   const { draft, name, label, hint, placeholder, rows, options, type, list, isWide } = props
   const [id, error, text = ''] = [`field-${name}`, draft.errors[name], draft.texts[name]]
   const firstText = useRef(text).current
-  function changed({ currentTarget }: Event): void {
+  function handleInput({ currentTarget }: Event): void {
     const { value, validity } = currentTarget as HTMLInputElement
     const next = validity.badInput ? partialTime : value
     if (next !== text) draft.change(name, next)
   }
   const shared = {
     id,
-    onInput: changed,
+    onInput: handleInput,
     'aria-invalid': error !== undefined,
     'aria-describedby': `${id}-note`,
   }
-  const typed = { ...shared, placeholder, value: text, spellcheck: false, autocomplete: 'off' }
+  const textProps = { ...shared, placeholder, value: text, spellcheck: false, autocomplete: 'off' }
   return (
     <div class={isWide ? 'field wide' : 'field'}>
       <label for={id}>{label}</label>
       {options && (
         <select {...shared} value={text}>
-          {options.map(([value, words]) => (
+          {options.map(([value, caption]) => (
             <option key={value} value={value}>
-              {words}
+              {caption}
             </option>
           ))}
         </select>
       )}
-      {rows && <textarea {...typed} rows={rows} />}
+      {rows && <textarea {...textProps} rows={rows} />}
       {type === 'time' && (
         // It is not controlled, because setting a partial time would empty it.
         <input
@@ -210,11 +215,11 @@ export function Field(props: {
           type="datetime-local"
           step={1}
           defaultValue={firstText}
-          onKeyUp={changed}
+          onKeyUp={handleInput}
         />
       )}
       {!options && !rows && type !== 'time' && (
-        <input {...typed} list={list} inputMode={type === 'number' ? 'decimal' : undefined} />
+        <input {...textProps} list={list} inputMode={type === 'number' ? 'decimal' : undefined} />
       )}
       <div id={`${id}-note`}>
         {error !== undefined && (

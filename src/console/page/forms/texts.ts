@@ -4,7 +4,7 @@
 
 import { parseExactJson } from '../../work/forms/exact-json.ts'
 import type { FormFields, FormTiming } from '../../work/forms/types.ts'
-import { day } from '../parts/when.tsx'
+import { formatDate } from '../parts/when.tsx'
 
 /** By field. `repeat` is `cron` or `interval`. */
 export type Texts = Readonly<Record<string, string>>
@@ -18,20 +18,20 @@ export const units: Readonly<Record<string, number>> = {
   seconds: 1_000,
   milliseconds: 1,
 }
-export const ownZone: string = Intl.DateTimeFormat().resolvedOptions().timeZone
+export const localZone: string = Intl.DateTimeFormat().resolvedOptions().timeZone
 /** A request may have 64 kB. */
 const inputBytesMax = 60_000
 
-const two = (part: number): string => String(part).padStart(2, '0')
+const pad2 = (part: number): string => String(part).padStart(2, '0')
 
 function localTime(atMs: number): string {
   const at = new Date(atMs)
-  return `${day(atMs)}T${[at.getHours(), at.getMinutes(), at.getSeconds()].map(two).join(':')}`
+  return `${formatDate(atMs)}T${[at.getHours(), at.getMinutes(), at.getSeconds()].map(pad2).join(':')}`
 }
 
-export function textsOf(values: FormFields): Texts {
+export function toTexts(values: FormFields): Texts {
   const { input, version, dueAtMs, priority, group, tags, attemptsMax, timeoutMs } = values
-  const { cron = '', timeZone = ownZone, everyMs } = Object(values.timing)
+  const { cron = '', timeZone = localZone, everyMs } = Object(values.timing)
   const [unit, unitMs] = Object.entries(units).find(([, ms]) => everyMs % ms === 0) ?? [
     'minutes',
     1,
@@ -51,12 +51,12 @@ export function textsOf(values: FormFields): Texts {
   }
 }
 
-function numberOf(text: string): number {
+function parseNumber(text: string): number {
   if (!/^-?\d+(\.\d+)?$/.test(text.trim())) throw new Error('Enter a number.')
   return Number(text)
 }
 
-function tagsOf(text: string): Record<string, string> {
+function parseTags(text: string): Record<string, string> {
   const lines = text.split('\n').filter((line) => line.trim() !== '')
   const pairs = lines.map((line) => {
     const at = line.indexOf('=')
@@ -68,7 +68,7 @@ function tagsOf(text: string): Record<string, string> {
   return tags
 }
 
-function checkedInput(text: string): string {
+function validateInput(text: string): string {
   if (new Blob([JSON.stringify(text)]).size > inputBytesMax)
     throw new Error('The console takes at most 60 kB of input.')
   try {
@@ -80,7 +80,7 @@ function checkedInput(text: string): string {
   }
 }
 
-function timeOf(text: string): number {
+function parseTime(text: string): number {
   const atMs = new Date(text).getTime()
   if (Number.isNaN(atMs)) throw new Error('Enter a whole date and time, or leave it empty.')
   return atMs
@@ -91,49 +91,50 @@ export const partialTime = 'partial'
 
 const parsers: Readonly<Record<string, (text: string) => unknown>> = {
   id: (text) => text.trim(),
-  input: checkedInput,
-  version: numberOf,
-  dueAtMs: timeOf,
-  priority: numberOf,
+  input: validateInput,
+  version: parseNumber,
+  dueAtMs: parseTime,
+  priority: parseNumber,
   group: (text) => text.trim(),
-  tags: tagsOf,
-  attemptsMax: numberOf,
-  timeoutMs: (text) => Math.round(1_000 * numberOf(text)),
+  tags: parseTags,
+  attemptsMax: parseNumber,
+  timeoutMs: (text) => Math.round(1_000 * parseNumber(text)),
 }
 /** What an emptied field means in a change. The time 0 has passed, so it is now. */
-const emptied: Readonly<Record<string, unknown>> = { input: '', dueAtMs: 0 }
+const clearedValues: Readonly<Record<string, unknown>> = { input: '', dueAtMs: 0 }
 
 /** @throws an `Error` whose message belongs to the field `cron` or `everyMs`. */
-export function timingOf(texts: Texts): FormTiming {
+export function parseTiming(texts: Texts): FormTiming {
   const { repeat, cron = '', timeZone = '', everyMs = '', unit = '' } = texts
-  if (repeat === 'interval') return { everyMs: Math.round(numberOf(everyMs) * (units[unit] ?? 1)) }
+  if (repeat === 'interval')
+    return { everyMs: Math.round(parseNumber(everyMs) * (units[unit] ?? 1)) }
   if (cron.trim() === '') throw new Error('Enter a cron expression, such as 0 8 * * 1.')
   return { cron: cron.trim(), timeZone: timeZone.trim() }
 }
 
 /** @param before the texts with which a change began. Only what differs from them is sent. */
-export function fieldsOf(
+export function parseFields(
   texts: Texts,
   hasTiming: boolean,
   before?: Texts,
 ): { readonly fields: FormFields; readonly errors: Errors } {
   const fields: Record<string, unknown> = {}
   const errors: Record<string, string> = {}
-  function parse(field: string, blamed: string, read: () => unknown): void {
+  function parse(field: string, errorField: string, read: () => unknown): void {
     try {
       fields[field] = read()
     } catch (error) {
-      errors[blamed] = (error as Error).message
+      errors[errorField] = (error as Error).message
     }
   }
   for (const [field, parser] of Object.entries(parsers)) {
     const text = texts[field] ?? ''
     if (text === before?.[field]) continue
     if (text.trim() !== '') parse(field, field, () => parser(text))
-    else if (before !== undefined) fields[field] = emptied[field] ?? null
+    else if (before !== undefined) fields[field] = clearedValues[field] ?? null
   }
-  const ofTiming = ['repeat', 'cron', 'timeZone', 'everyMs', 'unit']
-  if (hasTiming && ofTiming.some((field) => texts[field] !== before?.[field]))
-    parse('timing', texts.repeat === 'cron' ? 'cron' : 'everyMs', () => timingOf(texts))
+  const timingFields = ['repeat', 'cron', 'timeZone', 'everyMs', 'unit']
+  if (hasTiming && timingFields.some((field) => texts[field] !== before?.[field]))
+    parse('timing', texts.repeat === 'cron' ? 'cron' : 'everyMs', () => parseTiming(texts))
   return { fields, errors }
 }

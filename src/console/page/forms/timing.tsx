@@ -3,35 +3,36 @@
  */
 import type { JSX } from 'preact'
 import type { FormRequest, FormTiming } from '../../work/forms/types.ts'
-import { distance } from '../parts/when.tsx'
-import { type Draft, Field, sentence, useFormState } from './form.tsx'
-import { ownZone, timingOf, units } from './texts.ts'
+import { formatRelative } from '../parts/when.tsx'
+import { type Draft, Field, toSentence, useFormState } from './form.tsx'
+import { localZone, parseTiming, units } from './texts.ts'
 
-const typingMs = 200
+const debounceMs = 200
 const repeats = [
   ['cron', 'By a cron expression'],
   ['interval', 'At an interval'],
 ] as const
 const zones = ['UTC', ...Intl.supportedValuesOf('timeZone').filter((zone) => zone !== 'UTC')]
 
-function typedTiming({ texts }: Draft): FormTiming | undefined {
+function tryParseTiming({ texts }: Draft): FormTiming | undefined {
   try {
-    return timingOf(texts)
+    return parseTiming(texts)
   } catch {
     return undefined // The input is incomplete. Submitting the form shows the error.
   }
 }
 
 export function Timing(props: { readonly asked: FormRequest; readonly draft: Draft }): JSX.Element {
-  const timing = typedTiming(props.draft)
-  const state = useFormState(timing && { ...props.asked, fields: { timing } }, typingMs)
+  const timing = tryParseTiming(props.draft)
+  const state = useFormState(timing && { ...props.asked, fields: { timing } }, debounceMs)
   const { times, refusal } = state ?? {}
-  const live = refusal?.field === undefined ? {} : { [refusal.field]: sentence(refusal.message) }
-  const draft = { ...props.draft, errors: { ...props.draft.errors, ...live } }
-  const zone = timing !== undefined && 'cron' in timing ? timing.timeZone : ownZone
-  const none =
+  const liveErrors =
+    refusal?.field === undefined ? {} : { [refusal.field]: toSentence(refusal.message) }
+  const draft = { ...props.draft, errors: { ...props.draft.errors, ...liveErrors } }
+  const zone = timing !== undefined && 'cron' in timing ? timing.timeZone : localZone
+  const emptyText =
     refusal !== undefined && refusal.field === undefined
-      ? sentence(refusal.message)
+      ? toSentence(refusal.message)
       : 'They appear when the timing is valid.'
   return (
     <>
@@ -55,13 +56,13 @@ export function Timing(props: { readonly asked: FormRequest; readonly draft: Dra
             draft={draft}
             name="unit"
             label="Unit"
-            options={Object.keys(units).map((one) => [one, one])}
+            options={Object.keys(units).map((name) => [name, name])}
           />
         </>
       )}
       <datalist id="time-zones">
-        {zones.map((one) => (
-          <option key={one} value={one} />
+        {zones.map((name) => (
+          <option key={name} value={name} />
         ))}
       </datalist>
       <section class="next-times wide" aria-label="Next times" aria-live="polite">
@@ -69,7 +70,7 @@ export function Timing(props: { readonly asked: FormRequest; readonly draft: Dra
         {times ? (
           <Times times={times} zone={zone} />
         ) : (
-          <p class="q">{timing && !state ? '…' : none}</p>
+          <p class="q">{timing && !state ? '…' : emptyText}</p>
         )}
       </section>
     </>
@@ -91,7 +92,7 @@ function Times(props: { readonly times: readonly number[]; readonly zone: string
             {weekday.format(atMs)} {date.format(atMs)}
             {!isKnown && ' UTC'}
           </time>
-          <span class="q">{distance(atMs)}</span>
+          <span class="q">{formatRelative(atMs)}</span>
         </li>
       ))}
     </ol>

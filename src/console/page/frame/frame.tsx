@@ -7,18 +7,18 @@ import { useLayoutEffect, useRef } from 'preact/hooks'
 import { chosenStepMs, ranges, stepMs } from '../data/histories.ts'
 import { type ConsoleView, connection, isRefused, view } from '../data/view.ts'
 import { Icon, State } from '../parts/icon.tsx'
-import { clock, counted } from '../parts/quantity.tsx'
+import { formatTime, pluralize } from '../parts/quantity.tsx'
 import { PracticeNote } from '../processes/practice.tsx'
-import { processesOf } from '../processes/process-list.ts'
-import { queuesOf } from '../queues/queue-list.ts'
-import { isIll, servicesOf } from '../services/service-list.ts'
-import { transactionsOf } from '../transactions/transaction-list.ts'
+import { selectProcesses } from '../processes/process-list.ts'
+import { selectQueues } from '../queues/queue-list.ts'
+import { isUnhealthy, selectServices } from '../services/service-list.ts'
+import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
-import { troubles } from '../work/requests.ts'
-import { finding } from './find.tsx'
+import { listProblems } from '../work/requests.ts'
+import { isFindOpen } from './find.tsx'
 import { useMenu } from './menu.ts'
-import { hrefOf, type Place, places, route } from './route.ts'
-import { turnTheme } from './theme.ts'
+import { hrefOf, type NavItem, navItems, route } from './route.ts'
+import { toggleTheme } from './theme.ts'
 
 export function Frame({ children }: { readonly children: ComponentChildren }): JSX.Element {
   const lost = connection.value === 'lost'
@@ -27,8 +27,8 @@ export function Frame({ children }: { readonly children: ComponentChildren }): J
       <button type="button" class="skip" onClick={() => document.querySelector('main')?.focus()}>
         Skip to the page
       </button>
-      <Top />
-      <Side />
+      <TopBar />
+      <Sidebar />
       <main tabIndex={-1}>
         {lost && (
           <div class="note bad" role="alert">
@@ -39,7 +39,7 @@ export function Frame({ children }: { readonly children: ComponentChildren }): J
                   ? 'The server refuses you. Log in again.'
                   : 'The server does not answer.'}
               </b>{' '}
-              {view.value && `All values are from ${clock(view.value.nowMs)}.`} The page tries
+              {view.value && `All values are from ${formatTime(view.value.nowMs)}.`} The page tries
               again.
             </div>
           </div>
@@ -51,12 +51,13 @@ export function Frame({ children }: { readonly children: ComponentChildren }): J
   )
 }
 
-function Top(): JSX.Element {
+function TopBar(): JSX.Element {
   const now = view.value
   const live = connection.value === 'live'
   const { page, work } = route.value
   // Beside the time filter of a list, the range of charts would mislead.
-  const hasNoCharts = work !== undefined || places.some((each) => each.page === page && each.stored)
+  const hasNoCharts =
+    work !== undefined || navItems.some((item) => item.page === page && item.stored)
   return (
     <header class="top">
       <a class="brand" href={hrefOf('overview')}>
@@ -78,7 +79,7 @@ function Top(): JSX.Element {
       <span role="status" aria-live="off" data-connection={connection.value}>
         <State icon={live ? 'ok' : 'wait'} tone={connection.value === 'lost' ? 'bad' : ''}>
           {live ? 'live' : connection.value === 'lost' ? 'no answer' : 'opening'}
-          {now && <span class="w"> · {clock(now.nowMs)}</span>}
+          {now && <span class="w"> · {formatTime(now.nowMs)}</span>}
         </State>
       </span>
       <button
@@ -86,7 +87,7 @@ function Top(): JSX.Element {
         class="find"
         aria-label="Find anything"
         onClick={() => {
-          finding.value = true
+          isFindOpen.value = true
         }}
       >
         <Icon name="find" />
@@ -107,27 +108,27 @@ function Top(): JSX.Element {
           </option>
         ))}
       </select>
-      <button type="button" aria-label="Switch between light and dark" onClick={turnTheme}>
+      <button type="button" aria-label="Switch between light and dark" onClick={toggleTheme}>
         <Icon name="theme" />
       </button>
     </header>
   )
 }
 
-function Side(): JSX.Element {
+function Sidebar(): JSX.Element {
   const now = view.value
   const services = new Set(now?.processes.map(({ service }) => service))
   const strip = useRef<HTMLElement>(null)
   const { page: current } = route.value
-  const listed = useMenu()
+  const menu = useMenu()
   useLayoutEffect(() => {
     // On a phone the navigation is a strip that scrolls.
     const link = strip.current?.querySelector<HTMLElement>(`[data-page=${current}]`)
     strip.current?.scrollTo({ left: (link?.offsetLeft ?? 0) - 60 })
-  }, [current, listed.length])
+  }, [current, menu.length])
   return (
     <nav class="side" aria-label="Pages" ref={strip}>
-      {listed.map(({ page, name }) => (
+      {menu.map(({ page, name }) => (
         <a
           key={page}
           data-page={page}
@@ -142,7 +143,7 @@ function Side(): JSX.Element {
       {now && (
         <p>
           {now.processes.length > 0 &&
-            `${counted(services.size, 'service')}, ${counted(now.processes.length, 'process', 'processes')}`}
+            `${pluralize(services.size, 'service')}, ${pluralize(now.processes.length, 'process', 'processes')}`}
           <br />
           Press <kbd>?</kbd> for the keys
         </p>
@@ -155,13 +156,13 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact' })
 
 /** Counts only the items that need attention. */
 function Badge(props: {
-  readonly page: Place['page']
+  readonly page: NavItem['page']
   readonly now: ConsoleView
 }): JSX.Element | null {
-  const stored = troubles()
+  const stored = listProblems()
     .filter(({ kind }) => kinds[kind].page === props.page)
     .reduce((sum, trouble) => sum + trouble.count, 0)
-  const live = needs(props.page, props.now)
+  const live = countProblems(props.page, props.now)
   const [count, of, tone] = stored > live[0] ? ([stored, 'need attention', 'bad'] as const) : live
   if (count === 0) return null
   return (
@@ -173,20 +174,21 @@ function Badge(props: {
   )
 }
 
-function needs(page: Place['page'], now: ConsoleView): [number, string, 'warn' | 'bad'] {
-  if (page === 'services') return [servicesOf(now).filter(isIll).length, 'not well', 'warn']
+function countProblems(page: NavItem['page'], now: ConsoleView): [number, string, 'warn' | 'bad'] {
+  if (page === 'services')
+    return [selectServices(now).filter(isUnhealthy).length, 'not well', 'warn']
   if (page === 'queues') {
-    const dead = queuesOf(now).reduce((sum, queue) => sum + queue.dead, 0)
-    const ageing = queuesOf(now).filter(({ ages }) => ages).length
+    const dead = selectQueues(now).reduce((sum, queue) => sum + queue.dead, 0)
+    const ageing = selectQueues(now).filter(({ ages }) => ages).length
     return dead > 0 ? [dead, 'dead letters', 'warn'] : [ageing, 'ageing', 'warn']
   }
   if (page === 'transactions') {
-    return [transactionsOf(now).filter(({ group }) => group === 'stuck').length, 'stuck', 'bad']
+    return [selectTransactions(now).filter(({ group }) => group === 'stuck').length, 'stuck', 'bad']
   }
   if (page === 'processes') {
-    const well = ['ready', 'starting', 'stopping', 'stopped']
+    const healthyStates = ['ready', 'starting', 'stopping', 'stopped']
     return [
-      processesOf(now).filter(({ shown }) => !well.includes(shown)).length,
+      selectProcesses(now).filter(({ shown }) => !healthyStates.includes(shown)).length,
       'not well',
       'warn',
     ]

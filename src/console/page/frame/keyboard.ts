@@ -1,33 +1,33 @@
 /**
  * Keyboard shortcuts for navigation, search and rows.
  */
-import { ask } from '../parts/dialog.tsx'
-import { finding } from './find.tsx'
-import { hrefOf, places, route, workHref } from './route.ts'
-import { turnTheme } from './theme.ts'
+import { showDialog } from '../parts/dialog.tsx'
+import { isFindOpen } from './find.tsx'
+import { hrefOf, navItems, route, workHref } from './route.ts'
+import { toggleTheme } from './theme.ts'
 
 const rowLinks = 'tbody th a, tbody summary, .needs h3 a'
 const pageSearch = 'main input[type=search]'
-let before = ''
+let previousKey = ''
 
 export function listenToKeys(): void {
   document.addEventListener('keydown', (event) => {
     const { key, target, ctrlKey, metaKey, altKey } = event
     if ((ctrlKey || metaKey) && key === 'k') {
       event.preventDefault()
-      finding.value = true
+      isFindOpen.value = true
       return
     }
     if (target instanceof Element && target.matches(pageSearch) && leaveSearch(key)) {
       event.preventDefault()
       return
     }
-    const writes = target instanceof Element && target.matches('input, select, textarea')
-    if (ctrlKey || metaKey || altKey || writes || document.querySelector('dialog[open]')) return
-    const place = before === 'g' ? places.find((each) => each.key === key) : undefined
-    before = place === undefined ? key : ''
-    if (place !== undefined) location.hash = hrefOf(place.page)
-    else if (press(key)) event.preventDefault()
+    const isTyping = target instanceof Element && target.matches('input, select, textarea')
+    if (ctrlKey || metaKey || altKey || isTyping || document.querySelector('dialog[open]')) return
+    const destination = previousKey === 'g' ? navItems.find((item) => item.key === key) : undefined
+    previousKey = destination === undefined ? key : ''
+    if (destination !== undefined) location.hash = hrefOf(destination.page)
+    else if (handleKey(key)) event.preventDefault()
   })
 }
 
@@ -38,13 +38,13 @@ function leaveSearch(key: string): boolean {
   return true
 }
 
-function press(key: string): boolean {
+function handleKey(key: string): boolean {
   if (key === '/') {
     const search = document.querySelector<HTMLElement>(pageSearch)
-    if (search === null) finding.value = true
+    if (search === null) isFindOpen.value = true
     else search.focus()
-  } else if (key === 'd') turnTheme()
-  else if (key === '?') void ask({ title: 'Keyboard', say: help })
+  } else if (key === 'd') toggleTheme()
+  else if (key === '?') void showDialog({ title: 'Keyboard', say: help })
   else if (key === 'Escape' && route.value.work?.id !== undefined) {
     location.hash = workHref({ ...route.value.work, id: undefined })
   } else if (key === 'Escape' && (route.value.id ?? route.value.work) !== undefined) {
@@ -65,4 +65,4 @@ Esc: close, or back to the list
 d: dark or light
 
 g, then a letter, goes to a page:
-${places.map(({ key, name }) => `${key}: ${name}`).join('\n')}`
+${navItems.map(({ key, name }) => `${key}: ${name}`).join('\n')}`

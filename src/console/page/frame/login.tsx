@@ -3,14 +3,14 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { connection, open } from '../data/view.ts'
+import { connection, openSession } from '../data/view.ts'
 
 export function Login(): JSX.Element {
   const [token, setToken] = useState('')
   const [wrong, setWrong] = useState(false)
   const send = async (event: Event): Promise<void> => {
     event.preventDefault()
-    await open(token)
+    await openSession(token)
     setWrong(connection.value === 'locked')
   }
   return (

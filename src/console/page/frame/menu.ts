@@ -5,16 +5,16 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { WorkKind } from '../../work/types.ts'
 import { type ConsoleView, session, view } from '../data/view.ts'
 import { knownKinds, namesByKind } from '../work/requests.ts'
-import { type Place, places, route } from './route.ts'
+import { type NavItem, navItems, route } from './route.ts'
 
-interface Signs {
+interface UsageRule {
   /** The store has a name of one of these kinds, or cannot be read. */
   readonly kinds?: readonly WorkKind[]
   /** A process publishes a section, or offers a command, that begins with one of these. */
   readonly published?: readonly string[]
 }
 
-const signs: Readonly<Partial<Record<Place['page'], Signs>>> = {
+const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   jobs: { kinds: ['job'] },
   workflows: { kinds: ['workflow'] },
   schedules: { kinds: ['schedule'] },
@@ -33,34 +33,36 @@ const signs: Readonly<Partial<Record<Place['page'], Signs>>> = {
 }
 
 /** The menu waits this long for a slow store. */
-const patienceMs = 3_000
+const waitMaxMs = 3_000
 
 /** Empty until the first answers are in, and no entry is ever removed, so that none moves under the pointer. */
-export function useMenu(): typeof places {
-  const listed = useRef(new Set<Place['page']>()).current
+export function useMenu(): typeof navItems {
+  const listed = useRef(new Set<NavItem['page']>()).current
   const [isOverdue, setOverdue] = useState(false)
   useEffect(() => {
-    const timer = setTimeout(() => setOverdue(true), patienceMs)
+    const timer = setTimeout(() => setOverdue(true), waitMaxMs)
     return () => clearTimeout(timer)
   }, [])
-  const [now, known, answers] = [view.value, knownKinds.value, namesByKind.value]
-  const isRead = known.length > 0 && known.every((kind) => answers[kind] !== undefined)
+  const [now, kindList, results] = [view.value, knownKinds.value, namesByKind.value]
+  const isRead = kindList.length > 0 && kindList.every((kind) => results[kind] !== undefined)
   const isLoaded = now !== undefined && (isRead || session.value?.readsStore === false)
   if (listed.size === 0 && !isLoaded && !isOverdue) return []
   const keys = now === undefined ? [] : publishedKeys(now)
   const isStored = (kind: WorkKind): boolean =>
-    answers[kind]?.error !== undefined || (answers[kind]?.output?.names.length ?? 0) > 0
+    results[kind]?.error !== undefined || (results[kind]?.output?.names.length ?? 0) > 0
 
-  function isUsed(page: Place['page']): boolean {
+  function isUsed(page: NavItem['page']): boolean {
     if (page === 'overview' || page === route.value.page) return true
     if (page === 'actions') return session.value?.readsStore === true
     if (page === 'processes' || page === 'settings') return (now?.processes.length ?? 0) > 0
-    const { kinds = [], published = [] } = signs[page] ?? {}
-    return kinds.some(isStored) || published.some((one) => keys.some((key) => key.startsWith(one)))
+    const { kinds = [], published = [] } = usageRules[page] ?? {}
+    return (
+      kinds.some(isStored) || published.some((prefix) => keys.some((key) => key.startsWith(prefix)))
+    )
   }
 
-  for (const { page } of places) if (!listed.has(page) && isUsed(page)) listed.add(page)
-  return places.filter(({ page }) => listed.has(page))
+  for (const { page } of navItems) if (!listed.has(page) && isUsed(page)) listed.add(page)
+  return navItems.filter(({ page }) => listed.has(page))
 }
 
 function publishedKeys({ snapshots, silentSnapshots }: ConsoleView): string[] {

@@ -6,9 +6,9 @@ import { type Signal, signal } from '@preact/signals'
 import type { WorkKind, WorkRef } from '../../work/types.ts'
 import type { IconName } from '../parts/icon.tsx'
 import { kinds } from '../work/kinds.ts'
-import { type Parameters, queryOf } from '../work/requests.ts'
+import { type Parameters, toQueryString } from '../work/requests.ts'
 
-export interface Place {
+export interface NavItem {
   readonly page:
     | 'overview'
     | 'actions'
@@ -36,7 +36,7 @@ export interface Place {
   readonly stored?: WorkKind | 'actions'
 }
 
-export const places: readonly (Place & { readonly page: IconName })[] = [
+export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'overview', name: 'Overview', key: 'o' },
   { page: 'jobs', name: 'Jobs', key: 'j', stored: 'job' },
   { page: 'workflows', name: 'Workflows', key: 'w', stored: 'workflow' },
@@ -59,15 +59,15 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
 ]
 
 export interface Route {
-  readonly page: Place['page']
+  readonly page: NavItem['page']
   readonly id: string | undefined
   readonly work?: WorkRef
   readonly query: URLSearchParams
 }
 
-export const route: Signal<Route> = signal(routeOf(location.hash))
+export const route: Signal<Route> = signal(parseRoute(location.hash))
 /** How many links were followed since the page was loaded. */
-export const opened = { count: 0 }
+export const navigations = { count: 0 }
 
 export function hrefOf(page: string, id?: string): string {
   return `#/${page}${id === undefined ? '' : `/${encodeURIComponent(id)}`}`
@@ -75,32 +75,36 @@ export function hrefOf(page: string, id?: string): string {
 
 export function workHref({ kind, name, id }: WorkRef, filter: Parameters = {}): string {
   const path = [kind, name, ...(id === undefined ? [] : [id])].map(encodeURIComponent).join('/')
-  const query = queryOf(filter)
+  const query = toQueryString(filter)
   return `#/work/${path}${query && `?${query}`}`
 }
 
 /** Changes the filter in the address, without a new entry in the browser's history. An empty value removes one. */
 export function changeQuery(changes: Parameters): void {
-  const query = queryOf({ ...Object.fromEntries(route.peek().query), ...changes })
+  const query = toQueryString({ ...Object.fromEntries(route.peek().query), ...changes })
   const [path] = location.hash.split('?')
   history.replaceState(null, '', `${path}${query && `?${query}`}`)
-  route.value = routeOf(location.hash)
+  route.value = parseRoute(location.hash)
 }
 
-function routeOf(hash: string): Route {
+function parseRoute(hash: string): Route {
   const [, page, id, search] = /^#\/([a-z]+)(?:\/([^?]+))?(?:\?(.*))?$/.exec(hash) ?? []
   const query = new URLSearchParams(search)
-  const [first = '', name, entry] = id?.split('/').map(decoded) ?? []
+  const [first = '', name, entry] = id?.split('/').map(tryDecode) ?? []
   if (page === 'work' && Object.hasOwn(kinds, first)) {
     const kind = first as WorkKind
     const list = { page: kinds[kind].page, id: undefined, query }
     return name ? { ...list, work: { kind, name, id: entry || undefined } } : list
   }
-  const place = places.find((each) => each.page === page) ?? places[0]
-  return { page: place?.page ?? 'overview', id: id === undefined ? undefined : decoded(id), query }
+  const navItem = navItems.find((item) => item.page === page) ?? navItems[0]
+  return {
+    page: navItem?.page ?? 'overview',
+    id: id === undefined ? undefined : tryDecode(id),
+    query,
+  }
 }
 
-function decoded(text: string): string {
+function tryDecode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {
@@ -109,7 +113,7 @@ function decoded(text: string): string {
 }
 
 addEventListener('hashchange', () => {
-  opened.count += 1
-  route.value = routeOf(location.hash)
+  navigations.count += 1
+  route.value = parseRoute(location.hash)
   scrollTo(0, 0)
 })

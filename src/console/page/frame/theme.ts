@@ -3,14 +3,14 @@
  */
 const root = document.documentElement
 
-export function turnTheme(): void {
+export function toggleTheme(): void {
   const system = matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light'
   const next = (root.dataset.theme ?? system) === 'dark' ? 'light' : 'dark'
   root.dataset.theme = next
   sessionStorage.setItem('theme', next)
 }
 
-export function keepTheme(): void {
-  const kept = sessionStorage.getItem('theme')
-  if (kept !== null) root.dataset.theme = kept
+export function restoreTheme(): void {
+  const saved = sessionStorage.getItem('theme')
+  if (saved !== null) root.dataset.theme = saved
 }

@@ -6,7 +6,7 @@ import type { Measure, WorkHistory } from '../../work/history.ts'
 import type { WorkKind } from '../../work/types.ts'
 import { changeQuery, route } from '../frame/route.ts'
 import { Chart, type Line } from '../parts/chart.tsx'
-import { scaleTime, whole } from '../parts/quantity.tsx'
+import { formatAxisTime, formatCount } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import { Failure } from '../work/parts.tsx'
 import { useWork } from '../work/requests.ts'
@@ -19,15 +19,16 @@ const periods = [
 
 export const hasHistory = (kind: WorkKind): boolean => kind === 'job' || kind === 'workflow'
 
-export const sum = (values: readonly number[]): number => values.reduce((all, one) => all + one, 0)
+export const sum = (values: readonly number[]): number =>
+  values.reduce((total, value) => total + value, 0)
 
 export function HistoryCharts(props: {
   readonly kind: WorkKind
   readonly name: string
 }): JSX.Element | null {
   const period = periods.find(({ key }) => key === route.value.query.get('period')) ?? periods[0]
-  const asked = { ...props, period: period.key }
-  const { output, error } = useWork<WorkHistory[]>('history', asked, period.everyMs)
+  const query = { ...props, period: period.key }
+  const { output, error } = useWork<WorkHistory[]>('history', query, period.everyMs)
   // An unknown name, or a driver that keeps no history.
   if (output?.length === 0) return null
   return (
@@ -68,7 +69,7 @@ function Charts({ history }: { readonly history: WorkHistory }): JSX.Element {
   const wait = (name: string, of: Measure, color: Line['color'], overall: number): Line => {
     return { name, of, color, overall: sum(started) > 0 ? overall : null }
   }
-  const meanMs = sum(waitMeanMs.map((one, at) => one * (started[at] ?? 0))) / sum(started)
+  const meanMs = sum(waitMeanMs.map((value, at) => value * (started[at] ?? 0))) / sum(started)
   const shared = { histories, isLastPartial: true }
   return (
     <>
@@ -76,7 +77,7 @@ function Charts({ history }: { readonly history: WorkHistory }): JSX.Element {
         {...shared}
         title="Throughput"
         lines={[count('completed', 'completed', 'accent'), count('started', 'started', 'quiet')]}
-        tell={whole}
+        tell={formatCount}
         least={3}
       />
       <Chart
@@ -87,7 +88,7 @@ function Charts({ history }: { readonly history: WorkHistory }): JSX.Element {
           count('failed attempts', 'failedAttempts', 'warn'),
           ...(sum(series.cancelled) > 0 ? [count('cancelled', 'cancelled', 'quiet')] : []),
         ]}
-        tell={whole}
+        tell={formatCount}
         least={3}
       />
       <Chart
@@ -97,7 +98,7 @@ function Charts({ history }: { readonly history: WorkHistory }): JSX.Element {
           wait('mean', 'waitMeanMs', 'accent', meanMs),
           wait('longest', 'waitMaxMs', 'quiet', Math.max(...waitMaxMs)),
         ]}
-        tell={scaleTime}
+        tell={formatAxisTime}
         least={100}
       />
     </>

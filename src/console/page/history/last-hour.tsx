@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import type { WorkHistory } from '../../work/history.ts'
 import type { WorkKind } from '../../work/types.ts'
-import { whole } from '../parts/quantity.tsx'
+import { formatCount } from '../parts/quantity.tsx'
 import { useWork } from '../work/requests.ts'
 import { hasHistory, sum } from './history-charts.tsx'
 
@@ -17,23 +17,23 @@ export function useLastHour(kind: WorkKind): {
 } {
   const route = hasHistory(kind) ? 'history' : undefined
   const { output, error } = useWork<WorkHistory[]>(route, { kind, period: 'hour' }, 15_000)
-  return { byName: output && new Map(output.map((one) => [one.name, one])), error }
+  return { byName: output && new Map(output.map((history) => [history.name, history])), error }
 }
 
 /** Stacked bars, on a scale of the name's own. */
 export function LastHour(props: { readonly history: WorkHistory | undefined }): JSX.Element {
   const { completed = [], failed = [] } = props.history?.series ?? {}
   const ended = completed.map((count, at) => count + (failed[at] ?? 0))
-  const most = Math.max(1, ...ended)
+  const max = Math.max(1, ...ended)
   // A single failure among thousands stays visible.
   const bars = (counts: readonly number[]): string =>
     counts
       .map((count, at) => {
-        const length = Math.max(2, (count / most) * (height - 1)).toFixed(1)
+        const length = Math.max(2, (count / max) * (height - 1)).toFixed(1)
         return count === 0 ? '' : `M${(at + 0.5) * barWidth} ${height - 1}v-${length}`
       })
       .join('')
-  const label = `${whole(sum(completed))} completed and ${whole(sum(failed))} failed in the last hour`
+  const label = `${formatCount(sum(completed))} completed and ${formatCount(sum(failed))} failed in the last hour`
   return (
     <svg class="last-hour" viewBox={`0 0 ${minutes * barWidth} ${height}`} role="img">
       <title>{label}</title>

@@ -5,7 +5,7 @@ import type { JSX } from 'preact'
 import { hrefOf } from '../frame/route.ts'
 import { type IconName, State, type Tone } from '../parts/icon.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { bytes, counted, Quantity, whole } from '../parts/quantity.tsx'
+import { byteParts, formatCount, pluralize, Quantity } from '../parts/quantity.tsx'
 import type { Cluster, Member } from './lock-list.ts'
 
 export function ClusterPanel({ cluster }: { readonly cluster: Cluster }): JSX.Element {
@@ -38,19 +38,19 @@ export function ClusterPanel({ cluster }: { readonly cluster: Cluster }): JSX.El
           ))}
         </tbody>
       </table>
-      <p class="more">{spareOf(spare)}</p>
+      <p class="more">{describeTolerance(spare)}</p>
     </Panel>
   )
 }
 
-function spareOf(spare: number): string {
+function describeTolerance(spare: number): string {
   if (spare < 0) return 'There is no majority: locks are refused until one more member is back.'
   if (spare === 0)
     return 'It can lose no member. With one lost, locks are refused until it is back.'
-  return `It can lose ${counted(spare, 'member')}. With one more lost, locks are refused until one is back.`
+  return `It can lose ${pluralize(spare, 'member')}. With one more lost, locks are refused until one is back.`
 }
 
-const faces: Readonly<Record<string, readonly [IconName, Tone]>> = {
+const roleIcons: Readonly<Record<string, readonly [IconName, Tone]>> = {
   leader: ['lead', 'acc'],
   follower: ['ok', ''],
   learner: ['ok', ''],
@@ -59,7 +59,7 @@ const faces: Readonly<Record<string, readonly [IconName, Tone]>> = {
 
 function Row({ member }: { readonly member: Member }): JSX.Element {
   const { id, role, behind, commit, logBytes } = member
-  const [icon, tone] = faces[role] ?? ['wait', '']
+  const [icon, tone] = roleIcons[role] ?? ['wait', '']
   const unknown = <span class="q">–</span>
   return (
     <tr
@@ -77,10 +77,12 @@ function Row({ member }: { readonly member: Member }): JSX.Element {
         </State>
       </td>
       <td class="num">
-        {behind === undefined ? unknown : <Quantity of={[whole(behind), 'entries']} />}
+        {behind === undefined ? unknown : <Quantity of={[formatCount(behind), 'entries']} />}
       </td>
-      <td class="num w">{commit === undefined ? unknown : whole(commit)}</td>
-      <td class="num w">{logBytes === undefined ? unknown : <Quantity of={bytes(logBytes)} />}</td>
+      <td class="num w">{commit === undefined ? unknown : formatCount(commit)}</td>
+      <td class="num w">
+        {logBytes === undefined ? unknown : <Quantity of={byteParts(logBytes)} />}
+      </td>
     </tr>
   )
 }

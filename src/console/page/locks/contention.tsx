@@ -2,14 +2,14 @@
  * Contention: who waits for which lock, and the elections with their leaders and candidates.
  */
 import type { JSX } from 'preact'
-import { grouped, published } from '../data/published.ts'
+import { groupBy, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { ActionButton } from '../parts/action-button.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { clock, counted, spoken } from '../parts/quantity.tsx'
+import { formatDuration, formatTime, pluralize } from '../parts/quantity.tsx'
 import { matches } from '../parts/rows.tsx'
-import { type HeldLock, locksOf } from './lock-list.ts'
+import { type HeldLock, selectLocks } from './lock-list.ts'
 
 interface Wait {
   readonly name: string
@@ -19,13 +19,13 @@ interface Wait {
 
 const electionPrefix = 'election/'
 
-function rightsOf(view: ConsoleView) {
-  const all = published<readonly Wait[]>(view, 'waiters')
+function selectLeases(view: ConsoleView) {
+  const all = readSections<readonly Wait[]>(view, 'waiters')
     .flatMap(({ instance, part, old }) => (old ? [] : part.map((wait) => ({ ...wait, instance }))))
-    .sort((one, other) => other.waitedMs - one.waitedMs)
-  const waits = grouped(all, ({ name }) => name)
-  const held = grouped(
-    locksOf(view).held.filter(({ old }) => !old),
+    .sort((a, b) => b.waitedMs - a.waitedMs)
+  const waits = groupBy(all, ({ name }) => name)
+  const held = groupBy(
+    selectLocks(view).held.filter(({ old }) => !old),
     ({ name }) => name,
   )
   return [...new Set([...waits.keys(), ...held.keys()])].map((name) => ({
@@ -36,7 +36,7 @@ function rightsOf(view: ConsoleView) {
   }))
 }
 
-const namesOf = (list: readonly { readonly instance: string }[]): string =>
+const formatInstances = (list: readonly { readonly instance: string }[]): string =>
   [...new Set(list.map(({ instance }) => instance))].join(', ') || 'none that answers'
 
 const Resign = ({ name, instance, token }: HeldLock): JSX.Element => (
@@ -58,33 +58,33 @@ export function Contention({
   readonly view: ConsoleView
   readonly search: string
 }): JSX.Element {
-  const rights = rightsOf(view).filter(({ name }) => matches(search, name))
-  const wanted = rights.filter(({ isElection, waits }) => !isElection && waits.length > 0)
-  const elections = rights.filter(({ isElection }) => isElection)
-  const changesOf = (name: string): string =>
+  const leases = selectLeases(view).filter(({ name }) => matches(search, name))
+  const contended = leases.filter(({ isElection, waits }) => !isElection && waits.length > 0)
+  const elections = leases.filter(({ isElection }) => isElection)
+  const formatChanges = (name: string): string =>
     view.events
       .filter(({ election }) => election === name)
       .slice(0, 3)
-      .map(({ atMs, instance }) => `${clock(atMs)} ${instance}`)
+      .map(({ atMs, instance }) => `${formatTime(atMs)} ${instance}`)
       .join(', ')
   return (
     <>
-      {wanted.length > 0 && (
+      {contended.length > 0 && (
         <Panel id="waiters" title="Waiting" aside="counted from when the console first saw it">
           <ColumnTable
             label="Locks with waiters"
-            rows={wanted}
+            rows={contended}
             keyOf={({ name }) => name}
             columns={[
               ['name', ({ name }) => name],
-              ['holder', ({ holders }) => namesOf(holders), 'w'],
+              ['holder', ({ holders }) => formatInstances(holders), 'w'],
               [
                 'waiting, the longest first',
                 ({ waits }) =>
                   waits
                     .map(
                       ({ instance, calls, waitedMs }) =>
-                        `${instance} (${counted(calls, 'call')}, ${spoken(waitedMs)})`,
+                        `${instance} (${pluralize(calls, 'call')}, ${formatDuration(waitedMs)})`,
                     )
                     .join(', '),
               ],
@@ -100,14 +100,14 @@ export function Contention({
             keyOf={({ name }) => name}
             columns={[
               ['name', ({ name }) => name],
-              ['leader', ({ holders }) => namesOf(holders)],
+              ['leader', ({ holders }) => formatInstances(holders)],
               [
                 'leads for',
-                ({ holders: [leader] }) => leader && spoken(view.nowMs - leader.sinceMs),
+                ({ holders: [leader] }) => leader && formatDuration(view.nowMs - leader.sinceMs),
                 'num',
               ],
-              ['other candidates', ({ waits }) => namesOf(waits), 'w'],
-              ['last changes', ({ name }) => changesOf(name) || 'none seen', 'w'],
+              ['other candidates', ({ waits }) => formatInstances(waits), 'w'],
+              ['last changes', ({ name }) => formatChanges(name) || 'none seen', 'w'],
               [
                 'actions',
                 ({ name, holders: [leader] }) => leader && <Resign {...leader} name={name} />,

@@ -1,7 +1,7 @@
 /**
  * Leases that are held, and the members of the cluster that grants them, merged from what all processes publish.
  */
-import { newest, perView, published } from '../data/published.ts'
+import { latestBySection, memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { byName } from '../parts/rows.tsx'
 
@@ -30,14 +30,14 @@ export interface Locks {
   readonly held: readonly HeldLock[]
 }
 
-export const locksOf: (view: ConsoleView) => Locks = perView((view) => {
-  const parts = published<LocksPart>(view, 'locks')
+export const selectLocks: (view: ConsoleView) => Locks = memoizeByView((view) => {
+  const parts = readSections<LocksPart>(view, 'locks')
   const held = parts.flatMap(({ part, ...from }) =>
-    (part.held ?? []).map((each) => ({ ...from, ...each })),
+    (part.held ?? []).map((item) => ({ ...from, ...item })),
   )
   return {
     total: parts.reduce((sum, { part }) => sum + (part.total ?? part.held?.length ?? 0), 0),
-    held: held.sort((one, other) => byName(one.name, other.name)),
+    held: held.sort((a, b) => byName(a.name, b.name)),
   }
 })
 
@@ -76,31 +76,31 @@ export interface Cluster {
 }
 
 /** @returns `undefined` if no process is a member of a cluster. */
-export function clusterOf(view: ConsoleView): Cluster | undefined {
-  const all = newest(published<RaftPart>(view, 'raft/'))
-  const heard = all.filter(({ old }) => !old).map(({ part }) => part)
-  const latest = (heard.length > 0 ? heard : all.map(({ part }) => part)).sort(
-    (one, other) => other.term - one.term,
+export function selectCluster(view: ConsoleView): Cluster | undefined {
+  const all = latestBySection(readSections<RaftPart>(view, 'raft/'))
+  const responsive = all.filter(({ old }) => !old).map(({ part }) => part)
+  const latest = (responsive.length > 0 ? responsive : all.map(({ part }) => part)).sort(
+    (a, b) => b.term - a.term,
   )[0]
   if (latest === undefined) return undefined
-  const leader = heard.find(({ role, term }) => role === 'leader' && term === latest.term)
+  const leader = responsive.find(({ role, term }) => role === 'leader' && term === latest.term)
   const { voters, outgoing, learners } = (leader ?? latest).configuration
   const ids = [...new Set([...voters, ...outgoing, ...learners])].sort()
   const members = ids.map((id) => {
-    const member = heard.find((each) => each.id === id)
+    const member = responsive.find((item) => item.id === id)
     // For an unresponsive member, the leader's match index is used.
-    const reached = member?.applied ?? leader?.followers.find((each) => each.id === id)?.match
-    const known = leader !== undefined && reached !== undefined
+    const reached = member?.applied ?? leader?.followers.find((item) => item.id === id)?.match
+    const isKnown = leader !== undefined && reached !== undefined
     const role = member?.role ?? 'silent'
     return {
       id,
       role: role === 'follower' && learners.includes(id) ? 'learner' : role,
       commit: member?.commit,
       logBytes: member?.logBytes,
-      behind: known ? Math.max(0, leader.commit - reached) : undefined,
+      behind: isKnown ? Math.max(0, leader.commit - reached) : undefined,
     }
   })
-  const alive = voters.filter((id) => heard.some((each) => each.id === id)).length
+  const alive = voters.filter((id) => responsive.some((item) => item.id === id)).length
   const spare = alive - (Math.floor(voters.length / 2) + 1)
   return { leader: leader?.id, term: latest.term, members, spare }
 }

@@ -4,43 +4,43 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { offerer } from '../data/ask.ts'
+import { findInstance } from '../data/ask.ts'
 import { type ConsoleView, view as shown } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { ActionButton } from '../parts/action-button.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { AsOf, counted, Quantity, time, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { AsOf, formatCount, pluralize, Quantity, timeParts } from '../parts/quantity.tsx'
 import { More, matches, rowsMax, Search } from '../parts/rows.tsx'
 import { ClusterPanel } from './cluster.tsx'
 import { Contention } from './contention.tsx'
-import { clusterOf, type HeldLock, locksOf } from './lock-list.ts'
+import { type HeldLock, selectCluster, selectLocks } from './lock-list.ts'
 
 export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
-  const { held, total } = locksOf(view)
-  const cluster = clusterOf(view)
-  const kept = held.filter(({ name, holder }) => matches(search, name, holder))
-  const refused = cluster !== undefined && cluster.leader === undefined
+  const { held, total } = selectLocks(view)
+  const cluster = selectCluster(view)
+  const visible = held.filter(({ name, holder }) => matches(search, name, holder))
+  const isLeaderless = cluster !== undefined && cluster.leader === undefined
   return (
     <>
       <Head
-        title={refused ? 'The cluster has no leader: locks are refused' : 'Locks and leaders'}
+        title={isLeaderless ? 'The cluster has no leader: locks are refused' : 'Locks and leaders'}
         say="A larger token always means a later holder."
       >
         <Search label="Name or holder" text={search} change={setSearch} />
       </Head>
-      <Panel id="held" title="Held now" aside={counted(total, 'lock')}>
-        {kept.length === 0 ? (
-          <Nothing title={held.length === 0 ? 'Nothing is locked' : 'None like that'}>
+      <Panel id="held" title="Held now" aside={pluralize(total, 'lock')}>
+        {visible.length === 0 ? (
+          <EmptyState title={held.length === 0 ? 'Nothing is locked' : 'None like that'}>
             A lock appears here while a process holds it.
-          </Nothing>
+          </EmptyState>
         ) : (
-          <Held locks={kept.slice(0, rowsMax)} nowMs={view.nowMs} />
+          <HeldLocks locks={visible.slice(0, rowsMax)} nowMs={view.nowMs} />
         )}
-        <More of={kept.length} shown={rowsMax} />
+        <More of={visible.length} shown={rowsMax} />
         {total > held.length && (
           <p class="more">
-            {whole(total - held.length)} others are held; no process lists them all.
+            {formatCount(total - held.length)} others are held; no process lists them all.
           </p>
         )}
       </Panel>
@@ -56,12 +56,12 @@ function Evict({
   token,
   instance,
 }: Record<'name' | 'token' | 'instance', string>): JSX.Element {
-  const answering =
+  const target =
     shown.value &&
-    offerer(shown.value, 'leases/evict', [instance, ...Object.keys(shown.value.snapshots)])
+    findInstance(shown.value, 'leases/evict', [instance, ...Object.keys(shown.value.snapshots)])
   return (
     <ActionButton
-      instance={answering ?? instance}
+      instance={target ?? instance}
       command="leases/evict"
       input={{ name, token }}
       verb="Take away"
@@ -73,7 +73,10 @@ function Evict({
   )
 }
 
-function Held(props: { readonly locks: readonly HeldLock[]; readonly nowMs: number }): JSX.Element {
+function HeldLocks(props: {
+  readonly locks: readonly HeldLock[]
+  readonly nowMs: number
+}): JSX.Element {
   return (
     <>
       <table aria-labelledby="held">
@@ -112,10 +115,10 @@ function Held(props: { readonly locks: readonly HeldLock[]; readonly nowMs: numb
               </td>
               <td class="num w mono">{token ?? 'none'}</td>
               <td class="num w">
-                <Quantity of={time(props.nowMs - sinceMs)} />
+                <Quantity of={timeParts(props.nowMs - sinceMs)} />
               </td>
               <td class="num" data-ends>
-                <Quantity of={time(remainingMs)} />
+                <Quantity of={timeParts(remainingMs)} />
               </td>
               <td class="w">{token && <Evict {...{ name, token, instance }} />}</td>
             </tr>

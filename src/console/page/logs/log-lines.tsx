@@ -5,9 +5,9 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
-import { Nothing } from '../parts/panel.tsx'
-import { clock, whole } from '../parts/quantity.tsx'
-import { type Line, messageOf, patternOf, repeatedIn } from './log-search.ts'
+import { EmptyState } from '../parts/panel.tsx'
+import { formatCount, formatTime } from '../parts/quantity.tsx'
+import { findRepeated, type Line, messageOf, patternOf } from './log-search.ts'
 
 export function LogLines(props: {
   readonly lines: readonly Line[]
@@ -15,7 +15,7 @@ export function LogLines(props: {
 }): JSX.Element {
   const { lines, children } = props
   const [hidden, setHidden] = useState<string>()
-  const [pattern, count] = repeatedIn(lines) ?? []
+  const [pattern, count] = findRepeated(lines) ?? []
   const isHiding = pattern !== undefined && hidden === pattern
   const shown = isHiding ? lines.filter((line) => patternOf(line) !== pattern) : lines
   return (
@@ -36,7 +36,9 @@ export function LogLines(props: {
       )}
       <section class="panel">
         {lines.length === 0 ? (
-          <Nothing title="No line matches">A line must have every word, as a whole word.</Nothing>
+          <EmptyState title="No line matches">
+            A line must have every word, as a whole word.
+          </EmptyState>
         ) : (
           <table class="lines">
             <caption class="unseen">Log lines, the newest first</caption>
@@ -74,7 +76,7 @@ function Row({ line }: { readonly line: Line }): JSX.Element {
     <tr>
       <td class="q">
         {day !== new Date().toDateString() && day.slice(4, 11)}
-        {clock(atMs)}
+        {formatTime(atMs)}
         <span class="w">.{String(atMs).slice(-3)}</span>
       </td>
       <td>
@@ -92,7 +94,7 @@ function Row({ line }: { readonly line: Line }): JSX.Element {
           <summary>{messageOf(line).split('\n')[0]}</summary>
           <pre>{raw}</pre>
           <p class="q">
-            {machine}: {file}, at byte {whole(position)}
+            {machine}: {file}, at byte {formatCount(position)}
           </p>
         </details>
       </td>

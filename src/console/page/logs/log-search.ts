@@ -3,7 +3,7 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { FoundLogs } from '../../../log-collector/find-command.ts'
-import { type Answer, ask, type Offer } from '../data/ask.ts'
+import { type Offer, type QueryState, sendCommand } from '../data/ask.ts'
 
 export type Line = FoundLogs['lines'][number]
 export type Query = Partial<Record<'text' | 'level' | 'process' | 'trace', string>>
@@ -13,12 +13,12 @@ const filters = /(?<!\S)(level|process|trace):(\S+)/g
 const linesMax = 1_000
 
 /** `timeout level:error process:order-1` */
-export function queryOf(typed: string): Query {
+export function parseQuery(typed: string): Query {
   const named = [...typed.matchAll(filters)].map(([, name, value]) => [name, value])
   return { ...Object.fromEntries(named), text: typed.replace(filters, '').trim() }
 }
 
-export function typedOf({ text, ...named }: Query): string {
+export function formatQuery({ text, ...named }: Query): string {
   const parts = Object.entries(named).map(([name, value]) => value && `${name}:${value}`)
   return [text, ...parts].filter(Boolean).join(' ')
 }
@@ -34,7 +34,7 @@ export const patternOf = (line: Line): string =>
     .replace(/\w*\d[\w.,]*/g, '…')
 
 /** Returns a pattern that matches at least ten lines and at least half of all lines. */
-export function repeatedIn(lines: readonly Line[]): readonly [string, number] | undefined {
+export function findRepeated(lines: readonly Line[]): readonly [string, number] | undefined {
   const counts = new Map<string, number>()
   for (const pattern of lines.map(patternOf)) counts.set(pattern, (counts.get(pattern) ?? 0) + 1)
   return [...counts].find(([, count]) => count >= Math.max(10, lines.length / 2))
@@ -51,24 +51,24 @@ export interface Request {
  * Searches whenever `request` changes. During a live tail, or while the collector lags, it polls every second unless the user
  * has scrolled down.
  */
-export function useLogs({ instance, name }: Offer, request: Request): Answer<FoundLogs> {
-  const [answer, setAnswer] = useState<Answer<FoundLogs>>({})
+export function useLogs({ instance, name }: Offer, request: Request): QueryState<FoundLogs> {
+  const [result, setResult] = useState<QueryState<FoundLogs>>({})
   useEffect(() => {
     const { typed, isLive, after } = request
-    const shown = answer.output?.lines ?? []
+    const shown = result.output?.lines ?? []
     const newer = shown.slice(0, shown.findIndex(({ id }) => id === after) + 1)
     let isCurrent = true
     let isBehind = false
     async function load(): Promise<void> {
-      const input = { ...queryOf(typed), after }
-      const next: Answer<FoundLogs> = await ask<FoundLogs>(instance, name, input, {
+      const input = { ...parseQuery(typed), after }
+      const next: QueryState<FoundLogs> = await sendCommand<FoundLogs>(instance, name, input, {
         timeoutMs: 30_000,
       }).then(
-        (found) => ({ output: { ...found, lines: [...newer, ...found.lines].slice(-linesMax) } }),
+        (page) => ({ output: { ...page, lines: [...newer, ...page.lines].slice(-linesMax) } }),
         (error: Error) => ({ error: error.message }),
       )
       isBehind = (next.output?.lagMs ?? 0) > 0
-      if (isCurrent) setAnswer(next)
+      if (isCurrent) setResult(next)
     }
     void load().then(async () => {
       while ((isLive || isBehind) && isCurrent) {
@@ -80,5 +80,5 @@ export function useLogs({ instance, name }: Offer, request: Request): Answer<Fou
       isCurrent = false
     }
   }, [instance, name, request])
-  return answer
+  return result
 }

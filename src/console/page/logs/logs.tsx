@@ -5,15 +5,15 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { FoundLogs } from '../../../log-collector/find-command.ts'
 import type { LogLevel } from '../../../log-collector/line-parser.ts'
-import { type Offer, offers } from '../data/ask.ts'
+import { findOffers, type Offer } from '../data/ask.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Chart } from '../parts/chart.tsx'
 import { Icon } from '../parts/icon.tsx'
-import { Head, Nothing } from '../parts/panel.tsx'
-import { bytes, counted, time, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import { byteParts, formatCount, pluralize, timeParts } from '../parts/quantity.tsx'
 import { LogLines } from './log-lines.tsx'
-import { queryOf, type Request, typedOf, useLogs } from './log-search.ts'
+import { formatQuery, parseQuery, type Request, useLogs } from './log-search.ts'
 
 const levels: readonly LogLevel[] = ['error', 'warn', 'info', 'debug']
 
@@ -22,15 +22,15 @@ const countOf = ({ minutes }: FoundLogs, level: LogLevel): number =>
 
 export function Logs(props: { readonly view: ConsoleView; readonly id?: string }): JSX.Element {
   const [chosen, choose] = useState<string>()
-  const all = offers(props.view, 'logs/')
+  const all = findOffers(props.view, 'logs/')
   const offer = all.find(({ name }) => name === chosen) ?? all[0]
   if (offer === undefined) {
     return (
       <>
         <Head title="Logs" />
-        <Nothing title="No process collects logs">
+        <EmptyState title="No process collects logs">
           Call logs(node, name, options) of holdfast/observability in one of them.
-        </Nothing>
+        </EmptyState>
       </>
     )
   }
@@ -58,10 +58,11 @@ function summaryOf(found: FoundLogs): string {
   const total = levels.reduce((sum, level) => sum + countOf(found, level), 0)
   const lag =
     found.lagMs > 500 && found.lagBytes > 0
-      ? ` ${bytes(found.lagBytes).join(' ')} are still to be read.`
+      ? ` ${byteParts(found.lagBytes).join(' ')} are still to be read.`
       : ''
-  const lost = found.lostBytes > 0 ? ` ${bytes(found.lostBytes).join(' ')} vanished unread.` : ''
-  return `${counted(total, 'line')} in the last ${found.minutes.length} min.${lag}${lost}`
+  const lost =
+    found.lostBytes > 0 ? ` ${byteParts(found.lostBytes).join(' ')} vanished unread.` : ''
+  return `${pluralize(total, 'line')} in the last ${found.minutes.length} min.${lag}${lost}`
 }
 
 function Search(props: {
@@ -110,7 +111,7 @@ function Search(props: {
                 Older lines
               </button>
             )}
-            <span class="q">Lines are kept for {time(found.retainMs).join(' ')}.</span>
+            <span class="q">Lines are kept for {timeParts(found.retainMs).join(' ')}.</span>
           </div>
         </LogLines>
       )}
@@ -126,7 +127,7 @@ function SearchForm(props: {
   const { typed, found, search } = props
   const [draft, setDraft] = useState(typed)
   const pick = (level: string): void => {
-    const next = typedOf({ ...queryOf(draft), level })
+    const next = formatQuery({ ...parseQuery(draft), level })
     setDraft(next)
     search(next)
   }
@@ -150,10 +151,10 @@ function SearchForm(props: {
           <button
             type="button"
             key={level}
-            aria-pressed={(queryOf(typed).level ?? '') === level}
+            aria-pressed={(parseQuery(typed).level ?? '') === level}
             onClick={() => pick(level)}
           >
-            {level || 'All'} {level && found && <small>{whole(countOf(found, level))}</small>}
+            {level || 'All'} {level && found && <small>{formatCount(countOf(found, level))}</small>}
           </button>
         ))}
       </fieldset>
@@ -172,7 +173,7 @@ function Levels({ found: { minutes, nowMs } }: { readonly found: FoundLogs }): J
           { name: 'errors', of: 'error', color: 'bad' },
           { name: 'warnings', of: 'warn', color: 'warn' },
         ]}
-        tell={whole}
+        tell={formatCount}
         least={3}
       />
     </section>

@@ -6,16 +6,16 @@ import { useRef } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { Chart, type Line } from '../parts/chart.tsx'
-import { scaleTime, whole } from '../parts/quantity.tsx'
-import { busyPercent, type Process, processesOf } from '../processes/process-list.ts'
-import { agesAfterMs, queuesOf } from '../queues/queue-list.ts'
+import { formatAxisTime, formatCount } from '../parts/quantity.tsx'
+import { busyPercent, type Process, selectProcesses } from '../processes/process-list.ts'
+import { lateAfterMs, selectQueues } from '../queues/queue-list.ts'
 
 /** The two that stand out; more lines would hide each other. */
 const linesMax = 2
 const colors = ['accent', 'quiet'] as const
 
 export function Charts({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const queues = queuesOf(view).slice(0, linesMax)
+  const queues = selectQueues(view).slice(0, linesMax)
   const busiest = useBusiest(view)
   const lines = (names: readonly string[], family: string, field: string): readonly Line[] =>
     names.map((name, index) => {
@@ -35,8 +35,8 @@ export function Charts({ view }: { readonly view: ConsoleView }): JSX.Element {
               title="Oldest message waits"
               histories={histories}
               lines={oldest}
-              tell={scaleTime}
-              limit={[agesAfterMs, 'it ages']}
+              tell={formatAxisTime}
+              limit={[lateAfterMs, 'it ages']}
               least={1_000}
             />
           </section>
@@ -45,7 +45,7 @@ export function Charts({ view }: { readonly view: ConsoleView }): JSX.Element {
               title="Messages waiting"
               histories={histories}
               lines={waiting}
-              tell={whole}
+              tell={formatCount}
               least={10}
             />
           </section>
@@ -66,14 +66,14 @@ export function Charts({ view }: { readonly view: ConsoleView }): JSX.Element {
 }
 
 /** The selection changes rarely, because a chart whose lines keep changing is unreadable. */
-const chosenForMs = 30_000
+const reselectEveryMs = 30_000
 
 function useBusiest(view: ConsoleView): readonly string[] {
   const chosen = useRef<{ readonly atMs: number; readonly names: readonly string[] }>(undefined)
-  if (chosen.current === undefined || view.nowMs - chosen.current.atMs > chosenForMs) {
-    const busiest = processesOf(view)
+  if (chosen.current === undefined || view.nowMs - chosen.current.atMs > reselectEveryMs) {
+    const busiest = selectProcesses(view)
       .filter(({ usage }) => usage !== undefined)
-      .sort((one, other) => load(other) - load(one))
+      .sort((a, b) => load(b) - load(a))
       .slice(0, linesMax)
     chosen.current = { atMs: view.nowMs, names: busiest.map(({ instance }) => instance) }
   }

@@ -4,16 +4,16 @@
 
 import type { JSX } from 'preact'
 import type { RecentEvent } from '../../publishing/sections.ts'
-import { published } from '../data/published.ts'
+import { readSections } from '../data/published.ts'
 import type { ConsoleEvent, ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { clock, spoken, whole } from '../parts/quantity.tsx'
+import { formatCount, formatDuration, formatTime } from '../parts/quantity.tsx'
 
 const eventsMax = 8
 
-const faces: Readonly<Record<ConsoleEvent['kind'], readonly [IconName, tone: string]>> = {
+const eventIcons: Readonly<Record<ConsoleEvent['kind'], readonly [IconName, tone: string]>> = {
   ended: ['bad', 'warn'],
   quarantined: ['bad', 'bad'],
   returned: ['ok', ''],
@@ -28,15 +28,15 @@ export function Events({ events }: { readonly events: readonly ConsoleEvent[] })
     <ol class="events">
       {events.slice(0, eventsMax).map((event) => {
         const { kind, instance, atMs } = event
-        const [icon, tone] = faces[kind]
+        const [icon, tone] = eventIcons[kind]
         return (
           <li key={`${atMs} ${kind} ${instance}`} class={tone} data-event={kind}>
             <time class="q" dateTime={new Date(atMs).toISOString()}>
-              {clock(atMs)}
+              {formatTime(atMs)}
             </time>
             <Icon name={icon} />
             <div>
-              <a href={hrefOf('processes', instance)}>{instance}</a> {tell(event)}
+              <a href={hrefOf('processes', instance)}>{instance}</a> {describeEvent(event)}
             </div>
           </li>
         )
@@ -45,12 +45,12 @@ export function Events({ events }: { readonly events: readonly ConsoleEvent[] })
   )
 }
 
-function tell({ kind, how = '', afterMs = 0, term, election }: ConsoleEvent): string {
+function describeEvent({ kind, how = '', afterMs = 0, term, election }: ConsoleEvent): string {
   if (kind === 'ended') return how === 'SIGKILL' ? 'was killed' : `ended: ${how}`
   if (kind === 'quarantined') return `ended again and again (${how}); it rests`
-  if (kind === 'returned') return `is ready again after ${spoken(afterMs)}`
+  if (kind === 'returned') return `is ready again after ${formatDuration(afterMs)}`
   if (kind === 'paused') return 'was paused'
-  if (kind === 'resumed') return `goes on after ${spoken(afterMs)}`
+  if (kind === 'resumed') return `goes on after ${formatDuration(afterMs)}`
   return election === undefined ? `leads the cluster, term ${term}` : `leads ${election}`
 }
 
@@ -62,11 +62,11 @@ export function Warnings({
   readonly view: ConsoleView
   readonly instance?: string
 }): JSX.Element | null {
-  const warnings = published<readonly RecentEvent[]>(view, 'events')
-    .filter((each) => instance === undefined || each.instance === instance)
+  const warnings = readSections<readonly RecentEvent[]>(view, 'events')
+    .filter((section) => instance === undefined || section.instance === instance)
     .flatMap(({ part, instance }) => part.map((event) => ({ ...event, instance })))
     .filter(({ atMs }) => view.nowMs - atMs < 3_600_000)
-    .sort((one, other) => other.atMs - one.atMs)
+    .sort((a, b) => b.atMs - a.atMs)
   if (warnings.length === 0) return null
   return (
     <Panel id="warnings" title="Latest warnings and errors">
@@ -75,14 +75,14 @@ export function Warnings({
           .slice(0, eventsMax)
           .map(({ name, key, level, sentence, atMs, count, instance }) => (
             <li key={`${instance} ${key ?? name}`} class={level === 'error' ? 'bad' : 'warn'}>
-              <time class="q">{clock(atMs)}</time>
+              <time class="q">{formatTime(atMs)}</time>
               <Icon name={level === 'error' ? 'bad' : 'warn'} />
               <div>
                 <a href={hrefOf('processes', instance)}>{instance}</a> {sentence}
                 {count > 1 && (
                   <span class="q">
                     {' '}
-                    ({whole(count)} {key ? 'times' : 'of this kind'})
+                    ({formatCount(count)} {key ? 'times' : 'of this kind'})
                   </span>
                 )}
               </div>

@@ -4,17 +4,17 @@
  */
 
 import type { WorkRef } from '../../work/types.ts'
-import { newest, published, unreadable } from '../data/published.ts'
+import { latestBySection, listReadErrors, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { clusterOf } from '../locks/lock-list.ts'
-import { counted, rate, spoken, whole } from '../parts/quantity.tsx'
+import { selectCluster } from '../locks/lock-list.ts'
+import { formatCount, formatDuration, pluralize, rateParts } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
-import { busyPercent, type Process, processesOf } from '../processes/process-list.ts'
-import { groupsOf, queuesOf } from '../queues/queue-list.ts'
-import { guardsOf } from '../services/guard-list.ts'
-import { isIll, reasonOf, servicesOf, titleOf } from '../services/service-list.ts'
-import { transactionsOf, unclaimableOf } from '../transactions/transaction-list.ts'
-import { brokenOf } from './invariants.ts'
+import { busyPercent, type Process, selectProcesses } from '../processes/process-list.ts'
+import { selectGroups, selectQueues } from '../queues/queue-list.ts'
+import { selectGuards } from '../services/guard-list.ts'
+import { describeProblem, isUnhealthy, selectServices, titleOf } from '../services/service-list.ts'
+import { selectTransactions, selectUnclaimable } from '../transactions/transaction-list.ts'
+import { selectViolations } from './invariants.ts'
 
 export interface Finding {
   readonly tone: 'bad' | 'warn'
@@ -34,28 +34,28 @@ export interface Finding {
 const slowMs = 60_000
 
 /** Returns the most severe findings first. */
-export function findingsOf(view: ConsoleView): readonly Finding[] {
-  const found = [
-    ...invariants(view),
-    ...cluster(view),
-    ...unread(view),
-    ...processesOf(view).flatMap((each) => process(each, view.nowMs)),
-    ...services(view),
-    ...breakers(view),
-    ...alerts(view),
-    ...refusedCallers(view),
-    ...transactions(view),
-    ...queues(view),
-    ...groups(view),
+export function collectFindings(view: ConsoleView): readonly Finding[] {
+  const findings = [
+    ...checkInvariants(view),
+    ...checkCluster(view),
+    ...checkReadErrors(view),
+    ...selectProcesses(view).flatMap((item) => checkProcess(item, view.nowMs)),
+    ...checkServices(view),
+    ...checkBreakers(view),
+    ...checkAlerts(view),
+    ...checkRefusals(view),
+    ...checkTransactions(view),
+    ...checkQueues(view),
+    ...checkGroups(view),
   ]
   return [
-    ...found.filter(({ tone }) => tone === 'bad'),
-    ...found.filter(({ tone }) => tone === 'warn'),
+    ...findings.filter(({ tone }) => tone === 'bad'),
+    ...findings.filter(({ tone }) => tone === 'warn'),
   ]
 }
 
-function invariants(view: ConsoleView): readonly Finding[] {
-  return brokenOf(view).map(({ title, detail }) => ({
+function checkInvariants(view: ConsoleView): readonly Finding[] {
+  return selectViolations(view).map(({ title, detail }) => ({
     tone: 'bad',
     hurt: ['1', 'broken promise'],
     title: `“${title}” does not hold`,
@@ -64,17 +64,17 @@ function invariants(view: ConsoleView): readonly Finding[] {
   }))
 }
 
-function cluster(view: ConsoleView): readonly Finding[] {
-  const found = clusterOf(view)
-  if (found === undefined || found.leader !== undefined) return []
-  const silent = found.members.filter(({ role }) => role === 'silent').map(({ id }) => id)
+function checkCluster(view: ConsoleView): readonly Finding[] {
+  const status = selectCluster(view)
+  if (status === undefined || status.leader !== undefined) return []
+  const silent = status.members.filter(({ role }) => role === 'silent').map(({ id }) => id)
   const why =
-    found.spare < 0
+    status.spare < 0
       ? `${silent.join(' and ')} do not answer, and the others are no majority.`
       : 'The members elect a new one; that takes some seconds at most.'
   return [
     {
-      tone: found.spare < 0 ? 'bad' : 'warn',
+      tone: status.spare < 0 ? 'bad' : 'warn',
       hurt: ['0', 'leaders'],
       title: 'The cluster has no leader: locks are refused',
       why,
@@ -84,18 +84,18 @@ function cluster(view: ConsoleView): readonly Finding[] {
 }
 
 /** Returns a single finding, because an engine failure affects many processes and queues at once. */
-function unread(view: ConsoleView): readonly Finding[] {
-  const all = unreadable(view).sort(
-    (one, other) => byName(one.section, other.section) || byName(one.instance, other.instance),
+function checkReadErrors(view: ConsoleView): readonly Finding[] {
+  const all = listReadErrors(view).sort(
+    (a, b) => byName(a.section, b.section) || byName(a.instance, b.instance),
   )
   const [first] = all
   if (first === undefined) return []
   const count = new Set(all.map(({ section }) => section)).size
-  const others = count > 1 ? ` and ${whole(count - 1)} more` : ''
+  const others = count > 1 ? ` and ${formatCount(count - 1)} more` : ''
   return [
     {
       tone: 'bad',
-      hurt: [whole(count), 'unknown'],
+      hurt: [formatCount(count), 'unknown'],
       title: `${first.section}${others} cannot be read`,
       why: `What cannot be read is missing from these pages. Look at its engine. ${first.instance} says: ${first.error}`,
       at: ['settings'],
@@ -103,14 +103,14 @@ function unread(view: ConsoleView): readonly Finding[] {
   ]
 }
 
-function process(each: Process, nowMs: number): readonly Finding[] {
-  const { instance, shown, lastExit = 'unknown', restarts, answeredAtMs, usage } = each
+function checkProcess(item: Process, nowMs: number): readonly Finding[] {
+  const { instance, shown, lastExit = 'unknown', restarts, answeredAtMs, usage } = item
   const finding = (tone: Finding['tone'], title: string, why: string): Finding[] => [
     { tone, hurt: ['1', 'process'], title, why, at: ['processes', instance] },
   ]
-  const silent = answeredAtMs === undefined ? '' : ` for ${spoken(nowMs - answeredAtMs)}`
+  const silent = answeredAtMs === undefined ? '' : ` for ${formatDuration(nowMs - answeredAtMs)}`
   if (shown === 'quarantined') {
-    const why = `Its last end was “${lastExit}”, after ${counted(restarts, 'restart')}. It rests, then tries again.`
+    const why = `Its last end was “${lastExit}”, after ${pluralize(restarts, 'restart')}. It rests, then tries again.`
     return finding('bad', `${instance} dies again and again`, why)
   }
   if (shown === 'paused') {
@@ -131,7 +131,7 @@ function process(each: Process, nowMs: number): readonly Finding[] {
     )
   }
   if (shown === 'unreachable') {
-    const why = `${each.failure}. Processes on different machines need inspectable(node, { secret }).`
+    const why = `${item.failure}. Processes on different machines need inspectable(node, { secret }).`
     return finding('warn', `${instance} cannot be reached`, why)
   }
   if (shown === 'overloaded') {
@@ -142,137 +142,141 @@ function process(each: Process, nowMs: number): readonly Finding[] {
   return []
 }
 
-function services(view: ConsoleView): readonly Finding[] {
-  const all = servicesOf(view)
-  return all.filter(isIll).map((each) => {
+function checkServices(view: ConsoleView): readonly Finding[] {
+  const all = selectServices(view)
+  return all.filter(isUnhealthy).map((item) => {
     const waiting = all
-      .filter(({ waitsFor }) => waitsFor === each.service)
+      .filter(({ waitsFor }) => waitsFor === item.service)
       .map(({ service }) => service)
     return {
       tone: 'warn',
-      hurt: [rate(each.perSecond).join(''), 'calls'],
-      title: titleOf(each),
-      why: reasonOf(each) + (waiting.length > 0 ? ` Waiting for it: ${waiting.join(', ')}.` : ''),
-      at: ['services', each.service],
+      hurt: [rateParts(item.perSecond).join(''), 'calls'],
+      title: titleOf(item),
+      why:
+        describeProblem(item) +
+        (waiting.length > 0 ? ` Waiting for it: ${waiting.join(', ')}.` : ''),
+      at: ['services', item.service],
     }
   })
 }
 
-function breakers(view: ConsoleView): readonly Finding[] {
-  return guardsOf(view)
+function checkBreakers(view: ConsoleView): readonly Finding[] {
+  return selectGuards(view)
     .filter(({ openAt }) => openAt.length > 0)
     .map(({ name, openAt }) => ({
       tone: 'warn',
-      hurt: [whole(openAt.length), 'open'],
+      hurt: [formatCount(openAt.length), 'open'],
       title: `The breaker of ${name} is open`,
       why: `Calls are refused at ${openAt.join(', ')} until probe calls succeed.`,
       at: ['services'],
     }))
 }
 
-function alerts(view: ConsoleView): readonly Finding[] {
+function checkAlerts(view: ConsoleView): readonly Finding[] {
   type Alert = Record<'name' | 'state', string> &
     Partial<Record<'value' | 'above' | 'sinceMs', number>>
-  const raised = published<Alert>(view, 'alerts/').filter(({ part }) => part.state === 'raised')
-  return newest(raised).map(({ instance, part: { name, value, above, sinceMs = view.nowMs } }) => ({
-    tone: 'bad',
-    hurt: [value?.toLocaleString('en') ?? '?', `limit ${above?.toLocaleString('en')}`],
-    title: `The alert ${name} is raised`,
-    why: `${instance} raised it ${spoken(view.nowMs - sinceMs)} ago.`,
-    at: ['processes', instance],
-  }))
+  const raised = readSections<Alert>(view, 'alerts/').filter(({ part }) => part.state === 'raised')
+  return latestBySection(raised).map(
+    ({ instance, part: { name, value, above, sinceMs = view.nowMs } }) => ({
+      tone: 'bad',
+      hurt: [value?.toLocaleString('en') ?? '?', `limit ${above?.toLocaleString('en')}`],
+      title: `The alert ${name} is raised`,
+      why: `${instance} raised it ${formatDuration(view.nowMs - sinceMs)} ago.`,
+      at: ['processes', instance],
+    }),
+  )
 }
 
-function groups(view: ConsoleView): readonly Finding[] {
-  return groupsOf(view)
+function checkGroups(view: ConsoleView): readonly Finding[] {
+  return selectGroups(view)
     .filter(({ ages }) => ages)
     .map(({ group, waiting, oldestMs }) => ({
       tone: 'warn',
-      hurt: [whole(waiting), 'unread'],
+      hurt: [formatCount(waiting), 'unread'],
       title: `The group ${group} is behind`,
-      why: `Its oldest unread message waits ${spoken(oldestMs)}.`,
+      why: `Its oldest unread message waits ${formatDuration(oldestMs)}.`,
       at: ['queues'],
     }))
 }
 
-function refusedCallers(view: ConsoleView): readonly Finding[] {
+function checkRefusals(view: ConsoleView): readonly Finding[] {
   type Alert = Record<'caller' | 'service' | 'procedure', string> & { readonly atMs: number }
-  return published<readonly Alert[]>(view, 'refused-callers').flatMap(({ instance, part }) =>
+  return readSections<readonly Alert[]>(view, 'refused-callers').flatMap(({ instance, part }) =>
     part.map(({ caller, service, procedure, atMs }) => ({
       tone: 'bad',
       hurt: ['10', 'refusals'],
       title: `${caller} is refused again and again`,
-      why: `${instance} refused it ten times within a minute, ${spoken(view.nowMs - atMs)} ago at ${service}/${procedure}.`,
+      why: `${instance} refused it ten times within a minute, ${formatDuration(view.nowMs - atMs)} ago at ${service}/${procedure}.`,
       at: ['processes', instance],
     })),
   )
 }
 
-function transactions(view: ConsoleView): readonly Finding[] {
-  const all = transactionsOf(view)
+function checkTransactions(view: ConsoleView): readonly Finding[] {
+  const all = selectTransactions(view)
   const stuck = all.filter(({ group }) => group === 'stuck')
   const slow = all.filter(({ group, startedAtMs = view.nowMs }) => {
     return group === 'open' && view.nowMs - startedAtMs > slowMs
   })
-  const found: Finding[] = []
+  const findings: Finding[] = []
   const [first] = stuck
   if (first !== undefined) {
     const { step = 'a step', reason = '', sinceMs = view.nowMs } = first.parked ?? {}
-    found.push({
+    findings.push({
       tone: 'bad',
-      hurt: [whole(stuck.length), 'stuck'],
+      hurt: [formatCount(stuck.length), 'stuck'],
       title: stuck.length === 1 ? `${first.id} is stuck` : `${stuck.length} transactions are stuck`,
-      why: `${first.id} waits at ${step} for ${spoken(view.nowMs - sinceMs)}: ${reason}`,
+      why: `${first.id} waits at ${step} for ${formatDuration(view.nowMs - sinceMs)}: ${reason}`,
       at: stuck.length === 1 ? ['transactions', first.key] : ['transactions'],
     })
   }
   const [oldest] = slow
   if (oldest !== undefined) {
-    found.push({
+    findings.push({
       tone: 'warn',
-      hurt: [whole(slow.length), 'slow'],
-      title: `${counted(slow.length, 'transaction')} under way for longer than a minute`,
-      why: `The oldest, ${oldest.id}, began ${spoken(view.nowMs - (oldest.startedAtMs ?? 0))} ago.`,
+      hurt: [formatCount(slow.length), 'slow'],
+      title: `${pluralize(slow.length, 'transaction')} under way for longer than a minute`,
+      why: `The oldest, ${oldest.id}, began ${formatDuration(view.nowMs - (oldest.startedAtMs ?? 0))} ago.`,
       at: ['transactions', oldest.key],
     })
   }
-  for (const [definition, waiting] of unclaimableOf(view)) {
-    found.push({
+  for (const [definition, waiting] of selectUnclaimable(view)) {
+    findings.push({
       tone: 'warn',
-      hurt: [whole(waiting), 'waiting'],
+      hurt: [formatCount(waiting), 'waiting'],
       title: `A process does not know ${definition}`,
-      why: `It passed over ${counted(waiting, 'transaction')} that were due. Do all releases have that definition?`,
+      why: `It passed over ${pluralize(waiting, 'transaction')} that were due. Do all releases have that definition?`,
       at: ['transactions'],
     })
   }
-  return found
+  return findings
 }
 
-function queues(view: ConsoleView): readonly Finding[] {
-  return queuesOf(view).flatMap(({ name, ages, oldestMs, ready, dead, consumers }) => {
-    const found: Finding[] = []
+function checkQueues(view: ConsoleView): readonly Finding[] {
+  return selectQueues(view).flatMap(({ name, ages, oldestMs, ready, dead, consumers }) => {
+    const findings: Finding[] = []
     if (ages) {
       const paused = consumers.some(({ isPaused }) => isPaused)
         ? ' An operator has paused a consumer.'
         : ''
-      const nobody = consumers.length === 0 ? ' No process consumes it.' : paused
-      found.push({
+      const consumerNote = consumers.length === 0 ? ' No process consumes it.' : paused
+      findings.push({
         tone: 'warn',
-        hurt: [whole(ready), 'waiting'],
-        title: `The oldest message of ${name} waits ${spoken(oldestMs)}`,
-        why: `${counted(ready, 'message')} wait for a consumer.${nobody}`,
+        hurt: [formatCount(ready), 'waiting'],
+        title: `The oldest message of ${name} waits ${formatDuration(oldestMs)}`,
+        why: `${pluralize(ready, 'message')} wait for a consumer.${consumerNote}`,
         at: ['queues', name],
       })
     }
     if (dead > 0) {
-      found.push({
+      findings.push({
         tone: 'warn',
-        hurt: [whole(dead), 'dead'],
-        title: `${counted(dead, 'dead letter')} in ${name}`,
+        hurt: [formatCount(dead), 'dead'],
+        title: `${pluralize(dead, 'dead letter')} in ${name}`,
         why: 'Their attempts are used up, or a consumer refused them. They are not retried.',
         at: ['queues', name],
       })
     }
-    return found
+    return findings
   })
 }

@@ -1,7 +1,7 @@
 /**
  * The latest results of the application's continuous invariant checks.
  */
-import { published } from '../data/published.ts'
+import { readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 
 export interface Check {
@@ -17,16 +17,16 @@ export interface Checks {
   readonly checks: readonly Check[]
 }
 
-export function checksOf(view: ConsoleView): Checks | undefined {
-  const parts = published<{ readonly checks?: readonly Check[] }>(view, 'invariants')
+export function selectChecks(view: ConsoleView): Checks | undefined {
+  const parts = readSections<{ readonly checks?: readonly Check[] }>(view, 'invariants')
   const [latest] = parts
     .filter(({ part }) => part.checks !== undefined)
-    .sort((one, other) => other.atMs - one.atMs)
+    .sort((a, b) => b.atMs - a.atMs)
   return latest && { atMs: latest.atMs, old: latest.old, checks: latest.part.checks ?? [] }
 }
 
-export function brokenOf(view: ConsoleView): readonly { title: string; detail: string }[] {
-  const broken = checksOf(view)?.checks.filter(({ ok }) => !ok) ?? []
+export function selectViolations(view: ConsoleView): readonly { title: string; detail: string }[] {
+  const broken = selectChecks(view)?.checks.filter(({ ok }) => !ok) ?? []
   return broken.map(({ name, detail }) => ({ title: titleOf(name), detail }))
 }
 

@@ -7,28 +7,28 @@ import { useState } from 'preact/hooks'
 import { type ConsoleView, connection, session } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { clock, counted, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { formatCount, formatTime, pluralize } from '../parts/quantity.tsx'
 import { rowsMax } from '../parts/rows.tsx'
 import { Resume } from '../processes/practice.tsx'
 import { CallCharts } from '../services/call-columns.tsx'
-import { servicesOf } from '../services/service-list.ts'
+import { selectServices } from '../services/service-list.ts'
 import { Traffic } from '../services/traffic.tsx'
-import { transactionsOf } from '../transactions/transaction-list.ts'
+import { selectTransactions } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
 import { knownKinds, namesByKind, staleKinds } from '../work/requests.ts'
 import { Charts } from './charts.tsx'
 import { Events, Warnings } from './events.tsx'
 import type { Finding } from './findings.ts'
-import { healthOf } from './health.ts'
-import { checksOf, titleOf } from './invariants.ts'
-import { Loads, loads } from './stored-work.tsx'
+import { assessHealth } from './health.ts'
+import { selectChecks, titleOf } from './invariants.ts'
+import { Loads, selectLoads } from './stored-work.tsx'
 
 const findingsMax = 8
 const sagasMax = 10
 
 export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const { findings, verdict } = healthOf({
+  const { findings, verdict } = assessHealth({
     view,
     isLive: connection.value === 'live',
     readsStore: session.value && session.value.readsStore === true,
@@ -37,16 +37,16 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
     stale: staleKinds(),
   })
   const [first, ...others] = findings
-  const more = others.length === 0 ? '' : `, and ${counted(others.length, 'thing')} more`
-  const called = servicesOf(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
-  const sagas = transactionsOf(view)
-  const stored = loads()
+  const more = others.length === 0 ? '' : `, and ${pluralize(others.length, 'thing')} more`
+  const called = selectServices(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
+  const sagas = selectTransactions(view)
+  const stored = selectLoads()
   const hasProcesses = view.processes.length > 0
   const isReading = session.value?.readsStore === true && namesByKind.value.job === undefined
   return (
     <>
       <Head title={first === undefined ? 'Overview' : `${first.title}${more}`} say={verdict} />
-      {first !== undefined && <Needs findings={findings} view={view} />}
+      {first !== undefined && <Findings findings={findings} view={view} />}
       {sagas.length > 0 && stored.length > 0 && <Loads list={stored} isWide />}
       <Traffic view={view} />
       {(sagas.length > 0 || (stored.length === 0 && hasProcesses && !isReading)) && (
@@ -54,13 +54,13 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
           id="sagas"
           title="Transactions"
           size="c8"
-          aside={<a href={hrefOf('transactions')}>{underWay(view)}</a>}
+          aside={<a href={hrefOf('transactions')}>{formatOpenCount(view)}</a>}
         >
           {sagas.length === 0 ? (
-            <Nothing title="None yet">
+            <EmptyState title="None yet">
               {view.page ? <a href={view.page}>Use the application</a> : 'Start a saga'}, and each
               transaction appears here step by step.
-            </Nothing>
+            </EmptyState>
           ) : (
             <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
           )}
@@ -68,7 +68,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
       )}
       {sagas.length === 0 && stored.length > 0 && <Loads list={stored} isWide={!hasProcesses} />}
       <div class="c4 stack">
-        <Must view={view} />
+        <Invariants view={view} />
         {hasProcesses && (
           <Panel id="events" title="What happened">
             <Events events={view.events} />
@@ -82,11 +82,11 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
   )
 }
 
-function underWay(view: ConsoleView): string {
-  return `${whole(transactionsOf(view).filter(({ group }) => group !== 'ended').length)} under way`
+function formatOpenCount(view: ConsoleView): string {
+  return `${formatCount(selectTransactions(view).filter(({ group }) => group !== 'ended').length)} under way`
 }
 
-function Needs(props: {
+function Findings(props: {
   readonly findings: readonly Finding[]
   readonly view: ConsoleView
 }): JSX.Element {
@@ -114,9 +114,9 @@ function Needs(props: {
               {remedy && <p class="q">{remedy}</p>}
             </div>
             <div class="row">
-              {props.view.processes.some((each) => each.instance === id && each.paused) && (
-                <Resume instance={id ?? ''} />
-              )}
+              {props.view.processes.some(
+                (process) => process.instance === id && process.paused,
+              ) && <Resume instance={id ?? ''} />}
             </div>
           </li>
         ))}
@@ -124,7 +124,7 @@ function Needs(props: {
       {rest > 0 && (
         <p class="more">
           <button type="button" onClick={() => setShownMax(shownMax + rowsMax)}>
-            … and {whole(rest)} more
+            … and {formatCount(rest)} more
           </button>
         </p>
       )}
@@ -132,14 +132,14 @@ function Needs(props: {
   )
 }
 
-function Must({ view }: { readonly view: ConsoleView }): JSX.Element | null {
-  const found = checksOf(view)
-  if (found === undefined) return null
-  const aside = found.old ? `not checked since ${clock(found.atMs)}` : 'checked continuously'
+function Invariants({ view }: { readonly view: ConsoleView }): JSX.Element | null {
+  const report = selectChecks(view)
+  if (report === undefined) return null
+  const aside = report.old ? `not checked since ${formatTime(report.atMs)}` : 'checked continuously'
   return (
     <Panel id="must" title="Must always hold" aside={aside}>
-      <ul class={`must ${found.old ? 'old' : ''}`}>
-        {found.checks.map(({ name, ok, detail }) => (
+      <ul class={`must ${report.old ? 'old' : ''}`}>
+        {report.checks.map(({ name, ok, detail }) => (
           <li key={name} class={ok ? '' : 'bad'} data-invariant={name} data-ok={String(ok)}>
             <Icon name={ok ? 'ok' : 'bad'} />
             <b>

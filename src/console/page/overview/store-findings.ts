@@ -5,12 +5,12 @@
 import { type Outcomes, recentMs, type WorkHealth } from '../../work/health/types.ts'
 import type { KindNames } from '../../work/stored-work.ts'
 import type { WorkKind, WorkName } from '../../work/types.ts'
-import { counted, spoken, whole } from '../parts/quantity.tsx'
+import { formatCount, formatDuration, pluralize } from '../parts/quantity.tsx'
 import { kinds } from '../work/kinds.ts'
 import type { Finding } from './findings.ts'
 
 /** What is known of each kind. An answer can have both an error and the last output. */
-export type StoreAnswers = Partial<
+export type StoreResults = Partial<
   Record<WorkKind, { readonly output?: KindNames; readonly error?: string }>
 >
 
@@ -26,58 +26,66 @@ const rising = { countMin: 5, share: 0.1, factor: 2, alwaysShare: 0.5 } as const
 const recently = `in the last ${recentMs / 60_000} minutes`
 
 /** Causes come first, and then larger numbers. */
-export function storeFindings(answers: StoreAnswers): Finding[] {
-  const all = Object.values(answers).flatMap(({ output }) => output ?? [])
-  const named = all.flatMap(({ kind, statuses, names }) =>
-    names.map((one) => ({ ...one, kind, statuses })),
+export function storeFindings(results: StoreResults): Finding[] {
+  const all = Object.values(results).flatMap(({ output }) => output ?? [])
+  const info = all.flatMap(({ kind, statuses, names }) =>
+    names.map((entry) => ({ ...entry, kind, statuses })),
   )
-  const rules = [stranded, waiting, expired, failures, lateMessages, badStatuses, unretained]
+  const rules = [
+    checkStranded,
+    checkBacklog,
+    checkExpired,
+    checkFailures,
+    checkLateMessages,
+    checkStatuses,
+    checkUnretained,
+  ]
   const sizeOf = ({ hurt }: Finding): number => Number(hurt[0].replace(/\D/g, ''))
   return [
-    ...unreadable(answers),
-    ...rules.flatMap((rule) => named.flatMap(rule).sort((a, b) => sizeOf(b) - sizeOf(a))),
+    ...checkReadErrors(results),
+    ...rules.flatMap((rule) => info.flatMap(rule).sort((a, b) => sizeOf(b) - sizeOf(a))),
   ]
 }
 
-type Named = WorkName & Pick<KindNames, 'kind' | 'statuses'>
+type NameInfo = WorkName & Pick<KindNames, 'kind' | 'statuses'>
 
 /** Why the work of one name does not start, for its own pages. They show a pause by themselves. */
-export function obstacles(answer: KindNames | undefined, name: string): Finding[] {
-  const one = answer?.names.find((each) => each.name === name)
-  if (answer === undefined || one === undefined || one.isPaused) return []
-  const named = { ...one, kind: answer.kind, statuses: answer.statuses }
-  return [...stranded(named), ...waiting(named)]
+export function findObstacles(result: KindNames | undefined, name: string): Finding[] {
+  const entry = result?.names.find((item) => item.name === name)
+  if (result === undefined || entry === undefined || entry.isPaused) return []
+  const info = { ...entry, kind: result.kind, statuses: result.statuses }
+  return [...checkStranded(info), ...checkBacklog(info)]
 }
 
 const many = (count: number, kind: WorkKind, adjective = ''): string =>
-  counted(
+  pluralize(
     count,
     `${adjective} ${kinds[kind].one}`.trim(),
     `${adjective} ${kinds[kind].many}`.trim(),
   )
 
-function at({ kind, name }: Named, status?: string): Pick<Finding, 'at' | 'work'> {
+function linkTo({ kind, name }: NameInfo, status?: string): Pick<Finding, 'at' | 'work'> {
   return { at: [kinds[kind].page], work: { kind, name, status } }
 }
 
-function unreadable(answers: StoreAnswers): Finding[] {
-  const failed = Object.entries(answers).filter(([, { error }]) => error !== undefined)
-  const [kind, answer] = failed[0] ?? []
+function checkReadErrors(results: StoreResults): Finding[] {
+  const failed = Object.entries(results).filter(([, { error }]) => error !== undefined)
+  const [kind, result] = failed[0] ?? []
   if (kind === undefined) return []
-  const titles = failed.map(([each]) => kinds[each as WorkKind].title.toLowerCase())
+  const titles = failed.map(([item]) => kinds[item as WorkKind].title.toLowerCase())
   return [
     {
       tone: 'bad',
       hurt: ['?', 'unknown'],
       title: 'The store cannot be read',
-      why: `What is shown of ${titles.join(', ')} is old or missing: ${answer?.error}`,
+      why: `What is shown of ${titles.join(', ')} is old or missing: ${result?.error}`,
       remedy: 'Check the engine, and the console’s connection to it.',
       at: [kinds[kind as WorkKind].page],
     },
   ]
 }
 
-function stranded({ kind, name, health }: Named): Finding[] {
+function checkStranded({ kind, name, health }: NameInfo): Finding[] {
   if (health?.stranded === undefined) return []
   const { id, version } = health.stranded
   const { one, many, page } = kinds[kind]
@@ -107,16 +115,16 @@ function isLimited({ limits, workers, leased = 0 }: WorkHealth): boolean {
 }
 
 /** At most one finding: the reason why ready work waits. */
-function waiting(named: Named): Finding[] {
-  const { kind, name, isPaused, health, counts } = named
+function checkBacklog(info: NameInfo): Finding[] {
+  const { kind, name, isPaused, health, counts } = info
   if (health === undefined || health.ready === 0) return []
   const { ready, oldestMs, workers, hasUnlistedWorker } = health
-  const backlog = `${many(ready, kind)} ${ready === 1 ? 'is' : 'are'} ready, and the oldest has waited ${spoken(oldestMs)}.`
+  const backlog = `${many(ready, kind)} ${ready === 1 ? 'is' : 'are'} ready, and the oldest has waited ${formatDuration(oldestMs)}.`
   const finding = (tone: Finding['tone'], title: string, remedy: string, more = ''): Finding[] => [
     {
       ...{ tone, title, remedy, why: `${backlog}${more}` },
-      hurt: [whole(ready), 'ready'],
-      ...at(named, counts.waiting ? 'waiting' : undefined),
+      hurt: [formatCount(ready), 'ready'],
+      ...linkTo(info, counts.waiting ? 'waiting' : undefined),
     },
   ]
   if (isPaused) return finding('warn', `${name} is paused`, 'Resume it on its page.')
@@ -135,14 +143,14 @@ function waiting(named: Named): Finding[] {
       `Start a process that ${start}, on this store and namespace.`,
     )
   }
-  const before = grownFrom(health)
+  const before = findGrowthStart(health)
   if (before === undefined && oldestMs < oldMs) return []
   const { leased, limits } = health
   const more = [
-    before && ` There were ${whole(before.ready)}, ${spoken(before.agoMs)} ago.`,
+    before && ` There were ${formatCount(before.ready)}, ${formatDuration(before.agoMs)} ago.`,
     leased !== undefined &&
       workers?.concurrency &&
-      ` Worker slots in use: ${whole(leased)} of ${whole(workers.concurrency)}.`,
+      ` Worker slots in use: ${formatCount(leased)} of ${formatCount(workers.concurrency)}.`,
   ]
     .filter(Boolean)
     .join('')
@@ -156,7 +164,7 @@ function waiting(named: Named): Finding[] {
 }
 
 /** The backlog must have grown in both halves of the window, so a draining burst does not count. */
-function grownFrom({ backlog, ready, oldestMs }: WorkHealth) {
+function findGrowthStart({ backlog, ready, oldestMs }: WorkHealth) {
   const [first, middle] = [backlog[0], backlog[Math.floor(backlog.length / 2)]]
   if (first === undefined || middle === undefined) return undefined
   const isSteady = first.ready < middle.ready && middle.ready < ready
@@ -165,23 +173,23 @@ function grownFrom({ backlog, ready, oldestMs }: WorkHealth) {
   return isSteady && isLarge && isLong ? first : undefined
 }
 
-function expired(named: Named): Finding[] {
-  const { kind, name, health } = named
+function checkExpired(info: NameInfo): Finding[] {
+  const { kind, name, health } = info
   if (health === undefined || health.expired === 0 || health.oldestMs < takeoverMs) return []
   return [
     {
       tone: 'warn',
-      hurt: [whole(health.expired), 'expired'],
-      title: `${counted(health.expired, 'expired lease')} in ${name}`,
+      hurt: [formatCount(health.expired), 'expired'],
+      title: `${pluralize(health.expired, 'expired lease')} in ${name}`,
       why: `A worker crashed, is blocked or has lost its connection, and no other has taken over its ${kinds[kind].many}.`,
       remedy: 'Start a worker, and read the log of the one that stopped.',
-      ...at(named, 'running'),
+      ...linkTo(info, 'running'),
     },
   ]
 }
 
-function failures(named: Named): Finding[] {
-  const { kind, name, health, counts } = named
+function checkFailures(info: NameInfo): Finding[] {
+  const { kind, name, health, counts } = info
   if (health === undefined) return []
   // Attempts show an outage before the first job has used up its own. Those of a run are attempts of steps.
   const failedOf = (of: Outcomes) => (kind === 'job' ? of.failedAttempts : of.failed)
@@ -193,32 +201,32 @@ function failures(named: Named): Finding[] {
   if (failedOf(recent) < rising.countMin || !(isRising || share >= rising.alwaysShare)) return []
   const percent = (of: number): string => `${Math.round(100 * of)} %`
   const isKnown = totalOf(earlier) > 0
-  const what = kind === 'job' ? 'attempts' : 'runs'
+  const noun = kind === 'job' ? 'attempts' : 'runs'
   return [
     {
       tone: share >= rising.alwaysShare ? 'bad' : 'warn',
       hurt: [percent(share), 'fail'],
       title:
-        isRising && isKnown ? `Failures of ${name} are rising` : `Many ${what} of ${name} fail`,
-      why: `${whole(failedOf(recent))} of ${whole(totalOf(recent))} ${what} failed ${recently}${isKnown ? `, and ${percent(before)} in the hour before` : ''}.`,
+        isRising && isKnown ? `Failures of ${name} are rising` : `Many ${noun} of ${name} fail`,
+      why: `${formatCount(failedOf(recent))} of ${formatCount(totalOf(recent))} ${noun} failed ${recently}${isKnown ? `, and ${percent(before)} in the hour before` : ''}.`,
       remedy: 'Read the latest errors, and check the last deploy. Pause the name to save attempts.',
-      ...at(named, counts.failed ? 'failed' : counts.delayed ? 'delayed' : undefined),
+      ...linkTo(info, counts.failed ? 'failed' : counts.delayed ? 'delayed' : undefined),
     },
   ]
 }
 
-function lateMessages(named: Named): Finding[] {
-  const { kind, name, isPaused, counts, facts } = named
+function checkLateMessages(info: NameInfo): Finding[] {
+  const { kind, name, isPaused, counts, facts } = info
   const oldestMs = facts?.find(({ label }) => label === 'Oldest')?.durationMs ?? 0
   if (kind !== 'message' || oldestMs < oldMs) return []
   return [
     {
       tone: 'warn',
-      hurt: [whole(counts.waiting ?? 0), 'waiting'],
-      title: `The oldest message of ${name} waits ${spoken(oldestMs)}`,
+      hurt: [formatCount(counts.waiting ?? 0), 'waiting'],
+      title: `The oldest message of ${name} waits ${formatDuration(oldestMs)}`,
       why: isPaused ? 'The queue is paused.' : 'Its consumers are missing or too slow.',
       remedy: isPaused ? 'Resume it on its page.' : 'Start a consumer, or raise its concurrency.',
-      ...at(named, 'waiting'),
+      ...linkTo(info, 'waiting'),
     },
   ]
 }
@@ -245,8 +253,8 @@ const adviceByStatus: Readonly<Record<string, Advice>> = {
   stuck: ['bad', 'No relay has sent them in time.', 'Start the relay, or read its log.'],
 }
 
-function badStatuses(named: Named): Finding[] {
-  const { kind, name, counts, isPartial, statuses } = named
+function checkStatuses(info: NameInfo): Finding[] {
+  const { kind, name, counts, isPartial, statuses } = info
   return statuses.flatMap(({ status, tone: statusTone }): Finding[] => {
     const count = counts[status] ?? 0
     if (statusTone !== 'bad' || count === 0) return []
@@ -254,12 +262,12 @@ function badStatuses(named: Named): Finding[] {
     const word = status.replaceAll('-', ' ')
     return [
       {
-        ...{ tone, why, ...at(named, status) },
+        ...{ tone, why, ...linkTo(info, status) },
         remedy:
           kind === 'workflow' && status === 'failed'
             ? 'Fix the cause, then run again or discard.'
             : remedy,
-        hurt: [`${whole(count)}${isPartial ? '+' : ''}`, word],
+        hurt: [`${formatCount(count)}${isPartial ? '+' : ''}`, word],
         title: `${many(count, kind, word)} in ${name}`,
       },
     ]
@@ -267,18 +275,18 @@ function badStatuses(named: Named): Finding[] {
 }
 
 /** With a short retention, only the history knows of failures. */
-function unretained(named: Named): Finding[] {
-  const { kind, name, health, counts } = named
+function checkUnretained(info: NameInfo): Finding[] {
+  const { kind, name, health, counts } = info
   const failed = health?.recent.failed ?? 0
-  if (failed === 0 || counts.failed || failures(named).length > 0) return []
+  if (failed === 0 || counts.failed || checkFailures(info).length > 0) return []
   return [
     {
       tone: 'warn',
-      hurt: [whole(failed), 'failed'],
+      hurt: [formatCount(failed), 'failed'],
       title: `${many(failed, kind)} of ${name} failed ${recently}`,
       why: 'None is listed as failed now: they were retried, discarded, or not retained.',
       remedy: 'To keep failures and their errors, raise retainFailedMs.',
-      ...at(named),
+      ...linkTo(info),
     },
   ]
 }

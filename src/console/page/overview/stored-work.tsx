@@ -7,7 +7,7 @@ import { workHref } from '../frame/route.ts'
 import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { whole } from '../parts/quantity.tsx'
+import { formatCount } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
 import { Status } from '../work/parts.tsx'
 import { namesByKind } from '../work/requests.ts'
@@ -15,13 +15,13 @@ import { namesByKind } from '../work/requests.ts'
 type Load = WorkName & { readonly kind: WorkKind }
 
 /** Jobs and workflows, those with the most open work first. */
-export function loads(): Load[] {
+export function selectLoads(): Load[] {
   const open = ({ counts }: Load): number => (counts.running ?? 0) + (counts.waiting ?? 0)
   return (['job', 'workflow'] as const)
     .flatMap(
-      (kind) => namesByKind.value[kind]?.output?.names.map((one) => ({ ...one, kind })) ?? [],
+      (kind) => namesByKind.value[kind]?.output?.names.map((item) => ({ ...item, kind })) ?? [],
     )
-    .sort((one, other) => open(other) - open(one))
+    .sort((item, other) => open(other) - open(item))
 }
 
 /** A job whose lease has expired waits for a worker, whatever the store calls it. */
@@ -41,13 +41,13 @@ export function Loads(props: {
     return histories && <LastHour history={histories.get(name)} />
   }
   // By name, so that rows do not move under the pointer.
-  const rows = list.slice(0, 10).sort((one, other) => byName(one.name, other.name))
+  const rows = list.slice(0, 10).sort((item, other) => byName(item.name, other.name))
   const count = (status: string, classes = 'num'): Column<Load> => [
     status,
-    (load) => whole(countOf(load, status)),
+    (load) => formatCount(countOf(load, status)),
     classes,
   ]
-  const named = (load: Load) => (
+  const nameCell = (load: Load) => (
     <>
       <a href={workHref(load)}>{load.name}</a> {load.isPaused && <Status status="paused" />}
     </>
@@ -64,13 +64,15 @@ export function Loads(props: {
         rows={rows}
         keyOf={({ name }) => name}
         columns={[
-          ['name', named, 'wraps'],
+          ['name', nameCell, 'wraps'],
           ['kind', ({ kind }) => kind, 'q w'],
           ['last hour', lastHour, 'w'],
           [
             'workers',
             ({ health }) =>
-              health?.hasUnlistedWorker ? 'of 0.3' : health?.workers && whole(health.workers.count),
+              health?.hasUnlistedWorker
+                ? 'of 0.3'
+                : health?.workers && formatCount(health.workers.count),
             'num w',
           ],
           ...[

@@ -2,12 +2,12 @@
  * A button that asks first, and then runs an operator's command in one process. Viewers do not see it.
  */
 import type { JSX } from 'preact'
-import { offerer } from '../data/ask.ts'
+import { findInstance } from '../data/ask.ts'
 import { mayAct, view } from '../data/view.ts'
 import { act } from '../processes/operate.ts'
-import { ask, type Question } from './dialog.tsx'
+import { type Confirmation, showDialog } from './dialog.tsx'
 
-interface Action extends Question {
+interface Action extends Confirmation {
   readonly verb: string
   readonly instance: string
   readonly command: string
@@ -23,10 +23,10 @@ export function ActionButton({
   done,
   ...question
 }: Action): JSX.Element | null {
-  if (!mayAct() || !view.value || offerer(view.value, command, [instance]) === undefined)
+  if (!mayAct() || !view.value || findInstance(view.value, command, [instance]) === undefined)
     return null
   async function run(): Promise<void> {
-    if (await ask(question)) await act(instance, command, input, () => done)
+    if (await showDialog(question)) await act(instance, command, input, () => done)
   }
   return (
     <button type="button" class={question.hard ? 'danger' : ''} onClick={() => void run()}>

@@ -2,10 +2,10 @@
  * Renders a command's loading state, error or output.
  */
 import type { ComponentChildren, JSX } from 'preact'
-import type { Answer } from '../data/ask.ts'
+import type { QueryState } from '../data/ask.ts'
 
-export function Answered<Output>(props: {
-  readonly answer: Answer<Output>
+export function QueryResult<Output>(props: {
+  readonly answer: QueryState<Output>
   children(output: Output): ComponentChildren
 }): ComponentChildren {
   const { output, error } = props.answer

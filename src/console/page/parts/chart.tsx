@@ -6,7 +6,7 @@ import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Histories } from '../data/histories.ts'
 import { Marks } from './marks.tsx'
-import { clock } from './quantity.tsx'
+import { formatTime } from './quantity.tsx'
 
 export interface Line {
   readonly name: string
@@ -47,20 +47,20 @@ export function Chart(props: ChartProps): JSX.Element {
   const move = (to: number): void => {
     cursor.value = Math.min(1, Math.max(0, to))
   }
-  const shown = (value: number | null | undefined): string => (value == null ? '–' : tell(value))
+  const format = (value: number | null | undefined): string => (value == null ? '–' : tell(value))
   // The last interval may have just begun.
-  const atRest = ({ overall, values }: Drawn[number]) =>
+  const legendValue = ({ overall, values }: Series[number]) =>
     overall === undefined ? (values[last] ?? values[last - 1]) : overall
-  const told = drawn.map((line) => `${line.name} ${shown(atRest(line))}`).join(', ')
+  const summary = drawn.map((line) => `${line.name} ${format(legendValue(line))}`).join(', ')
   const isOverall = lines[0]?.overall !== undefined
   const cursorMs = histories.nowMs - (last - at) * histories.stepMs
-  const underCursor = ({ values }: Drawn[number]) =>
+  const underCursor = ({ values }: Series[number]) =>
     values[at] ?? (at === last && !isOverall ? values[at - 1] : null)
   return (
     <figure
       class="chart"
       ref={figure}
-      aria-label={`${title}. ${isOverall ? 'Overall' : 'Now'}: ${told}`}
+      aria-label={`${title}. ${isOverall ? 'Overall' : 'Now'}: ${summary}`}
       // biome-ignore lint/a11y/noNoninteractiveTabindex: the arrow keys move its cursor
       tabIndex={0}
       onPointerMove={({ clientX, currentTarget }) => {
@@ -84,14 +84,14 @@ export function Chart(props: ChartProps): JSX.Element {
           {cursor.value !== undefined && (
             <span class="key">
               {last * histories.stepMs > dayMs && `${weekday(cursorMs)} `}
-              {clock(cursorMs, !isOverall)}
+              {formatTime(cursorMs, !isOverall)}
             </span>
           )}
           {drawn.map((line) => (
             <span class={`key ${line.color}`} key={line.name}>
               <i />
               {line.name}{' '}
-              <b>{shown(cursor.value === undefined ? atRest(line) : underCursor(line))}</b>
+              <b>{format(cursor.value === undefined ? legendValue(line) : underCursor(line))}</b>
             </span>
           ))}
         </span>
@@ -109,10 +109,10 @@ export function Chart(props: ChartProps): JSX.Element {
   )
 }
 
-type Drawn = readonly (Line & { readonly values: readonly (number | null)[] })[]
+type Series = readonly (Line & { readonly values: readonly (number | null)[] })[]
 
 function Plot(
-  props: ChartProps & { readonly drawn: Drawn; readonly width: number; readonly last: number },
+  props: ChartProps & { readonly drawn: Series; readonly width: number; readonly last: number },
 ): JSX.Element {
   const { drawn, width, last, histories, limit, least, tell, isLastPartial } = props
   const values = drawn.flatMap((line) => line.values.map((value) => value ?? 0))
@@ -132,9 +132,9 @@ function Plot(
           </text>
         </g>
       ))}
-      {timesOf(nowMs, stepMs * last).map((atMs) => (
+      {timeTicks(nowMs, stepMs * last).map((atMs) => (
         <text class="tick" key={atMs} x={xOf(atMs)} y={height - 4} text-anchor="middle">
-          {stepMs * last > dayMs ? weekday(atMs) : clock(atMs, false)}
+          {stepMs * last > dayMs ? weekday(atMs) : formatTime(atMs, false)}
         </text>
       ))}
       {limit !== undefined && limit[0] <= high && (
@@ -157,12 +157,12 @@ function Plot(
       {drawn
         .map(({ name, color, values: points }, index) => (
           <g class={`line ${color}`} key={name}>
-            {index === 0 && <path class="area" d={pathOf(points, x, y, y(0))} />}
-            <path d={pathOf(isLastPartial ? points.slice(0, -1) : points, x, y)} />
+            {index === 0 && <path class="area" d={buildPath(points, x, y, y(0))} />}
+            <path d={buildPath(isLastPartial ? points.slice(0, -1) : points, x, y)} />
             {isLastPartial && (
-              <path class="partial" d={pathOf(points.slice(-2), (at) => x(last - 1 + at), y)} />
+              <path class="partial" d={buildPath(points.slice(-2), (at) => x(last - 1 + at), y)} />
             )}
-            <path class="dots" d={pathOf(isolated(points), x, y)} />
+            <path class="dots" d={buildPath(isolatedPoints(points), x, y)} />
           </g>
         ))
         .reverse()}
@@ -171,11 +171,11 @@ function Plot(
 }
 
 /** The points without a neighbour, which no line shows. */
-const isolated = (points: readonly (number | null)[]): (number | null)[] =>
+const isolatedPoints = (points: readonly (number | null)[]): (number | null)[] =>
   points.map((value, at) => ((points[at - 1] ?? points[at + 1] ?? null) === null ? value : null))
 
 /** Builds an SVG path with gaps at missing values. With `floor`, each segment becomes a closed area. */
-export function pathOf(
+export function buildPath(
   points: readonly (number | null)[],
   x: (index: number) => number,
   y: (value: number) => number,
@@ -198,8 +198,8 @@ export function pathOf(
 }
 
 /** Returns up to seven round local times, away from the edges. */
-function timesOf(nowMs: number, lengthMs: number): readonly number[] {
-  const minutes = [1, 5, 10, 30, 240].find((each) => each * 60_000 * 6.5 > lengthMs) ?? 1_440
+function timeTicks(nowMs: number, lengthMs: number): readonly number[] {
+  const minutes = [1, 5, 10, 30, 240].find((step) => step * 60_000 * 6.5 > lengthMs) ?? 1_440
   const everyMs = minutes * 60_000
   const zoneMs = new Date(nowMs).getTimezoneOffset() * 60_000
   // The name of a day stands at its noon.
@@ -211,11 +211,11 @@ function timesOf(nowMs: number, lengthMs: number): readonly number[] {
 }
 
 /** Chooses a grid step of 1, 2 or 5 times a power of ten. */
-function scale(most: number): { readonly high: number; readonly gap: number } {
-  const raw = most / 3
-  const ten = 10 ** Math.floor(Math.log10(raw))
-  const gap = ([1, 2, 5, 10].find((each) => each * ten >= raw) ?? 10) * ten
-  return { gap, high: Math.ceil(most / gap) * gap }
+function scale(max: number): { readonly high: number; readonly gap: number } {
+  const raw = max / 3
+  const magnitude = 10 ** Math.floor(Math.log10(raw))
+  const gap = ([1, 2, 5, 10].find((step) => step * magnitude >= raw) ?? 10) * magnitude
+  return { gap, high: Math.ceil(max / gap) * gap }
 }
 
 function useWidth(): [{ current: HTMLElement | null }, number] {
@@ -232,17 +232,17 @@ function useWidth(): [{ current: HTMLElement | null }, number] {
 }
 
 /** A small chart without axes, for table cells. */
-export function Spark(props: {
+export function Sparkline(props: {
   readonly values: readonly (number | null)[] | undefined
   readonly least: number
   readonly warn?: boolean
 }): JSX.Element {
   const { values = [], least, warn = false } = props
-  const most = Math.max(least, ...values.map((value) => value ?? 0))
-  const path = pathOf(
+  const max = Math.max(least, ...values.map((value) => value ?? 0))
+  const path = buildPath(
     values,
     (index) => 1 + (index * 94) / Math.max(1, values.length - 1),
-    (value) => 20 - (value / most) * 17,
+    (value) => 20 - (value / max) * 17,
   )
   return (
     <svg class={`spark line ${warn ? 'warn' : 'quiet'}`} viewBox="0 0 96 22" aria-hidden="true">

@@ -5,7 +5,7 @@ import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { notify } from './dialog.tsx'
 import { Icon } from './icon.tsx'
-import { whole } from './quantity.tsx'
+import { formatCount } from './quantity.tsx'
 
 /** Browsers have no `navigator.clipboard` on plain HTTP beyond localhost. */
 async function copy(text: string): Promise<boolean> {
@@ -55,7 +55,7 @@ export function JsonView({ of }: { readonly of: unknown }): JSX.Element {
       </pre>
       {text.length > shownMax && !isWhole && (
         <button type="button" class="small" onClick={() => setWhole(true)}>
-          Show all {whole(text.length)} characters
+          Show all {formatCount(text.length)} characters
         </button>
       )}
     </>

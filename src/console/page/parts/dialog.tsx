@@ -5,7 +5,7 @@ import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 
-export interface Question {
+export interface Confirmation {
   readonly title: string
   /** Explains the effect of the action, and whether it can be undone. */
   readonly say: string
@@ -16,19 +16,19 @@ export interface Question {
   readonly word?: string
 }
 
-interface Asked extends Question {
-  readonly answer: (yes: boolean) => void
+interface PendingConfirmation extends Confirmation {
+  readonly answer: (isConfirmed: boolean) => void
 }
 
-const asked: Signal<Asked | undefined> = signal(undefined)
+const pending: Signal<PendingConfirmation | undefined> = signal(undefined)
 const notice: Signal<string> = signal('')
 let noticeTimer: ReturnType<typeof setTimeout> | undefined
 
 /** @returns whether the user confirmed. */
-export function ask(question: Question): Promise<boolean> {
-  asked.value?.answer(false)
+export function showDialog(question: Confirmation): Promise<boolean> {
+  pending.value?.answer(false)
   return new Promise((answer) => {
-    asked.value = { ...question, answer }
+    pending.value = { ...question, answer }
   })
 }
 
@@ -43,18 +43,18 @@ export function notify(text: string): void {
 export function Dialogs(): JSX.Element {
   return (
     <>
-      {asked.value && <Ask key={asked.value.title} question={asked.value} />}
+      {pending.value && <ConfirmDialog key={pending.value.title} question={pending.value} />}
       <div role="status">{notice.value !== '' && <div class="toast">{notice.value}</div>}</div>
     </>
   )
 }
 
-function Ask({ question }: { readonly question: Asked }): JSX.Element {
+function ConfirmDialog({ question }: { readonly question: PendingConfirmation }): JSX.Element {
   const { title, say, verb, hard = false, word, answer } = question
   const [typed, setTyped] = useState('')
-  const close = (yes: boolean): void => {
-    answer(yes)
-    if (asked.value === question) asked.value = undefined
+  const close = (isConfirmed: boolean): void => {
+    answer(isConfirmed)
+    if (pending.value === question) pending.value = undefined
   }
   return (
     <Modal label={title} closed={() => close(false)}>
@@ -97,7 +97,7 @@ export function Modal(props: {
 }): JSX.Element {
   const box = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
-    const before = document.activeElement
+    const previousFocus = document.activeElement
     const closeOutside = ({ target }: Event): void => {
       if (target === box.current) props.closed()
     }
@@ -105,7 +105,7 @@ export function Modal(props: {
     box.current?.addEventListener('click', closeOutside)
     box.current?.querySelector<HTMLElement>('[data-first]')?.focus()
     return () => {
-      if (before instanceof HTMLElement) before.focus()
+      if (previousFocus instanceof HTMLElement) previousFocus.focus()
     }
   }, [])
   return (

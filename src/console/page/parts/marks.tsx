@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import { type ConsoleEvent, view } from '../data/view.ts'
 
-const words: Readonly<Partial<Record<ConsoleEvent['kind'], string>>> = {
+const labels: Readonly<Partial<Record<ConsoleEvent['kind'], string>>> = {
   ended: 'ended',
   quarantined: 'quarantined',
   paused: 'paused',
@@ -21,7 +21,7 @@ export function Marks(props: {
 }): JSX.Element {
   const { fromMs, top, bottom, width, x } = props
   const marks = (view.value?.events ?? [])
-    .filter(({ atMs, kind }) => atMs > fromMs && words[kind] !== undefined)
+    .filter(({ atMs, kind }) => atMs > fromMs && labels[kind] !== undefined)
     .slice(0, marksMax)
   const [newest] = marks
   const newestX = newest === undefined ? 0 : x(newest.atMs)
@@ -39,7 +39,7 @@ export function Marks(props: {
           y={top + 8}
           text-anchor={newestX > width * 0.55 ? 'end' : 'start'}
         >
-          {newest.instance} {words[newest.kind]}
+          {newest.instance} {labels[newest.kind]}
         </text>
       )}
     </>

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { hrefOf } from '../frame/route.ts'
-import { Head, Nothing } from './panel.tsx'
+import { EmptyState, Head } from './panel.tsx'
 
 export function NotFound(props: {
   readonly up: readonly [page: string, name: string]
@@ -15,9 +15,9 @@ export function NotFound(props: {
     <>
       <Head up={up} title={id} />
       <section class="panel">
-        <Nothing title={`No process knows this ${what}`}>
+        <EmptyState title={`No process knows this ${what}`}>
           It may have ended long ago, or the process that knew it is still starting.
-        </Nothing>
+        </EmptyState>
         <p class="none">
           <a href={hrefOf(up[0])}>Back to {up[1]}</a>
         </p>

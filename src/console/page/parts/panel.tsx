@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import { hrefOf, opened } from '../frame/route.ts'
+import { hrefOf, navigations } from '../frame/route.ts'
 
 /** The title is the finding, if there is one; else the name of the page. */
 export function Head(props: {
@@ -19,7 +19,7 @@ export function Head(props: {
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => {
     // Focusing the heading makes screen readers announce the new page.
-    if (opened.count > 0) heading.current?.focus({ preventScroll: true })
+    if (navigations.count > 0) heading.current?.focus({ preventScroll: true })
   }, [])
   return (
     <div class="head">
@@ -65,7 +65,7 @@ export function Panel(props: {
   )
 }
 
-export function Nothing(props: {
+export function EmptyState(props: {
   readonly title: string
   readonly children: ComponentChildren
 }): JSX.Element {

@@ -16,11 +16,11 @@ export function Quantity({ of: [number, unit] }: { readonly of: Parts }): JSX.El
 
 /** Shows the time of a stale value. */
 export function AsOf(props: { readonly old: boolean; readonly atMs: number }): JSX.Element | null {
-  return props.old ? <small class="as-of">as of {clock(props.atMs)}</small> : null
+  return props.old ? <small class="as-of">as of {formatTime(props.atMs)}</small> : null
 }
 
 /** One unit, for tables. */
-export function time(ms: number): Parts {
+export function timeParts(ms: number): Parts {
   if (ms < 1_000) return [String(Math.max(0, Math.round(ms))), 'ms']
   if (ms < 9_950) return [(ms / 1_000).toFixed(1), 's']
   const seconds = Math.floor(ms / 1_000)
@@ -32,39 +32,42 @@ export function time(ms: number): Parts {
 }
 
 /** For the scale of a chart, whose steps are round in seconds. */
-export function scaleTime(ms: number): string {
-  return ms < 90_000 || ms >= 600_000 ? time(ms).join(' ') : `${Math.round(ms / 1_000)} s`
+export function formatAxisTime(ms: number): string {
+  return ms < 90_000 || ms >= 600_000 ? timeParts(ms).join(' ') : `${Math.round(ms / 1_000)} s`
 }
 
-export function bytes(count: number): Parts {
+export function byteParts(count: number): Parts {
   if (count < 1_000_000) return [String(Math.ceil(count / 1_000)), 'kB']
   if (count < 1_000_000_000) return [String(Math.round(count / 1_000_000)), 'MB']
   return [(count / 1_000_000_000).toFixed(1), 'GB']
 }
 
-export const percent = (share: number): Parts => [String(Math.round(share)), '%']
+export const percentParts = (share: number): Parts => [String(Math.round(share)), '%']
 
-export const rate = (count: number): Parts => [count < 100 ? count.toFixed(1) : whole(count), '/s']
+export const rateParts = (count: number): Parts => [
+  count < 100 ? count.toFixed(1) : formatCount(count),
+  '/s',
+]
 
 /** Two units, for sentences: `8 min 9 s`. */
-export function spoken(ms: number): string {
+export function formatDuration(ms: number): string {
   const seconds = Math.floor(ms / 1_000)
-  if (seconds < 90) return time(ms).join(' ')
+  if (seconds < 90) return timeParts(ms).join(' ')
   const minutes = Math.floor(seconds / 60)
   if (minutes < 60) return `${minutes} min ${seconds % 60} s`
   const hours = Math.floor(minutes / 60)
   return hours < 48 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} days`
 }
 
-export const whole = (count: number): string => Math.round(count).toLocaleString('en')
+export const formatCount = (count: number): string => Math.round(count).toLocaleString('en')
 
 /** `1 process`, `3 processes`. */
-export function counted(count: number, one: string, many = `${one}s`): string {
-  return `${whole(count)} ${count === 1 ? one : many}`
+export function pluralize(count: number, singular: string, plural = `${singular}s`): string {
+  return `${formatCount(count)} ${count === 1 ? singular : plural}`
 }
 
 /** Formats the time of day in the browser's time zone. */
-export function clock(atMs: number, withSeconds = true): string {
+export function formatTime(atMs: number, withSeconds = true): string {
   const at = new Date(atMs)
   const parts = [at.getHours(), at.getMinutes(), ...(withSeconds ? [at.getSeconds()] : [])]
   return parts.map((part) => String(part).padStart(2, '0')).join(':')

@@ -8,7 +8,7 @@ export const rowsMax = 50
 
 const collator = new Intl.Collator('en', { numeric: true })
 /** `order-2` comes before `order-10`. */
-export const byName = (one: string, other: string): number => collator.compare(one, other)
+export const byName = (a: string, b: string): number => collator.compare(a, b)
 
 /** Every word must be in one of the texts, by the rule of `textMatcher`. */
 export function matches(search: string, ...texts: readonly string[]): boolean {

@@ -3,21 +3,21 @@
  */
 import type { JSX } from 'preact'
 import { view } from '../data/view.ts'
-import { clock, spoken } from './quantity.tsx'
+import { formatDuration, formatTime } from './quantity.tsx'
 
-const two = (part: number): string => String(part).padStart(2, '0')
+const pad2 = (part: number): string => String(part).padStart(2, '0')
 
 /** `2026-11-03`. */
-export function day(atMs: number): string {
+export function formatDate(atMs: number): string {
   const at = new Date(atMs)
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`
+  return `${at.getFullYear()}-${pad2(at.getMonth() + 1)}-${pad2(at.getDate())}`
 }
 
 /** `5 min 3 s ago`, `in 2 days`. */
-export function distance(atMs: number): string {
+export function formatRelative(atMs: number): string {
   const ms = atMs - (view.peek()?.nowMs ?? Date.now())
   if (Math.abs(ms) < 1_000) return 'now'
-  return ms < 0 ? `${spoken(-ms)} ago` : `in ${spoken(ms)}`
+  return ms < 0 ? `${formatDuration(-ms)} ago` : `in ${formatDuration(ms)}`
 }
 
 export function When(props: {
@@ -29,13 +29,13 @@ export function When(props: {
   if (atMs === undefined || iso === null) return null
   return (
     <>
-      <time class="nb" dateTime={iso} title={`${iso}, ${distance(atMs)}`}>
-        {day(atMs)} {clock(atMs)}
+      <time class="nb" dateTime={iso} title={`${iso}, ${formatRelative(atMs)}`}>
+        {formatDate(atMs)} {formatTime(atMs)}
       </time>
       {withDistance && (
         <>
           {' '}
-          <small class="nb">{distance(atMs)}</small>
+          <small class="nb">{formatRelative(atMs)}</small>
         </>
       )}
     </>

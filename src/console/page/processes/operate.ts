@@ -1,7 +1,7 @@
 /**
  * Sends an operator's request to one process, and shows its answer.
  */
-import { ask, offers } from '../data/ask.ts'
+import { findOffers, sendCommand } from '../data/ask.ts'
 import { view } from '../data/view.ts'
 import { notify } from '../parts/dialog.tsx'
 
@@ -15,12 +15,12 @@ export async function act(
   done: (output: unknown) => string,
 ): Promise<boolean> {
   try {
-    notify(done(await ask(instance, command, input, { timeoutMs: 30_000 })))
+    notify(done(await sendCommand(instance, command, input, { timeoutMs: 30_000 })))
     return true
   } catch (error) {
     const { message, outcome } = error as Error & { readonly outcome: string }
     const offered =
-      view.value && offers(view.value, command).some((each) => each.instance === instance)
+      view.value && findOffers(view.value, command).some((offer) => offer.instance === instance)
     if (outcome === 'unknown') notify(`It may have happened: ${message}`)
     else notify(`Nothing happened: ${outcome === 'invalid' && !offered ? notOperable : message}`)
     return false
@@ -33,11 +33,11 @@ export async function operate(
   request: { readonly id: string; readonly action: string; readonly [more: string]: unknown },
 ): Promise<void> {
   // The id of a rollout means nothing to a reader.
-  const what = subject === 'rollouts' ? request.name : request.id
+  const label = subject === 'rollouts' ? request.name : request.id
   await act(
     instance,
     `${subject}/operate`,
     request,
-    () => `${what}: ${request.action} is requested.`,
+    () => `${label}: ${request.action} is requested.`,
   )
 }

@@ -6,11 +6,11 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ConsoleView, ProcessView } from '../data/view.ts'
 import { session, view } from '../data/view.ts'
-import { ask, notify } from '../parts/dialog.tsx'
+import { notify, showDialog } from '../parts/dialog.tsx'
 import { Icon } from '../parts/icon.tsx'
-import { clock } from '../parts/quantity.tsx'
+import { formatTime } from '../parts/quantity.tsx'
 
-const lastsMs = 15 * 60_000
+const durationMs = 15 * 60_000
 /** By this browser's clock. */
 const untilMs: Signal<number> = signal(0)
 
@@ -23,8 +23,8 @@ export function PracticeNote(): JSX.Element | null {
     <div class="note bad" role="status">
       <Icon name="bad" />
       <div>
-        <b>Practice is on until {clock(untilMs.value, false)}.</b> You can inject failures under
-        Processes.
+        <b>Practice is on until {formatTime(untilMs.value, false)}.</b> You can inject failures
+        under Processes.
       </div>
     </div>
   )
@@ -38,18 +38,18 @@ export function Practice(props: {
   // Only a supervisor can kill a process and start it again.
   if (session.value?.guard === 'allow') return null
   const on = isOn()
-  const turn = async (): Promise<void> => {
+  const toggle = async (): Promise<void> => {
     const { name } = props.view
-    const yes =
+    const isConfirmed =
       !on &&
-      (await ask({
+      (await showDialog({
         title: `Turn on practice failures in ${name}?`,
         say: 'For 15 minutes, this page can kill and pause processes. Customers may notice. Do it only while you monitor the system.',
         verb: 'Turn practice on',
         word: name,
         hard: true,
       }))
-    untilMs.value = yes ? Date.now() + lastsMs : 0
+    untilMs.value = isConfirmed ? Date.now() + durationMs : 0
   }
   return (
     <section class="panel" aria-labelledby="practice">
@@ -60,7 +60,7 @@ export function Practice(props: {
           class="switch"
           aria-checked={on}
           aria-labelledby="practice"
-          onClick={() => void turn()}
+          onClick={() => void toggle()}
         />
         <h2 id="practice">Practice failures</h2>
         {!on && (
@@ -98,22 +98,22 @@ function Faults(props: { readonly view: ConsoleView; readonly instance?: string 
 function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
   const { instance, pid, paused } = process
   const kill = async (): Promise<void> => {
-    const yes = await ask({
+    const isConfirmed = await showDialog({
       title: `Kill ${instance}?`,
       say: `${instance} ends at once. Calls that it has in flight fail, and are tried elsewhere. It is started again within seconds.`,
       verb: 'Kill',
       hard: true,
     })
-    if (yes) await send(instance, 'SIGKILL', 'is killed')
+    if (isConfirmed) await send(instance, 'SIGKILL', 'is killed')
   }
   const pause = async (): Promise<void> => {
-    const yes = await ask({
+    const isConfirmed = await showDialog({
       title: `Pause ${instance}?`,
       say: `${instance} stands still, as in a long garbage collection, until an operator resumes it. Its locks end and go to others.`,
       verb: 'Pause',
       hard: true,
     })
-    if (yes) await send(instance, 'SIGSTOP', 'stands still')
+    if (isConfirmed) await send(instance, 'SIGSTOP', 'stands still')
   }
   return (
     <>
@@ -141,16 +141,16 @@ export function Resume({ instance }: { readonly instance: string }): JSX.Element
 }
 
 async function send(instance: string, signalName: string, done: string): Promise<void> {
-  const answer = await fetch(`/api/processes/${encodeURIComponent(instance)}/kill`, {
+  const response = await fetch(`/api/processes/${encodeURIComponent(instance)}/kill`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ signal: signalName }),
   }).catch(() => undefined)
-  notify(answer?.ok ? `${instance} ${done}.` : `Nothing happened: ${await reasonOf(answer)}`)
+  notify(response?.ok ? `${instance} ${done}.` : `Nothing happened: ${await readError(response)}`)
 }
 
-async function reasonOf(answer: Response | undefined): Promise<string> {
-  const body: unknown = await answer?.json().catch(() => undefined)
+async function readError(response: Response | undefined): Promise<string> {
+  const body: unknown = await response?.json().catch(() => undefined)
   const { error } = (body ?? {}) as { error?: { message?: string } }
   return error?.message ?? 'the server did not answer.'
 }

@@ -1,7 +1,7 @@
 /**
  * Lists processes with their usage and state: unhealthy ones first, then busy ones.
  */
-import { perView, published } from '../data/published.ts'
+import { memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView, ProcessView } from '../data/view.ts'
 import type { IconName, Tone } from '../parts/icon.tsx'
 import { byName } from '../parts/rows.tsx'
@@ -35,7 +35,7 @@ const ranks = [
   'overloaded',
 ]
 
-export const faces: Readonly<Record<string, readonly [IconName, Tone]>> = {
+export const stateIcons: Readonly<Record<string, readonly [IconName, Tone]>> = {
   ready: ['ok', ''],
   quarantined: ['bad', 'bad'],
   paused: ['pause', 'warn'],
@@ -49,28 +49,30 @@ export const faces: Readonly<Record<string, readonly [IconName, Tone]>> = {
   stopped: ['wait', ''],
 }
 
-export const processesOf: (view: ConsoleView) => readonly Process[] = perView((view) => {
-  const usages = new Map(published<Usage>(view, 'process').map((each) => [each.instance, each]))
+export const selectProcesses: (view: ConsoleView) => readonly Process[] = memoizeByView((view) => {
+  const usages = new Map(
+    readSections<Usage>(view, 'process').map((section) => [section.instance, section]),
+  )
   return view.processes
     .map((process) => {
       const { part: usage, old = false } = usages.get(process.instance) ?? {}
-      return { ...process, usage, old, shown: shownState(process, old, usage) }
+      return { ...process, usage, old, shown: displayState(process, old, usage) }
     })
     .sort(
-      (one, other) =>
-        rank(one) - rank(other) ||
-        Number(isBusy(other)) - Number(isBusy(one)) ||
-        byName(one.instance, other.instance),
+      (a, b) =>
+        rank(a) - rank(b) ||
+        Number(isBusy(b)) - Number(isBusy(a)) ||
+        byName(a.instance, b.instance),
     )
 })
 
 /** The engines that processes have asked for a port. */
-export const enginesOf: (view: ConsoleView) => readonly string[] = perView((view) => {
-  const served = published<Readonly<Record<string, string>>>(view, 'engines')
+export const selectEngines: (view: ConsoleView) => readonly string[] = memoizeByView((view) => {
+  const served = readSections<Readonly<Record<string, string>>>(view, 'engines')
   return [...new Set(served.flatMap(({ part }) => Object.values(part)))].sort()
 })
 
-function shownState(process: ProcessView, old: boolean, usage?: Usage): string {
+function displayState(process: ProcessView, old: boolean, usage?: Usage): string {
   const { state, paused, pid, startedAtMs, answeredAtMs = 0 } = process
   if (paused && pid !== null) return 'paused'
   if (state !== 'ready') return state

@@ -4,23 +4,23 @@
 
 import type { JSX } from 'preact'
 import { useHistories } from '../data/histories.ts'
-import { published } from '../data/published.ts'
+import { readSections } from '../data/published.ts'
 import { type ConsoleView, session } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
-import { locksOf } from '../locks/lock-list.ts'
+import { selectLocks } from '../locks/lock-list.ts'
 import { Warnings } from '../overview/events.tsx'
 import { Chart } from '../parts/chart.tsx'
 import { NotFound } from '../parts/not-found.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { bytes, clock, counted, spoken } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { byteParts, formatDuration, formatTime, pluralize } from '../parts/quantity.tsx'
 import { More } from '../parts/rows.tsx'
 import { Profiling } from '../profiling/profiling.tsx'
-import { queuesOf } from '../queues/queue-list.ts'
-import { transactionsOf } from '../transactions/transaction-list.ts'
+import { selectQueues } from '../queues/queue-list.ts'
+import { selectTransactions } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
 import { WorkersOfProcess } from '../workers/workers.tsx'
 import { Practice, Resume } from './practice.tsx'
-import { busyPercent, type Process, processesOf } from './process-list.ts'
+import { busyPercent, type Process, selectProcesses } from './process-list.ts'
 import { Served } from './served.tsx'
 
 const up = ['processes', 'Processes'] as const
@@ -31,7 +31,7 @@ export function ProcessPage(props: {
   readonly id: string
 }): JSX.Element {
   const { view, id } = props
-  const process = processesOf(view).find(({ instance }) => instance === id)
+  const process = selectProcesses(view).find(({ instance }) => instance === id)
   if (process === undefined) return <NotFound up={up} id={id} what="process" />
   const { shown, paused } = process
   return (
@@ -39,27 +39,27 @@ export function ProcessPage(props: {
       <Head
         up={up}
         title={shown === 'ready' ? id : `${id} is ${shown}`}
-        say={about(process, view.nowMs)}
+        say={describeProcess(process, view.nowMs)}
       >
         {paused && <Resume instance={id} />}
       </Head>
       <Charts instance={id} />
       <Profiling key={`profiling ${id}`} view={view} instance={id} />
-      <InHand view={view} instance={id} />
+      <InFlight view={view} instance={id} />
       <Warnings view={view} instance={id} />
       <Practice key={id} view={view} instance={id} />
     </>
   )
 }
 
-function about(process: Process, nowMs: number): string {
+function describeProcess(process: Process, nowMs: number): string {
   const { pid, startedAtMs, restarts, lastExit, old, answeredAtMs } = process
-  const life =
-    pid === null ? 'It does not run' : `Pid ${pid}, up for ${spoken(nowMs - startedAtMs)}`
-  const ends = lastExit === undefined ? '' : `; the last end was “${lastExit}”`
-  const late =
-    old && answeredAtMs !== undefined ? ` Its values are from ${clock(answeredAtMs)}.` : ''
-  return `${life}, ${counted(restarts, 'restart')}${ends}.${late}`
+  const uptime =
+    pid === null ? 'It does not run' : `Pid ${pid}, up for ${formatDuration(nowMs - startedAtMs)}`
+  const exitNote = lastExit === undefined ? '' : `; the last end was “${lastExit}”`
+  const staleNote =
+    old && answeredAtMs !== undefined ? ` Its values are from ${formatTime(answeredAtMs)}.` : ''
+  return `${uptime}, ${pluralize(restarts, 'restart')}${exitNote}.${staleNote}`
 }
 
 function Charts({ instance }: { readonly instance: string }): JSX.Element {
@@ -94,7 +94,7 @@ function Charts({ instance }: { readonly instance: string }): JSX.Element {
           title="Memory"
           histories={histories}
           lines={[{ name: 'resident', of: memory, color: 'accent' }]}
-          tell={(value) => bytes(value).join(' ')}
+          tell={(value) => byteParts(value).join(' ')}
           least={100_000_000}
         />
       </section>
@@ -116,16 +116,16 @@ interface WorkerPart {
   readonly concurrency: number
 }
 
-function InHand(props: { readonly view: ConsoleView; readonly instance: string }): JSX.Element {
+function InFlight(props: { readonly view: ConsoleView; readonly instance: string }): JSX.Element {
   const { view, instance } = props
-  const isHere = (each: { readonly instance: string }): boolean => each.instance === instance
-  const sagas = transactionsOf(view).filter((each) => isHere(each) && each.group !== 'ended')
-  const locks = locksOf(view).held.filter(isHere)
-  const queues = queuesOf(view).filter(({ consumers }) => consumers.some(isHere))
-  const server = published<RpcPart>(view, 'rpc').find(
-    (each) => isHere(each) && each.part.role === 'server',
+  const isHere = (item: { readonly instance: string }): boolean => item.instance === instance
+  const sagas = selectTransactions(view).filter((item) => isHere(item) && item.group !== 'ended')
+  const locks = selectLocks(view).held.filter(isHere)
+  const queues = selectQueues(view).filter(({ consumers }) => consumers.some(isHere))
+  const server = readSections<RpcPart>(view, 'rpc').find(
+    (item) => isHere(item) && item.part.role === 'server',
   )
-  const workers = published<WorkerPart>(view, 'job-workers/').filter(isHere)
+  const workers = readSections<WorkerPart>(view, 'job-workers/').filter(isHere)
   const showsWorkers = workers.length > 0 && session.value?.readsStore === true
   const showsSagas = sagas.length > 0 || !showsWorkers
   return (
@@ -134,7 +134,7 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
       {showsSagas && (
         <Panel id="sagas" title="Transactions that it leads" size="c8">
           {sagas.length === 0 ? (
-            <Nothing title="None now">A transaction is led by one process at a time.</Nothing>
+            <EmptyState title="None now">A transaction is led by one process at a time.</EmptyState>
           ) : (
             <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
           )}
@@ -173,7 +173,7 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
             {locks.length === 0 ? (
               <span class="q">no lock</span>
             ) : (
-              <a href={hrefOf('locks')}>{counted(locks.length, 'lock')}</a>
+              <a href={hrefOf('locks')}>{pluralize(locks.length, 'lock')}</a>
             )}
           </dd>
         </dl>

@@ -7,25 +7,35 @@ import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
 import { Head } from '../parts/panel.tsx'
-import { AsOf, bytes, counted, percent, Quantity, time, whole } from '../parts/quantity.tsx'
+import {
+  AsOf,
+  byteParts,
+  formatCount,
+  percentParts,
+  pluralize,
+  Quantity,
+  timeParts,
+} from '../parts/quantity.tsx'
 import { More, matches, rowsMax, Search } from '../parts/rows.tsx'
 import { Practice } from './practice.tsx'
-import { enginesOf, faces, type Process, processesOf } from './process-list.ts'
+import { type Process, selectEngines, selectProcesses, stateIcons } from './process-list.ts'
 
 export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
-  const all = processesOf(view)
-  const kept = all.filter(({ instance, shown }) => matches(search, instance, shown))
+  const all = selectProcesses(view)
+  const visible = all.filter(({ instance, shown }) => matches(search, instance, shown))
   const [first] = all
-  const ill = all.filter(({ shown }) => faces[shown]?.[1] !== '')
+  const unhealthy = all.filter(({ shown }) => stateIcons[shown]?.[1] !== '')
   const title =
-    first !== undefined && ill.length > 0 ? `${first.instance} is ${first.shown}` : 'Processes'
-  const well = `${whole(all.filter(({ shown }) => shown === 'ready').length)} of ${counted(all.length, 'process', 'processes')} are ready.`
-  const engines = enginesOf(view)
-  const served = engines.length > 0 ? ` Engines: ${engines.join(', ')}.` : ''
+    first !== undefined && unhealthy.length > 0
+      ? `${first.instance} is ${first.shown}`
+      : 'Processes'
+  const readyText = `${formatCount(all.filter(({ shown }) => shown === 'ready').length)} of ${pluralize(all.length, 'process', 'processes')} are ready.`
+  const engines = selectEngines(view)
+  const enginesText = engines.length > 0 ? ` Engines: ${engines.join(', ')}.` : ''
   return (
     <>
-      <Head title={title} say={well + served}>
+      <Head title={title} say={readyText + enginesText}>
         <Search label="Name or state" text={search} change={setSearch} />
       </Head>
       <section class="panel">
@@ -58,12 +68,12 @@ export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element
             </tr>
           </thead>
           <tbody>
-            {kept.slice(0, rowsMax).map((process) => (
+            {visible.slice(0, rowsMax).map((process) => (
               <Row key={process.instance} process={process} nowMs={view.nowMs} />
             ))}
           </tbody>
         </table>
-        <More of={kept.length} shown={rowsMax} />
+        <More of={visible.length} shown={rowsMax} />
       </section>
       <Practice view={view} />
     </>
@@ -73,7 +83,7 @@ export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element
 function Row(props: { readonly process: Process; readonly nowMs: number }): JSX.Element {
   const { instance, pid, restarts, startedAtMs, lastExit, usage, old, shown, answeredAtMs } =
     props.process
-  const [icon, tone] = faces[shown] ?? ['wait', '']
+  const [icon, tone] = stateIcons[shown] ?? ['wait', '']
   const unknown = <span class="q">–</span>
   const hot = tone === '' ? '' : tone === 'bad' ? 'hot b' : 'hot'
   return (
@@ -91,7 +101,7 @@ function Row(props: { readonly process: Process; readonly nowMs: number }): JSX.
         {pid ?? unknown}
       </td>
       <td class="num w">
-        {pid === null ? unknown : <Quantity of={time(props.nowMs - startedAtMs)} />}
+        {pid === null ? unknown : <Quantity of={timeParts(props.nowMs - startedAtMs)} />}
       </td>
       <td
         class="num w"
@@ -101,11 +111,15 @@ function Row(props: { readonly process: Process; readonly nowMs: number }): JSX.
         {restarts}
       </td>
       <td class="num w">
-        {usage?.loopDelayMs === undefined ? unknown : <Quantity of={time(usage.loopDelayMs)} />}
+        {usage?.loopDelayMs === undefined ? (
+          unknown
+        ) : (
+          <Quantity of={timeParts(usage.loopDelayMs)} />
+        )}
       </td>
-      <td class="num">{usage ? <Quantity of={percent(usage.loopBusyPercent)} /> : unknown}</td>
-      <td class="num w">{usage ? <Quantity of={percent(usage.cpuPercent)} /> : unknown}</td>
-      <td class="num w">{usage ? <Quantity of={bytes(usage.memoryBytes)} /> : unknown}</td>
+      <td class="num">{usage ? <Quantity of={percentParts(usage.loopBusyPercent)} /> : unknown}</td>
+      <td class="num w">{usage ? <Quantity of={percentParts(usage.cpuPercent)} /> : unknown}</td>
+      <td class="num w">{usage ? <Quantity of={byteParts(usage.memoryBytes)} /> : unknown}</td>
     </tr>
   )
 }

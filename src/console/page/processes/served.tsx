@@ -2,7 +2,7 @@
  * The services that one process serves, and the buttons that take it out of their rotation and put it back.
  */
 import type { JSX } from 'preact'
-import { published } from '../data/published.ts'
+import { readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { ActionButton } from '../parts/action-button.tsx'
 
@@ -13,12 +13,15 @@ export function Served({
   readonly view: ConsoleView
   readonly instance: string
 }): JSX.Element {
-  const all = published<{ readonly name: string; readonly isPaused: boolean }>(view, 'serving/')
-  const own = all.filter((each) => each.instance === instance)
+  const all = readSections<{ readonly name: string; readonly isPaused: boolean }>(view, 'serving/')
+  const services = all.filter((section) => section.instance === instance)
   const isLast = (name: string): boolean =>
     !all.some(
-      (each) =>
-        each.instance !== instance && each.part.name === name && !each.part.isPaused && !each.old,
+      (section) =>
+        section.instance !== instance &&
+        section.part.name === name &&
+        !section.part.isPaused &&
+        !section.old,
     )
   const drain = (name: string) => ({
     verb: 'Drain',
@@ -37,8 +40,8 @@ export function Served({
     <>
       <dt>serves</dt>
       <dd>
-        {own.length === 0 && <span class="q">no service</span>}
-        {own.map(({ part: { name, isPaused } }) => (
+        {services.length === 0 && <span class="q">no service</span>}
+        {services.map(({ part: { name, isPaused } }) => (
           <div key={name} class="row">
             {name}
             {isPaused && <b>drained</b>}

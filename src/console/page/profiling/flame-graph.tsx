@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { type Frame, stackOf, totalWeights } from '../../../observability/profiling/call-tree.ts'
-import { isOwn, keyOf } from './hot-spot.ts'
+import { isAppCode, keyOf } from './hot-spot.ts'
 
 interface Box {
   readonly frame: Frame
@@ -57,7 +57,7 @@ export function FlameGraph(props: {
           <button
             type="button"
             key={index}
-            class={isHot ? 'hottest' : isOwn(frame) ? '' : 'library'}
+            class={isHot ? 'hottest' : isAppCode(frame) ? '' : 'library'}
             title={frame.file === '' ? text : `${text}\n${frame.file}:${frame.line}`}
             aria-label={text}
             style={{

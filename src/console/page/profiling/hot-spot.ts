@@ -11,19 +11,19 @@ export interface HotSpot {
 }
 
 export const keyOf = ({ name, file, line }: Frame): string => `${name} ${file}:${line}`
-export const isOwn = ({ file }: Frame): boolean => !/^$|^node:|\/node_modules\//.test(file)
+export const isAppCode = ({ file }: Frame): boolean => !/^$|^node:|\/node_modules\//.test(file)
 
-export function hotSpotOf(frames: readonly Frame[]): HotSpot | undefined {
+export function findHotSpot(frames: readonly Frame[]): HotSpot | undefined {
   const spots = new Map<string, HotSpot>()
   const lightestFirst = [...frames.entries()]
     .filter(([, { self }]) => self > 0)
-    .sort(([, one], [, other]) => one.self - other.self)
+    .sort(([, a], [, b]) => a.self - b.self)
   for (const [index, leaf] of lightestFirst) {
     const stack = stackOf(frames, index).flatMap((at) => frames[at] ?? [])
     // Native code has names such as `run`; the function that calls it says more.
     const frame = stack.find(({ file }) => file !== '') ?? leaf
     const weight = leaf.self + (spots.get(keyOf(frame))?.weight ?? 0)
-    spots.set(keyOf(frame), { frame, weight, own: stack.find(isOwn) })
+    spots.set(keyOf(frame), { frame, weight, own: stack.find(isAppCode) })
   }
-  return [...spots.values()].sort((one, other) => other.weight - one.weight)[0]
+  return [...spots.values()].sort((a, b) => b.weight - a.weight)[0]
 }

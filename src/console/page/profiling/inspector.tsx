@@ -4,19 +4,19 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Capture } from '../../../observability/profiling/breakpoint.ts'
-import { ask } from '../data/ask.ts'
-import { ask as confirm, notify } from '../parts/dialog.tsx'
+import { sendCommand } from '../data/ask.ts'
+import { showDialog as confirm, notify } from '../parts/dialog.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { clock } from '../parts/quantity.tsx'
+import { formatTime } from '../parts/quantity.tsx'
 
 interface Session {
   readonly session: string
   readonly untilMs: number
 }
 
-const patient = { timeoutMs: 60_000 }
+const longTimeout = { timeoutMs: 60_000 }
 const entriesMax = 20
-const failed = ({ message }: Error): void => notify(message)
+const showError = ({ message }: Error): void => notify(message)
 
 export function Inspector({ instance }: { readonly instance: string }): JSX.Element {
   const [session, setSession] = useState<Session>()
@@ -24,17 +24,20 @@ export function Inspector({ instance }: { readonly instance: string }): JSX.Elem
   const [isWaiting, setWaiting] = useState(false)
 
   async function open(): Promise<void> {
-    const agreed = await confirm({
+    const isConfirmed = await confirm({
       title: `Open an inspector session to ${instance}?`,
       say: 'You can run code in it and read its memory, and with that the data of customers. What you type is logged. The session ends after 10 minutes, and replaces any other.',
       verb: 'Open the session',
     })
-    if (agreed)
-      await ask<Session>(instance, 'inspector/open', null, patient).then(setSession, failed)
+    if (isConfirmed)
+      await sendCommand<Session>(instance, 'inspector/open', null, longTimeout).then(
+        setSession,
+        showError,
+      )
   }
 
   function close(): void {
-    ask(instance, 'inspector/close', session, patient).catch(failed)
+    sendCommand(instance, 'inspector/close', session, longTimeout).catch(showError)
     setSession(undefined)
     setEntries([])
   }
@@ -42,18 +45,18 @@ export function Inspector({ instance }: { readonly instance: string }): JSX.Elem
   async function submit(event: Event): Promise<void> {
     event.preventDefault()
     const form = new FormData(event.target as HTMLFormElement)
-    const [expression, place] = [String(form.get('expression')), String(form.get('place'))]
+    const [expression, position] = [String(form.get('expression')), String(form.get('place'))]
     setWaiting(true)
-    const answer = await run(
+    const output = await run(
       instance,
       { ...session, expression: expression || undefined },
-      place,
+      position,
     ).catch(({ message, code }) => {
       if (code === 'closed') setSession(undefined)
       return String(message)
     })
     setWaiting(false)
-    const entry = `> ${expression}${place && ` at ${place}`}\n${answer}`
+    const entry = `> ${expression}${position && ` at ${position}`}\n${output}`
     setEntries((older) => [entry, ...older].slice(0, entriesMax))
   }
 
@@ -62,7 +65,7 @@ export function Inspector({ instance }: { readonly instance: string }): JSX.Elem
       id="inspector"
       title="Inspector"
       size="profiling"
-      aside={session && `until ${clock(session.untilMs)}`}
+      aside={session && `until ${formatTime(session.untilMs)}`}
     >
       {session === undefined ? (
         <div class="row">
@@ -95,15 +98,16 @@ export function Inspector({ instance }: { readonly instance: string }): JSX.Elem
   )
 }
 
-async function run(instance: string, input: object, place: string): Promise<string> {
-  const [, file, line] = /^(.+):(\d+)$/.exec(place) ?? []
-  if (file === undefined) return ask<string>(instance, 'inspector/evaluate', input, patient)
+async function run(instance: string, input: object, position: string): Promise<string> {
+  const [, file, line] = /^(.+):(\d+)$/.exec(position) ?? []
+  if (file === undefined)
+    return sendCommand<string>(instance, 'inspector/evaluate', input, longTimeout)
   const breakpoint = { ...input, file, line: Number(line) }
-  const { variables, stack } = await ask<Capture>(
+  const { variables, stack } = await sendCommand<Capture>(
     instance,
     'inspector/capture',
     breakpoint,
-    patient,
+    longTimeout,
   )
   return [...variables.map((pair) => pair.join(' = ')), ...stack.map((at) => `  at ${at}`)].join(
     '\n',

@@ -5,25 +5,25 @@ import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { CallTree, ProfileKind } from '../../../observability/profiling/call-tree.ts'
 import { pprofOf } from '../../../observability/profiling/pprof.ts'
-import { type Answer, ask } from '../data/ask.ts'
-import { Nothing } from '../parts/panel.tsx'
-import { bytes, clock, time } from '../parts/quantity.tsx'
+import { type QueryState, sendCommand } from '../data/ask.ts'
+import { EmptyState } from '../parts/panel.tsx'
+import { byteParts, formatTime, timeParts } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import { FlameGraph } from './flame-graph.tsx'
-import { hotSpotOf } from './hot-spot.ts'
+import { findHotSpot } from './hot-spot.ts'
 
 const kinds = {
   cpu: {
     about: 'Shows the functions in which the main thread spends its time.',
     whole: 'the busy time is in',
     sum: 'of work',
-    format: (nanoseconds: number) => time(nanoseconds / 1e6).join(' '),
+    format: (nanoseconds: number) => timeParts(nanoseconds / 1e6).join(' '),
   },
   heap: {
     about: 'Shows the functions that allocate memory during the recording and keep it.',
     whole: 'the new memory comes from',
     sum: 'allocated and kept',
-    format: (count: number) => bytes(count).join(' '),
+    format: (count: number) => byteParts(count).join(' '),
   },
 }
 const tabs = [
@@ -35,15 +35,20 @@ const durations = ['1', '10', '60'].map((key) => ({ key, text: `${key} s` }))
 export function Profile({ instance }: { readonly instance: string }): JSX.Element {
   const [kind, setKind] = useState<ProfileKind>('cpu')
   const [seconds, setSeconds] = useState('10')
-  const [answers, setAnswers] = useState<Partial<Record<ProfileKind, Answer<CallTree>>>>({})
-  const { output: tree, error } = answers[kind] ?? {}
-  const isRecording = kind in answers && tree === undefined && error === undefined
+  const [results, setResults] = useState<Partial<Record<ProfileKind, QueryState<CallTree>>>>({})
+  const { output: tree, error } = results[kind] ?? {}
+  const isRecording = kind in results && tree === undefined && error === undefined
 
   function record(): void {
-    const show = (answer: Answer<CallTree>) => setAnswers((all) => ({ ...all, [kind]: answer }))
+    const show = (result: QueryState<CallTree>) => setResults((all) => ({ ...all, [kind]: result }))
     const forMs = Number(seconds) * 1_000
     show({})
-    ask<CallTree>(instance, `profile/${kind}`, { forMs }, { timeoutMs: forMs + 60_000 }).then(
+    sendCommand<CallTree>(
+      instance,
+      `profile/${kind}`,
+      { forMs },
+      { timeoutMs: forMs + 60_000 },
+    ).then(
       (output) => show({ output }),
       ({ message }: Error) => show({ error: message }),
     )
@@ -81,9 +86,9 @@ export function Profile({ instance }: { readonly instance: string }): JSX.Elemen
 function Result({ tree }: { readonly tree: CallTree }): JSX.Element {
   const { frames, durationMs, startedAtMs } = tree
   const { whole, sum, format } = kinds[tree.kind]
-  const spot = useMemo(() => hotSpotOf(frames), [frames])
+  const spot = useMemo(() => findHotSpot(frames), [frames])
   if (spot === undefined)
-    return <Nothing title="No samples">Record for longer, or under load.</Nothing>
+    return <EmptyState title="No samples">Record for longer, or under load.</EmptyState>
   const { frame, weight, own } = spot
   const total = frames.reduce((all, { self }) => all + self, 0)
   return (
@@ -99,7 +104,8 @@ function Result({ tree }: { readonly tree: CallTree }): JSX.Element {
             </>
           )}
           {own && ` (${own.file.split('/').slice(-2).join('/')}, line ${own.line})`}. In all:{' '}
-          {format(total)} {sum} within {time(durationMs).join(' ')}, from {clock(startedAtMs)}.
+          {format(total)} {sum} within {timeParts(durationMs).join(' ')}, from{' '}
+          {formatTime(startedAtMs)}.
         </div>
       </div>
       <FlameGraph frames={frames} hot={frame} format={format} />

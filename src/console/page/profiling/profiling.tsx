@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { offers } from '../data/ask.ts'
+import { findOffers } from '../data/ask.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { Inspector } from './inspector.tsx'
 import { Profile } from './profile.tsx'
@@ -17,7 +17,7 @@ export function Profiling(props: {
   const offered = useRef(new Set<string>()).current
   if (!mayAct()) return null
   for (const name of ['profile/cpu', 'inspector/open']) {
-    if (offers(view, name).some((offer) => offer.instance === instance)) offered.add(name)
+    if (findOffers(view, name).some((offer) => offer.instance === instance)) offered.add(name)
   }
   return (
     <>

@@ -5,14 +5,14 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { DeadLetterSummary } from '../../publishing/sections.ts'
-import { offerer, useAnswer } from '../data/ask.ts'
+import { findInstance, useCommand } from '../data/ask.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
-import { Answered, Json } from '../parts/answered.tsx'
+import { Json, QueryResult } from '../parts/answered.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Copy } from '../parts/copy.tsx'
-import { ask as confirm } from '../parts/dialog.tsx'
+import { showDialog as confirm } from '../parts/dialog.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { counted } from '../parts/quantity.tsx'
+import { pluralize } from '../parts/quantity.tsx'
 import { rowsMax } from '../parts/rows.tsx'
 import { When } from '../parts/when.tsx'
 import { act, notOperable } from '../processes/operate.ts'
@@ -29,12 +29,12 @@ export function DeadLetters({
   const [after, setAfter] = useState('')
   const [redrives, setRedrives] = useState(0)
   const [opened, setOpened] = useState<DeadLetterSummary>()
-  const instance = offerer(
+  const instance = findInstance(
     view,
     'dead-letters/list',
-    [...consumers, queue].map((each) => each.instance),
+    [...consumers, queue].map((item) => item.instance),
   )
-  const answer = useAnswer<DeadLetterSummary[]>(
+  const result = useCommand<DeadLetterSummary[]>(
     instance,
     'dead-letters/list',
     { name, after },
@@ -43,12 +43,12 @@ export function DeadLetters({
   if (instance === undefined)
     return <p class="q">{queue.old ? 'No process can list them now.' : notOperable}</p>
 
-  const turnTo = (position = ''): void => {
+  const goToPage = (position = ''): void => {
     setAfter(position)
     setOpened(undefined)
   }
   const redrive = async (letters: readonly DeadLetterSummary[] | 'all'): Promise<void> => {
-    const title = `Send ${counted(letters === 'all' ? dead : letters.length, 'message')} again?`
+    const title = `Send ${pluralize(letters === 'all' ? dead : letters.length, 'message')} again?`
     const say = `Consumers of ${name} get them at once, with fresh attempts. What an earlier attempt did is not undone.`
     if (!(await confirm({ title, say, verb: 'Send again' }))) return
     const ids = letters === 'all' ? letters : letters.map(({ id }) => id)
@@ -56,10 +56,10 @@ export function DeadLetters({
       instance,
       'dead-letters/redrive',
       { name, ids },
-      (moved) => `${counted(Number(moved), 'message')} sent again.`,
+      (moved) => `${pluralize(Number(moved), 'message')} sent again.`,
     )
     setRedrives(redrives + 1)
-    turnTo()
+    goToPage()
   }
   const actions = (letter: DeadLetterSummary) => (
     <div class="row">
@@ -71,13 +71,13 @@ export function DeadLetters({
       </button>
     </div>
   )
-  const { output: page = [] } = answer
+  const { output: page = [] } = result
   return (
     <>
       <Panel id="dead" title="Dead letters, the oldest first">
-        <Answered answer={answer}>
+        <QueryResult answer={result}>
           {(letters) => <Letters letters={letters} actions={actions} />}
-        </Answered>
+        </QueryResult>
         <div class="row">
           {mayAct() && page.length > 1 && (
             <button type="button" class="go" onClick={() => void redrive('all')}>
@@ -85,12 +85,12 @@ export function DeadLetters({
             </button>
           )}
           {after !== '' && (
-            <button type="button" onClick={() => turnTo()}>
+            <button type="button" onClick={() => goToPage()}>
               First page
             </button>
           )}
           {page.length >= rowsMax && (
-            <button type="button" onClick={() => turnTo(page.at(-1)?.position)}>
+            <button type="button" onClick={() => goToPage(page.at(-1)?.position)}>
               Next page
             </button>
           )}
@@ -140,10 +140,10 @@ function Body({
   id,
   position,
 }: Record<'instance' | 'name' | 'after' | 'id' | 'position', string>): JSX.Element {
-  const answer = useAnswer(instance, 'dead-letters/body', { name, after, position })
+  const result = useCommand(instance, 'dead-letters/body', { name, after, position })
   return (
     <Panel id="body" title={`Body of ${id}`}>
-      <Answered answer={answer}>{(body) => <Json of={body} />}</Answered>
+      <QueryResult answer={result}>{(body) => <Json of={body} />}</QueryResult>
     </Panel>
   )
 }

@@ -3,7 +3,7 @@
  */
 import type { Activity } from '../../publishing/sections.ts'
 import type { WorkName } from '../../work/types.ts'
-import { grouped, newest, perView, published } from '../data/published.ts'
+import { groupBy, latestBySection, memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { byName } from '../parts/rows.tsx'
 
@@ -49,17 +49,17 @@ export interface Queue extends QueuePart {
 }
 
 /** A queue's health depends on the age of its messages, not on their number. */
-export const agesAfterMs = 5_000
+export const lateAfterMs = 5_000
 
-export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) => {
+export const selectQueues: (view: ConsoleView) => readonly Queue[] = memoizeByView((view) => {
   const consumers = new Map<string, Consumer[]>()
-  for (const { part, section, instance, old } of published<ConsumerPart>(view, 'consumers/')) {
-    const known = consumers.get(part.queue) ?? []
+  for (const { part, section, instance, old } of readSections<ConsumerPart>(view, 'consumers/')) {
+    const existing = consumers.get(part.queue) ?? []
     const label = section.slice('consumers/'.length)
-    consumers.set(part.queue, [...known, { ...part, label, instance, old }])
+    consumers.set(part.queue, [...existing, { ...part, label, instance, old }])
   }
-  const [sent, handled] = [ratesOf(view, 'sent'), ratesOf(view, 'handled')]
-  return newest(published<QueuePart>(view, 'queues/'))
+  const [sent, handled] = [sumRates(view, 'sent'), sumRates(view, 'handled')]
+  return latestBySection(readSections<QueuePart>(view, 'queues/'))
     .map(({ part, old, atMs, instance }) => ({
       ...part,
       instance,
@@ -67,25 +67,25 @@ export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) 
       handledPerSecond: handled.get(part.name) ?? 0,
       old,
       atMs,
-      ages: part.ready > 0 && part.oldestMs >= agesAfterMs,
+      ages: part.ready > 0 && part.oldestMs >= lateAfterMs,
       consumers: consumers.get(part.name) ?? [],
     }))
     .sort(byUrgency)
 })
 
-function byUrgency(one: Queue, other: Queue): number {
+function byUrgency(a: Queue, b: Queue): number {
   return (
-    Number(other.ages) - Number(one.ages) ||
-    Number(other.dead > 0) - Number(one.dead > 0) ||
-    byName(one.name, other.name)
+    Number(b.ages) - Number(a.ages) ||
+    Number(b.dead > 0) - Number(a.dead > 0) ||
+    byName(a.name, b.name)
   )
 }
 
 /** Adds the queues that only the store knows, and takes its figures where no running process has any. */
 export function withStored(view: ConsoleView, stored: readonly WorkName[]): readonly Queue[] {
-  const queues = new Map(queuesOf(view).map((queue) => [queue.name, queue]))
+  const queues = new Map(selectQueues(view).map((queue) => [queue.name, queue]))
   for (const { name, counts, isPaused = false, facts } of stored) {
-    const known = queues.get(name)
+    const existing = queues.get(name)
     const {
       waiting: ready = 0,
       'in-flight': inFlight = 0,
@@ -101,7 +101,7 @@ export function withStored(view: ConsoleView, stored: readonly WorkName[]): read
       blocked,
       dead,
       oldestMs,
-      ages: oldestMs >= agesAfterMs,
+      ages: oldestMs >= lateAfterMs,
     }
     const idle = {
       name,
@@ -113,9 +113,9 @@ export function withStored(view: ConsoleView, stored: readonly WorkName[]): read
     }
     queues.set(
       name,
-      known?.old === false
-        ? { ...known, isPaused }
-        : { ...idle, ...known, ...figures, old: false, isPaused },
+      existing?.old === false
+        ? { ...existing, isPaused }
+        : { ...idle, ...existing, ...figures, old: false, isPaused },
     )
   }
   return [...queues.values()].sort(byUrgency)
@@ -132,28 +132,28 @@ export interface Group extends GroupPart, Pick<Queue, 'ages' | 'old' | 'atMs'> {
   readonly perSecond: number
 }
 
-export const groupsOf: (view: ConsoleView) => readonly Group[] = perView((view) => {
-  const parts = published<GroupPart>(view, 'groups/')
-  const members = grouped(
+export const selectGroups: (view: ConsoleView) => readonly Group[] = memoizeByView((view) => {
+  const parts = readSections<GroupPart>(view, 'groups/')
+  const members = groupBy(
     parts.filter(({ old }) => !old),
     ({ section }) => section,
   )
-  const handled = ratesOf(view, 'handled')
-  return newest(parts)
+  const handled = sumRates(view, 'handled')
+  return latestBySection(parts)
     .map(({ section, part, old, atMs }) => ({
       ...part,
       old,
       atMs,
-      ages: part.waiting > 0 && part.oldestMs >= agesAfterMs,
+      ages: part.waiting > 0 && part.oldestMs >= lateAfterMs,
       instances: members.get(section)?.map(({ instance }) => instance) ?? [],
       perSecond: handled.get(part.group) ?? 0,
     }))
-    .sort((one, other) => Number(other.ages) - Number(one.ages) || byName(one.group, other.group))
+    .sort((a, b) => Number(b.ages) - Number(a.ages) || byName(a.group, b.group))
 })
 
-function ratesOf(view: ConsoleView, field: 'sent' | 'handled'): ReadonlyMap<string, number> {
+function sumRates(view: ConsoleView, field: 'sent' | 'handled'): ReadonlyMap<string, number> {
   const sums = new Map<string, number>()
-  for (const { part, old } of published<Activity>(view, 'activity')) {
+  for (const { part, old } of readSections<Activity>(view, 'activity')) {
     for (const [name, rate] of old ? [] : part[field]) sums.set(name, (sums.get(name) ?? 0) + rate)
   }
   return sums

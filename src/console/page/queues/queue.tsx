@@ -10,13 +10,19 @@ import { ActionButton } from '../parts/action-button.tsx'
 import { Chart } from '../parts/chart.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { clock, counted, scaleTime, spoken, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import {
+  formatAxisTime,
+  formatCount,
+  formatDuration,
+  formatTime,
+  pluralize,
+} from '../parts/quantity.tsx'
 import { Actions } from '../work/actions.tsx'
 import { WorkList } from '../work/list.tsx'
 import { Failure, Status } from '../work/parts.tsx'
 import { DeadLetters } from './dead-letters.tsx'
-import { agesAfterMs, type Queue, withStored } from './queue-list.ts'
+import { lateAfterMs, type Queue, withStored } from './queue-list.ts'
 import { Meter } from './queues.tsx'
 import { useStoredQueues } from './stored-queues.ts'
 
@@ -32,8 +38,10 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
   if (queue === undefined)
     return error ? <Failure error={error} /> : <NotFound up={up} id={props.id} what="queue" />
   const { name, ready, oldestMs, dead, old, atMs } = queue
-  const oldest = ready === 0 ? '' : `, the oldest for ${spoken(oldestMs)}`
-  const title = queue.ages ? `The oldest message of ${name} waits ${spoken(oldestMs)}` : name
+  const oldest = ready === 0 ? '' : `, the oldest for ${formatDuration(oldestMs)}`
+  const title = queue.ages
+    ? `The oldest message of ${name} waits ${formatDuration(oldestMs)}`
+    : name
   return (
     <>
       <Head
@@ -41,8 +49,8 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
         title={title}
         say={
           old
-            ? `As it was at ${clock(atMs)}: no process that knows it answers.`
-            : `${counted(ready, 'message')} ${ready === 1 ? 'waits' : 'wait'}${oldest}.`
+            ? `As it was at ${formatTime(atMs)}: no process that knows it answers.`
+            : `${pluralize(ready, 'message')} ${ready === 1 ? 'waits' : 'wait'}${oldest}.`
         }
       >
         <Actions
@@ -66,8 +74,8 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
         <div class="note warn">
           <Icon name="warn" />
           <div>
-            <b>{counted(dead, 'dead letter')}.</b> Their attempts are used up, or a consumer refused
-            them. They are not retried.
+            <b>{pluralize(dead, 'dead letter')}.</b> Their attempts are used up, or a consumer
+            refused them. They are not retried.
           </div>
         </div>
       )}
@@ -96,15 +104,15 @@ function Counts({ queue }: { readonly queue: Queue }): JSX.Element {
     <Panel id="messages" title="Messages" size="c4">
       <dl>
         <dt>waiting</dt>
-        <dd>{whole(ready)}</dd>
+        <dd>{formatCount(ready)}</dd>
         <dt>in flight</dt>
-        <dd>{whole(queue.inFlight)}</dd>
+        <dd>{formatCount(queue.inFlight)}</dd>
         <dt>delayed</dt>
-        <dd>{whole(delayed)}</dd>
+        <dd>{formatCount(delayed)}</dd>
         <dt>behind one of the same key</dt>
-        <dd>{whole(blocked)}</dd>
+        <dd>{formatCount(blocked)}</dd>
         <dt>dead letters</dt>
-        <dd>{whole(dead)}</dd>
+        <dd>{formatCount(dead)}</dd>
       </dl>
     </Panel>
   )
@@ -122,8 +130,8 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
           title="Oldest waits"
           histories={histories}
           lines={[{ name: 'highest', of: oldest, color: 'accent' }]}
-          tell={scaleTime}
-          limit={[agesAfterMs, 'it ages']}
+          tell={formatAxisTime}
+          limit={[lateAfterMs, 'it ages']}
           least={1_000}
         />
       </section>
@@ -135,7 +143,7 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
             { name: 'messages', of: ready, color: 'accent' },
             { name: 'dead', of: dead, color: 'warn' },
           ]}
-          tell={whole}
+          tell={formatCount}
           least={10}
         />
       </section>
@@ -144,7 +152,7 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
           title="In flight"
           histories={histories}
           lines={[{ name: 'messages', of: inFlight, color: 'accent' }]}
-          tell={whole}
+          tell={formatCount}
           least={10}
         />
       </section>
@@ -168,9 +176,9 @@ function Consumers(props: { readonly queue: Queue; readonly hasPages: boolean })
   return (
     <Panel id="consumers" title="Consumers" size="c8">
       {consumers.length === 0 ? (
-        <Nothing title="No running process reports a consumer">
+        <EmptyState title="No running process reports a consumer">
           A process appears here once it has called inspectable(node).
-        </Nothing>
+        </EmptyState>
       ) : (
         <table aria-label={`Consumers of ${name}`}>
           <thead>
@@ -201,7 +209,7 @@ function Consumers(props: { readonly queue: Queue; readonly hasPages: boolean })
                         ) : (
                           id
                         )}{' '}
-                        has run for {spoken(runningMs)}
+                        has run for {formatDuration(runningMs)}
                       </p>
                     ))}
                   </td>

@@ -7,13 +7,21 @@ import { useState } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
-import { Spark } from '../parts/chart.tsx'
+import { Sparkline } from '../parts/chart.tsx'
 import { State } from '../parts/icon.tsx'
-import { Head, Nothing } from '../parts/panel.tsx'
-import { AsOf, counted, Quantity, rate, spoken, time, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import {
+  AsOf,
+  formatCount,
+  formatDuration,
+  pluralize,
+  Quantity,
+  rateParts,
+  timeParts,
+} from '../parts/quantity.tsx'
 import { More, matches, Pick, rowsMax, Search } from '../parts/rows.tsx'
 import { Failure, Status } from '../work/parts.tsx'
-import { agesAfterMs, type Queue, withStored } from './queue-list.ts'
+import { lateAfterMs, type Queue, withStored } from './queue-list.ts'
 import { useStoredQueues } from './stored-queues.ts'
 import { TopicGroups } from './topic-groups.tsx'
 
@@ -24,12 +32,12 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
   const stored = useStoredQueues()
   const queues = withStored(view, stored.output?.names ?? [])
-  const [ageing, dead] = [queues.filter(({ ages }) => ages), queues.filter((each) => each.dead > 0)]
-  const kept = { all: queues, ageing, dead }[filter].filter(({ name }) => matches(search, name))
+  const [ageing, dead] = [queues.filter(({ ages }) => ages), queues.filter((item) => item.dead > 0)]
+  const visible = { all: queues, ageing, dead }[filter].filter(({ name }) => matches(search, name))
   const choices = [
-    { key: 'all', text: `All ${whole(queues.length)}` },
-    { key: 'ageing', text: `Ageing ${whole(ageing.length)}` },
-    { key: 'dead', text: `With dead letters ${whole(dead.length)}` },
+    { key: 'all', text: `All ${formatCount(queues.length)}` },
+    { key: 'ageing', text: `Ageing ${formatCount(ageing.length)}` },
+    { key: 'dead', text: `With dead letters ${formatCount(dead.length)}` },
   ] as const
   return (
     <>
@@ -43,11 +51,13 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
       <Failure error={stored.error} />
       <section class="panel">
         {queues.length === 0 ? (
-          <Nothing title="No queue yet">A queue appears here when a process opens it.</Nothing>
+          <EmptyState title="No queue yet">
+            A queue appears here when a process opens it.
+          </EmptyState>
         ) : (
-          <Table queues={kept.slice(0, rowsMax)} />
+          <Table queues={visible.slice(0, rowsMax)} />
         )}
-        <More of={kept.length} shown={rowsMax} />
+        <More of={visible.length} shown={rowsMax} />
       </section>
       <TopicGroups view={view} search={search} />
     </>
@@ -56,8 +66,8 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
 
 function titleOf([first, ...others]: readonly Queue[]): string {
   if (first === undefined) return 'Queues'
-  const more = others.length === 0 ? '' : `, and ${counted(others.length, 'queue')} more age`
-  return `The oldest message of ${first.name} waits ${spoken(first.oldestMs)}${more}`
+  const more = others.length === 0 ? '' : `, and ${pluralize(others.length, 'queue')} more age`
+  return `The oldest message of ${first.name} waits ${formatDuration(first.oldestMs)}${more}`
 }
 
 function Table({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
@@ -123,53 +133,53 @@ function Row(props: {
           <span class="q">–</span>
         ) : ages ? (
           <State icon="warn" tone="warn">
-            <Quantity of={time(oldestMs)} />
+            <Quantity of={timeParts(oldestMs)} />
           </State>
         ) : (
-          <Quantity of={time(oldestMs)} />
+          <Quantity of={timeParts(oldestMs)} />
         )}
       </td>
       <td class="num" data-waiting={ready}>
-        {whole(ready)}
+        {formatCount(ready)}
       </td>
       <td class="w">
-        <InHand queue={props.queue} />
+        <InFlight queue={props.queue} />
       </td>
-      <td class="num w">{whole(delayed)}</td>
+      <td class="num w">{formatCount(delayed)}</td>
       <td class="num">
         {dead === 0 ? (
           0
         ) : (
           <State icon="warn" tone="warn">
-            {whole(dead)}
+            {formatCount(dead)}
           </State>
         )}
       </td>
       <td class="num w">
-        <Quantity of={rate(props.queue.sentPerSecond)} />
+        <Quantity of={rateParts(props.queue.sentPerSecond)} />
       </td>
       <td class="num w">
-        <Quantity of={rate(props.queue.handledPerSecond)} />
+        <Quantity of={rateParts(props.queue.handledPerSecond)} />
       </td>
       <td class="w">
         {consumers.length === 0 ? <span class="q">none</span> : [...services].join(', ')}
       </td>
       <td class="num w">
-        <Spark values={props.history} least={agesAfterMs / 5} warn={ages} />
+        <Sparkline values={props.history} least={lateAfterMs / 5} warn={ages} />
       </td>
     </tr>
   )
 }
 
 /** How many messages are worked on, of how many may be at once. */
-export function InHand({ queue }: { readonly queue: Queue }): JSX.Element {
-  const places = queue.consumers.reduce((sum, { concurrency }) => sum + concurrency, 0)
-  if (places === 0) return <>{whole(queue.inFlight)}</>
-  const inHand = queue.consumers.reduce((sum, each) => sum + each.inHand, 0)
+export function InFlight({ queue }: { readonly queue: Queue }): JSX.Element {
+  const slots = queue.consumers.reduce((sum, { concurrency }) => sum + concurrency, 0)
+  if (slots === 0) return <>{formatCount(queue.inFlight)}</>
+  const inHand = queue.consumers.reduce((sum, item) => sum + item.inHand, 0)
   return (
     <span class="nb">
-      <Meter share={inHand / places} hot={inHand >= places && queue.ages} />
-      {inHand} of {places}
+      <Meter share={inHand / slots} hot={inHand >= slots && queue.ages} />
+      {inHand} of {slots}
     </span>
   )
 }

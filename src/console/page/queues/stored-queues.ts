@@ -2,9 +2,9 @@
  * The queues in the store. A console without a store has none.
  */
 import type { KindNames } from '../../work/stored-work.ts'
-import type { Answer } from '../data/ask.ts'
+import type { QueryState } from '../data/ask.ts'
 import { session } from '../data/view.ts'
 import { useNames } from '../work/requests.ts'
 
-export const useStoredQueues = (): Answer<KindNames> =>
+export const useStoredQueues = (): QueryState<KindNames> =>
   useNames('message', session.value?.readsStore === true)

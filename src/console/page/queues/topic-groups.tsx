@@ -5,15 +5,15 @@ import type { JSX } from 'preact'
 import type { ConsoleView } from '../data/view.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { AsOf, Quantity, rate, time, whole } from '../parts/quantity.tsx'
+import { AsOf, formatCount, Quantity, rateParts, timeParts } from '../parts/quantity.tsx'
 import { matches } from '../parts/rows.tsx'
-import { groupsOf } from './queue-list.ts'
+import { selectGroups } from './queue-list.ts'
 
 export function TopicGroups(props: {
   readonly view: ConsoleView
   readonly search: string
 }): JSX.Element | null {
-  const groups = groupsOf(props.view).filter(({ group }) => matches(props.search, group))
+  const groups = selectGroups(props.view).filter(({ group }) => matches(props.search, group))
   if (groups.length === 0) return null
   return (
     <Panel id="groups" title="Topics, by reading group">
@@ -32,9 +32,9 @@ export function TopicGroups(props: {
               </>
             ),
           ],
-          ['behind', ({ waiting }) => whole(waiting), 'num'],
-          ['oldest unread', ({ oldestMs }) => <Quantity of={time(oldestMs)} />, 'num'],
-          ['reads', ({ perSecond }) => <Quantity of={rate(perSecond)} />, 'num w'],
+          ['behind', ({ waiting }) => formatCount(waiting), 'num'],
+          ['oldest unread', ({ oldestMs }) => <Quantity of={timeParts(oldestMs)} />, 'num'],
+          ['reads', ({ perSecond }) => <Quantity of={rateParts(perSecond)} />, 'num w'],
           ['members', ({ instances }) => instances.join(', '), 'w'],
         ]}
       />

@@ -1,9 +1,9 @@
 /**
  * Rollouts as processes publish them, and the sentences that say where each stands.
  */
-import { newest, type Published, published } from '../data/published.ts'
+import { latestBySection, type Published, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { spoken } from '../parts/quantity.tsx'
+import { formatDuration } from '../parts/quantity.tsx'
 
 export interface Health {
   readonly calls: number
@@ -34,8 +34,8 @@ export interface Rollout {
   readonly last?: Run
 }
 
-export function rolloutsOf(view: ConsoleView): Published<Rollout>[] {
-  return newest(published<Rollout>(view, 'rollouts/'))
+export function selectRollouts(view: ConsoleView): Published<Rollout>[] {
+  return latestBySection(readSections<Rollout>(view, 'rollouts/'))
 }
 
 export function titleOf({ service, last }: Rollout): string {
@@ -46,7 +46,7 @@ export function titleOf({ service, last }: Rollout): string {
 }
 
 /** What happens next, or why nothing does. */
-export function outlookOf(run: Run, everyMs: number): string {
+export function describeNextStep(run: Run, everyMs: number): string {
   if (run.end !== undefined)
     return run.end.reason === undefined ? 'It has all users.' : `Why: ${run.end.reason}.`
   if (run.isHeld)
@@ -55,5 +55,5 @@ export function outlookOf(run: Run, everyMs: number): string {
   if (run.waiting === 'inconclusive')
     return 'The figures are too close to its rule; it waits for more calls.'
   if (run.waiting !== 'too-early') return 'It waits for more calls.'
-  return `If it stays healthy, it goes on in ${spoken(everyMs - run.elapsedMs)}.`
+  return `If it stays healthy, it goes on in ${formatDuration(everyMs - run.elapsedMs)}.`
 }

@@ -4,48 +4,48 @@
 import type { JSX } from 'preact'
 import type { Published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { ask, type Question } from '../parts/dialog.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { AsOf, Quantity, time, whole } from '../parts/quantity.tsx'
+import { type Confirmation, showDialog } from '../parts/dialog.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { AsOf, formatCount, Quantity, timeParts } from '../parts/quantity.tsx'
 import { operate } from '../processes/operate.ts'
 import {
+  describeNextStep,
   type Health,
-  outlookOf,
   type Rollout,
   type Run,
-  rolloutsOf,
+  selectRollouts,
   titleOf,
 } from './release-list.ts'
 
 export function Releases({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const rollouts = rolloutsOf(view)
+  const rollouts = selectRollouts(view)
   return (
     <>
       <Head title="Releases" />
       {rollouts.length === 0 && (
         <Panel id="rollouts" title="Rollouts">
-          <Nothing title="No process defines a rollout">
+          <EmptyState title="No process defines a rollout">
             With rollout(node, name, …) a new release gets its users step by step, and appears here.
-          </Nothing>
+          </EmptyState>
         </Panel>
       )}
-      {rollouts.map((one, index) => {
-        const { last, everyMs } = one.part
+      {rollouts.map((rollout, index) => {
+        const { last, everyMs } = rollout.part
         return (
           <Panel
-            key={one.section}
+            key={rollout.section}
             id={`rollout-${index}`}
             size="c8 release"
-            title={titleOf(one.part)}
-            aside={<AsOf old={one.old} atMs={one.atMs} />}
+            title={titleOf(rollout.part)}
+            aside={<AsOf old={rollout.old} atMs={rollout.atMs} />}
           >
             {last && <Stages run={last} />}
             {last && <Comparison run={last} />}
-            {last && <p>{outlookOf(last, everyMs)}</p>}
+            {last && <p>{describeNextStep(last, everyMs)}</p>}
             {last && last.end === undefined ? (
-              <Actions of={one} run={last} />
+              <Actions of={rollout} run={last} />
             ) : (
-              <Candidates of={one} />
+              <Candidates of={rollout} />
             )}
           </Panel>
         )
@@ -72,9 +72,9 @@ function Stages({ run: { percents, step, end } }: { readonly run: Run }): JSX.El
 }
 
 const measures: Readonly<Record<string, (health: Health) => readonly [string, string]>> = {
-  p99: ({ p99Ms }) => time(p99Ms),
+  p99: ({ p99Ms }) => timeParts(p99Ms),
   errors: ({ errorShare }) => [(errorShare * 100).toFixed(1), '%'],
-  calls: ({ calls }) => [whole(calls), ''],
+  calls: ({ calls }) => [formatCount(calls), ''],
 }
 
 function Comparison({ run: { measured, present, release } }: { readonly run: Run }): JSX.Element {
@@ -111,8 +111,8 @@ function Actions({ of, run }: { readonly of: Published<Rollout>; readonly run: R
   const { name, service } = of.part
   const { id, step, percents, present, release, isHeld } = run
   const next = percents[step + 1]
-  async function send(action: string, question?: Question): Promise<void> {
-    if (question !== undefined && !(await ask(question))) return
+  async function send(action: string, question?: Confirmation): Promise<void> {
+    if (question !== undefined && !(await showDialog(question))) return
     await operate(of.instance, 'rollouts', { action, name, id, step })
   }
   const back = {
@@ -147,7 +147,8 @@ function Candidates({ of }: { readonly of: Published<Rollout> }): JSX.Element | 
   if (releases.length < 2) return null
   async function begin(release: string): Promise<void> {
     const say = 'It gets the users step by step, and goes back by itself if it is not healthy.'
-    if (!(await ask({ title: `Roll out ${service} ${release}?`, say, verb: 'Roll out' }))) return
+    if (!(await showDialog({ title: `Roll out ${service} ${release}?`, say, verb: 'Roll out' })))
+      return
     await operate(of.instance, 'rollouts', {
       action: 'begin',
       name,

@@ -2,9 +2,9 @@
  * The routes of gateways, merged from what their processes publish.
  */
 import type { Activity, CallSummary } from '../../publishing/sections.ts'
-import { grouped, perView, published } from '../data/published.ts'
+import { groupBy, memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { merged } from '../services/service-list.ts'
+import { mergeCalls } from '../services/service-list.ts'
 
 interface Endpoint {
   readonly instance: string
@@ -44,16 +44,16 @@ export interface Gateway {
   readonly old: boolean
 }
 
-export const gatewaysOf: (view: ConsoleView) => readonly Gateway[] = perView((view) => {
-  const activities = published<Activity>(view, 'activity').filter(({ old }) => !old)
-  const sections = grouped(published<GatewayPart>(view, 'gateway/'), ({ section }) => section)
+export const selectGateways: (view: ConsoleView) => readonly Gateway[] = memoizeByView((view) => {
+  const activities = readSections<Activity>(view, 'activity').filter(({ old }) => !old)
+  const sections = groupBy(readSections<GatewayPart>(view, 'gateway/'), ({ section }) => section)
   return [...sections].map(([section, all]) => {
-    const old = all.every((each) => each.old)
-    const parts = all.filter((each) => old || !each.old)
+    const old = all.every((item) => item.old)
+    const parts = all.filter((item) => old || !item.old)
     const figures = activities
-      .filter(({ instance }) => parts.some((each) => each.instance === instance))
+      .filter(({ instance }) => parts.some((item) => item.instance === instance))
       .flatMap(({ part }) => part.routed ?? [])
-    const routes = grouped(
+    const routes = groupBy(
       parts.flatMap(({ part }) => part.routes),
       ({ path }) => path,
     )
@@ -62,22 +62,22 @@ export const gatewaysOf: (view: ConsoleView) => readonly Gateway[] = perView((vi
       processes: parts.map(({ instance, part }) => ({ instance, address: part.address })),
       inFlight: parts.reduce((sum, { part }) => sum + part.inFlight, 0),
       old,
-      routes: [...routes].map(([path, seen]) => {
-        const endpoints = grouped(
-          seen.flatMap((one) => one.endpoints),
+      routes: [...routes].map(([path, reports]) => {
+        const endpoints = groupBy(
+          reports.flatMap((report) => report.endpoints),
           ({ instance, state }) => `${instance} ${state}`,
         )
         return {
-          ...merged(
+          ...mergeCalls(
             path,
             figures.filter(({ service }) => service === path),
           ),
           path,
-          to: seen[0].to ?? undefined,
-          requests: seen.reduce((sum, { requests = 0 }) => sum + requests, 0),
-          failures: seen.reduce((sum, { failures = 0 }) => sum + failures, 0),
+          to: reports[0].to ?? undefined,
+          requests: reports.reduce((sum, { requests = 0 }) => sum + requests, 0),
+          failures: reports.reduce((sum, { failures = 0 }) => sum + failures, 0),
           endpoints:
-            (seen[0].kind ?? 'proxy') === 'proxy'
+            (reports[0].kind ?? 'proxy') === 'proxy'
               ? [...endpoints.values()].map(([first]) => first)
               : undefined,
         }

@@ -7,11 +7,11 @@ import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { counted, Quantity, rate, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { formatCount, pluralize, Quantity, rateParts } from '../parts/quantity.tsx'
 import { matches, Search } from '../parts/rows.tsx'
-import { took } from '../services/call-columns.tsx'
-import { type Gateway, type GatewayRoute, gatewaysOf } from './route-list.ts'
+import { latencyCell } from '../services/call-columns.tsx'
+import { type Gateway, type GatewayRoute, selectGateways } from './route-list.ts'
 
 const isUp = ({ state }: { readonly state: string }): boolean =>
   state === 'healthy' || state === 'warming'
@@ -19,22 +19,22 @@ const isDown = ({ endpoints }: GatewayRoute): boolean => endpoints?.some(isUp) =
 
 export function Routes({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
-  const gateways = gatewaysOf(view)
+  const gateways = selectGateways(view)
   const down = gateways.flatMap(({ routes }) => routes.filter(isDown)).length
   return (
     <>
       <Head
-        title={down === 0 ? 'Routes' : `${counted(down, 'route')} without a healthy backend`}
+        title={down === 0 ? 'Routes' : `${pluralize(down, 'route')} without a healthy backend`}
         say="Requests and failures count from the start of each process. Answers and latency are of the last 20 s."
       >
         <Search label="Path or service" text={search} change={setSearch} />
       </Head>
       {gateways.length === 0 && (
         <section class="panel">
-          <Nothing title="No gateway is running">
+          <EmptyState title="No gateway is running">
             A gateway appears here when a process has started gateway(node, name, …) and
             inspectable(node).
-          </Nothing>
+          </EmptyState>
         </section>
       )}
       {gateways.map((gateway, at) => (
@@ -50,33 +50,33 @@ function GatewayPanel(props: {
   readonly search: string
 }): JSX.Element {
   const { name, processes, inFlight, routes, old } = props.of
-  const kept = routes
+  const visible = routes
     .filter(({ path, to = '' }) => matches(props.search, path, to))
-    .sort((one, other) => Number(isDown(other)) - Number(isDown(one)))
+    .sort((item, other) => Number(isDown(other)) - Number(isDown(item)))
   return (
     <Panel
       id={props.id}
       title={name}
-      aside={old ? 'does not answer' : `${counted(inFlight, 'request')} in flight`}
+      aside={old ? 'does not answer' : `${pluralize(inFlight, 'request')} in flight`}
     >
       <ColumnTable<GatewayRoute>
         label={`Routes of ${name}`}
-        rows={kept}
+        rows={visible}
         keyOf={({ path }) => path}
         classOf={(route) => (old ? 'old' : isDown(route) ? 'hot' : '')}
         columns={[
           ['path', ({ path }) => <code>{path}</code>, 'reason'],
           ['service', ({ to = '–' }) => to, 'w reason'],
           ['backends', (route) => <Backends of={route} />, 'reason'],
-          ['requests', ({ requests }) => whole(requests), 'num w'],
-          ['failed', ({ failures }) => whole(failures), 'num'],
+          ['requests', ({ requests }) => formatCount(requests), 'num w'],
+          ['failed', ({ failures }) => formatCount(failures), 'num'],
           [
             'answers',
-            (route) => route.endpoints && <Quantity of={rate(route.perSecond)} />,
+            (route) => route.endpoints && <Quantity of={rateParts(route.perSecond)} />,
             'num w',
           ],
-          ['p50', (route) => route.endpoints && took(route, route.p50Ms), 'num w'],
-          ['p99', (route) => route.endpoints && took(route, route.p99Ms), 'num w'],
+          ['p50', (route) => route.endpoints && latencyCell(route, route.p50Ms), 'num w'],
+          ['p99', (route) => route.endpoints && latencyCell(route, route.p99Ms), 'num w'],
         ]}
       />
       <p class="more reason">
@@ -107,7 +107,7 @@ function Backends({ of: { endpoints, to } }: { readonly of: GatewayRoute }): JSX
     <>
       {up > 0 && <State icon="ok">{up} healthy</State>}
       {endpoints
-        .filter((one) => !isUp(one))
+        .filter((item) => !isUp(item))
         .map(({ instance, state }) => (
           <div key={`${instance} ${state}`}>
             <State icon="warn" tone="warn">{`${instance}: ${state}`}</State>

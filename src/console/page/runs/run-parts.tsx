@@ -7,8 +7,8 @@ import type { WorkValue } from '../../work/types.ts'
 import { view } from '../data/view.ts'
 import { workHref } from '../frame/route.ts'
 import { Panel } from '../parts/panel.tsx'
-import { counted, spoken, whole } from '../parts/quantity.tsx'
-import { distance, When } from '../parts/when.tsx'
+import { formatCount, formatDuration, pluralize } from '../parts/quantity.tsx'
+import { formatRelative, When } from '../parts/when.tsx'
 import { Status } from '../work/parts.tsx'
 
 const dueWords: Readonly<Record<string, string>> = {
@@ -38,13 +38,13 @@ export function Activity(props: {
         {!isRepeated && <Status status={status} />}{' '}
         {sinceMs !== undefined && (
           <span class="q nb" title={new Date(sinceMs).toJSON()}>
-            for {spoken(Math.max(1_000, nowMs - sinceMs))}
+            for {formatDuration(Math.max(1_000, nowMs - sinceMs))}
           </span>
         )}
       </span>{' '}
       {dueAtMs !== undefined && (
         <span class="q nb" title={new Date(dueAtMs).toJSON()}>
-          {dueWords[status] ?? 'times out'} {distance(dueAtMs)}
+          {dueWords[status] ?? 'times out'} {formatRelative(dueAtMs)}
         </span>
       )}
     </span>
@@ -87,13 +87,13 @@ export function Streams({
 }: {
   readonly of: RunStreams<WorkValue>
 }): JSX.Element {
-  const all = counted(count, 'value')
+  const all = pluralize(count, 'value')
   const first = count - items.length + 1
   const aside = first === 1 ? all : `the last ${items.length} of ${all}`
   const rows = items.map(({ stream, origin, value }, at) => (
     <li key={first + at}>
       <span class="q">
-        #{whole(first + at)} <b>{stream}</b> {origin}
+        #{formatCount(first + at)} <b>{stream}</b> {origin}
       </span>
       {'json' in value ? (
         <code>{JSON.stringify(value.json)}</code>

@@ -6,7 +6,7 @@ import { addReports, type SearchReport } from '../../work/search/report.ts'
 import type { WorkFilter, WorkKind, WorkPage, WorkTarget } from '../../work/types.ts'
 import { view } from '../data/view.ts'
 import { request } from '../work/requests.ts'
-import { parametersOf } from './filter-parameters.ts'
+import { toParameters } from './filter-parameters.ts'
 
 export interface Matches {
   readonly count: number
@@ -27,7 +27,7 @@ export async function countMatches(
   let report: SearchReport = {}
   let after: string | undefined
   do {
-    const parameters = { ...list, ...parametersOf(filter), tally: 'count', after }
+    const parameters = { ...list, ...toParameters(filter), tally: 'count', after }
     const page = await request<WorkPage>('list', parameters)
     report = addReports(report, page)
     after = page.next

@@ -6,25 +6,25 @@ import { useState } from 'preact/hooks'
 import type { WorkAction } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { route, workHref } from '../frame/route.ts'
-import { Nothing } from '../parts/panel.tsx'
-import { counted, whole } from '../parts/quantity.tsx'
+import { EmptyState } from '../parts/panel.tsx'
+import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { Actions } from '../work/actions.tsx'
 import { kinds } from '../work/kinds.ts'
 import { Failure } from '../work/parts.tsx'
-import { parametersOf } from './filter-parameters.ts'
-import { type Searched, SearchProgress } from './search-progress.tsx'
+import { toParameters } from './filter-parameters.ts'
+import { SearchProgress, type SearchScope } from './search-progress.tsx'
 import { useSearch } from './use-search.ts'
 
 const pageSize = 50
 
 export function ErrorGroups(
-  props: Searched & { readonly actions: readonly WorkAction[] },
+  props: SearchScope & { readonly actions: readonly WorkAction[] },
 ): JSX.Element {
   const { kind, of, filter, actions } = props
   const { name } = of
   const { one, many } = kinds[kind]
-  const search = useSearch({ kind, name, ...parametersOf(filter), tally: 'errors' })
+  const search = useSearch({ kind, name, ...toParameters(filter), tally: 'errors' })
   const [rowsMax, setRowsMax] = useState(pageSize)
   const { count = 0, groups = [] } = search.tally ?? {}
   const ungrouped = groups.reduce((left, group) => left - group.count, count)
@@ -36,7 +36,7 @@ export function ErrorGroups(
       <Failure error={search.error} />
       <SearchProgress {...props} search={search} />
       {isDone && groups.length === 0 && (
-        <Nothing title="No errors">None of these {many} has an error.</Nothing>
+        <EmptyState title="No errors">None of these {many} has an error.</EmptyState>
       )}
       {groups.length > 0 && (
         <table class="entries error-groups" aria-label="Errors">
@@ -60,7 +60,7 @@ export function ErrorGroups(
                 </th>
                 <td class="num" data-label={many}>
                   <b>
-                    {whole(count)}
+                    {formatCount(count)}
                     {!isDone && '+'}
                   </b>
                 </td>
@@ -85,11 +85,13 @@ export function ErrorGroups(
       )}
       {groups.length > rowsMax && (
         <button type="button" onClick={() => setRowsMax(rowsMax + pageSize)}>
-          Show more of {whole(groups.length)} errors
+          Show more of {formatCount(groups.length)} errors
         </button>
       )}
       {groups.length > 0 && ungrouped > 0 && (
-        <p class="more">Not shown: {counted(ungrouped, one, many)} with no error, or a rare one.</p>
+        <p class="more">
+          Not shown: {pluralize(ungrouped, one, many)} with no error, or a rare one.
+        </p>
       )}
     </>
   )

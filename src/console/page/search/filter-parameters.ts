@@ -6,24 +6,24 @@ import type { Parameters } from '../work/requests.ts'
 
 export const tagParameter = (name: string): string => `tag.${name}`
 
-export function parametersOf({ tags = {}, ...others }: WorkFilter): Parameters {
+export function toParameters({ tags = {}, ...others }: WorkFilter): Parameters {
   const pairs = Object.entries(tags).map(([name, value]) => [tagParameter(name), value])
   return { ...others, ...Object.fromEntries(pairs) }
 }
 
-export function conditionsOf(
+export function parseConditions(
   query: URLSearchParams,
 ): Pick<WorkFilter, 'text' | 'tags' | 'group' | 'input' | 'error'> {
-  const given = (name: string): string | undefined => query.get(name) || undefined
+  const param = (name: string): string | undefined => query.get(name) || undefined
   const tags = [...query]
     .filter(([name, value]) => name.startsWith(tagParameter('')) && value !== '')
     .map(([name, value]) => [name.slice(tagParameter('').length), value])
   return {
-    text: given('text'),
+    text: param('text'),
     tags: tags.length === 0 ? undefined : Object.fromEntries(tags),
-    group: given('group'),
-    input: given('input'),
-    error: given('error'),
+    group: param('group'),
+    input: param('input'),
+    error: param('error'),
   }
 }
 
@@ -42,5 +42,5 @@ export function conditionTexts({ text, tags = {}, group, input, error }: WorkFil
     input && `input contains “${input}”`,
     text && `id or error contains “${text}”`,
     error && `error “${error}”`,
-  ].filter((each) => each !== undefined)
+  ].filter((condition) => condition !== undefined)
 }

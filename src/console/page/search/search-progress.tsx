@@ -4,12 +4,12 @@
 import type { JSX } from 'preact'
 import { anyStatus } from '../../work/search/report.ts'
 import type { WorkFilter, WorkKind, WorkName } from '../../work/types.ts'
-import { counted, whole } from '../parts/quantity.tsx'
+import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { kinds } from '../work/kinds.ts'
 import type { Search } from './use-search.ts'
 
-export interface Searched {
+export interface SearchScope {
   readonly kind: WorkKind
   readonly of: WorkName
   readonly filter: WorkFilter
@@ -20,7 +20,7 @@ export function countOf({ counts }: WorkName, status: string): number | undefine
   return Object.values(counts).reduce((sum, count) => sum + count, 0)
 }
 
-export function SearchProgress(props: Searched & { readonly search: Search }): JSX.Element {
+export function SearchProgress(props: SearchScope & { readonly search: Search }): JSX.Element {
   const { kind, of, filter, search } = props
   const { one, many } = kinds[kind]
   const { phase, progress, tally, entries } = search
@@ -31,8 +31,8 @@ export function SearchProgress(props: Searched & { readonly search: Search }): J
   const bound = (filter.tags ?? filter.fromMs ?? filter.toMs) === undefined ? '' : 'at most '
   const amount =
     phase === 'done' || total === undefined
-      ? counted(read, one, many)
-      : `${whole(read)} of ${bound}${counted(total, one, many)}`
+      ? pluralize(read, one, many)
+      : `${formatCount(read)} of ${bound}${pluralize(total, one, many)}`
   const [head, label, press] = (
     {
       running: ['Searching …', 'Stop', search.stop],
@@ -49,11 +49,11 @@ export function SearchProgress(props: Searched & { readonly search: Search }): J
             , back to <When atMs={reachedMs} />
           </>
         )}
-        .{tally === undefined && ` Found ${whole(entries.length)}.`}
+        .{tally === undefined && ` Found ${formatCount(entries.length)}.`}
         {unsearched > 0 && (
           <span class="warn">
             {' '}
-            {counted(unsearched, 'input')} could not be searched: encrypted with another secret,
+            {pluralize(unsearched, 'input')} could not be searched: encrypted with another secret,
             damaged or too large.
           </span>
         )}

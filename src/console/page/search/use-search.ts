@@ -4,7 +4,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { addReports } from '../../work/search/report.ts'
 import type { WorkPage } from '../../work/types.ts'
-import { type Parameters, queryOf, request, revision } from '../work/requests.ts'
+import { type Parameters, request, revision, toQueryString } from '../work/requests.ts'
 
 export interface Search extends WorkPage {
   readonly phase: 'running' | 'stopped' | 'done'
@@ -26,16 +26,16 @@ const pageSize = 50
 /** It does not repeat by itself, so that an open page does not load the store. */
 export function useSearch(parameters: Parameters): Search {
   const [round, setRound] = useState(0)
-  const key = `${revision.value}/${round}/${queryOf(parameters)}`
+  const key = `${revision.value}/${round}/${toQueryString(parameters)}`
   const fresh: State = { key, phase: 'running', entries: [], wanted: pageSize, answers: 0 }
-  const [kept, setState] = useState(fresh)
-  const state = kept.key === key ? kept : fresh
+  const [saved, setState] = useState(fresh)
+  const state = saved.key === key ? saved : fresh
   useEffect(() => {
     if (state.phase !== 'running') return
     let isCurrent = true
     const limit = Math.max(1, state.wanted - state.entries.length)
     request<WorkPage>('list', { ...parameters, after: state.next, limit }).then(
-      (page) => isCurrent && setState(advanced(state, page)),
+      (page) => isCurrent && setState(appendPage(state, page)),
       ({ message }) => isCurrent && setState({ ...state, phase: 'stopped', error: message }),
     )
     return () => {
@@ -51,7 +51,7 @@ export function useSearch(parameters: Parameters): Search {
   }
 }
 
-function advanced(state: State, page: WorkPage): State {
+function appendPage(state: State, page: WorkPage): State {
   const entries = [...state.entries, ...page.entries]
   const { next } = page
   const phase = next === undefined ? 'done' : entries.length < state.wanted ? 'running' : 'stopped'

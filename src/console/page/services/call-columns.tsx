@@ -7,21 +7,21 @@ import { useHistories } from '../data/histories.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Chart } from '../parts/chart.tsx'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
-import { percent, Quantity, rate, scaleTime, time } from '../parts/quantity.tsx'
+import { formatAxisTime, percentParts, Quantity, rateParts, timeParts } from '../parts/quantity.tsx'
 import { type Edge, isSlow } from './service-list.ts'
 
-export function took({ calls }: CallSummary, ms: number): JSX.Element {
-  return <Quantity of={calls === 0 ? ['–', ''] : time(ms)} />
+export function latencyCell({ calls }: CallSummary, ms: number): JSX.Element {
+  return <Quantity of={calls === 0 ? ['–', ''] : timeParts(ms)} />
 }
 
 export function callColumns(errorsTitle = 'errors'): Column<CallSummary>[] {
   return [
-    ['p99', (row) => took(row, row.p99Ms), 'num'],
-    ['p50', (row) => took(row, row.p50Ms), 'num w'],
-    ['calls', (row) => <Quantity of={rate(row.perSecond)} />, 'num w'],
+    ['p99', (row) => latencyCell(row, row.p99Ms), 'num'],
+    ['p50', (row) => latencyCell(row, row.p50Ms), 'num w'],
+    ['calls', (row) => <Quantity of={rateParts(row.perSecond)} />, 'num w'],
     [
       errorsTitle,
-      (row) => <Quantity of={percent((100 * row.errors) / (row.calls || 1))} />,
+      (row) => <Quantity of={percentParts((100 * row.errors) / (row.calls || 1))} />,
       'num w',
     ],
   ]
@@ -35,7 +35,7 @@ export function EdgeTable({ edges }: { readonly edges: readonly Edge[] }): JSX.E
   return (
     <ColumnTable<Edge>
       label="Calls between services, as the callers measure them"
-      rows={edges.toSorted((one, other) => Number(isSlow(other)) - Number(isSlow(one)))}
+      rows={edges.toSorted((a, b) => Number(isSlow(b)) - Number(isSlow(a)))}
       keyOf={({ from, service }) => `${from} ${service}`}
       classOf={(edge) => (isSlow(edge) ? 'hot' : '')}
       columns={[
@@ -47,9 +47,9 @@ export function EdgeTable({ edges }: { readonly edges: readonly Edge[] }): JSX.E
   )
 }
 
-const perSecond = (value: number): string => rate(value).join('')
+const perSecond = (value: number): string => rateParts(value).join('')
 const charts = [
-  { title: 'Latency, p99', field: 'p99Ms', tell: scaleTime, least: 100 },
+  { title: 'Latency, p99', field: 'p99Ms', tell: formatAxisTime, least: 100 },
   { title: 'Calls', field: 'perSecond', tell: perSecond, least: 10 },
   { title: 'Errors', field: 'errorsPerSecond', tell: perSecond, least: 1 },
 ]

@@ -2,9 +2,9 @@
  * Policies with their circuit breakers, and rate limiters, each summed over the processes that answer.
  */
 import type { BreakerState } from '../../publishing/sections.ts'
-import { grouped, perView, published } from '../data/published.ts'
+import { groupBy, memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { counted, spoken, whole } from '../parts/quantity.tsx'
+import { formatCount, formatDuration, pluralize } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
 
 export interface Guard {
@@ -23,38 +23,40 @@ type Policy = {
 type Limit = Record<'name' | 'algorithm', string> &
   Record<'count' | 'everyMs' | 'allowed' | 'refused', number>
 
-export const guardsOf: (view: ConsoleView) => readonly Guard[] = perView((view) => {
-  const fresh = <Part>(section: string) => published<Part>(view, section).filter(({ old }) => !old)
+export const selectGuards: (view: ConsoleView) => readonly Guard[] = memoizeByView((view) => {
+  const fresh = <Part>(section: string) =>
+    readSections<Part>(view, section).filter(({ old }) => !old)
   const named = <Part extends { readonly name: string }>(section: string) => [
-    ...grouped(
+    ...groupBy(
       fresh<Part>(section).map(({ part }) => part),
       ({ name }) => name,
     ),
   ]
-  const breakers = grouped(
+  const breakers = groupBy(
     fresh<readonly BreakerState[]>('breakers').flatMap(({ instance, part }) =>
-      part.map((each) => ({ ...each, instance })),
+      part.map((state) => ({ ...state, instance })),
     ),
     ({ policy }) => policy,
   )
   const policies = named<Policy>('policies/').map(([name, parts]) => {
-    const own = breakers.get(name) ?? []
-    const opened = own.length === 0 ? '' : `; opened ${counted(sum(own, 'openings'), 'time')}`
+    const states = breakers.get(name) ?? []
+    const opened =
+      states.length === 0 ? '' : `; opened ${pluralize(sum(states, 'openings'), 'time')}`
     return {
       name,
       rule: parts[0].rules.join(', '),
-      use: `${counted(sum(parts, 'inFlight'), 'call')} under way${opened}`,
-      openAt: own.filter(({ isOpen }) => isOpen).map(({ instance }) => instance),
+      use: `${pluralize(sum(parts, 'inFlight'), 'call')} under way${opened}`,
+      openAt: states.filter(({ isOpen }) => isOpen).map(({ instance }) => instance),
     }
   })
   const limits = named<Limit>('limits/').map(([name, parts]) => ({
     name,
-    rule: `${whole(parts[0].count)} per ${spoken(parts[0].everyMs)}, ${parts[0].algorithm}`,
-    use: `${whole(sum(parts, 'allowed'))} allowed, ${whole(sum(parts, 'refused'))} refused`,
+    rule: `${formatCount(parts[0].count)} per ${formatDuration(parts[0].everyMs)}, ${parts[0].algorithm}`,
+    use: `${formatCount(sum(parts, 'allowed'))} allowed, ${formatCount(sum(parts, 'refused'))} refused`,
     openAt: [],
   }))
   return [...policies, ...limits].sort(
-    (one, other) => other.openAt.length - one.openAt.length || byName(one.name, other.name),
+    (a, b) => b.openAt.length - a.openAt.length || byName(a.name, b.name),
   )
 })
 

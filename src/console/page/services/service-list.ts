@@ -6,9 +6,9 @@
  * handlers, make the estimate too low.
  */
 import type { Activity, CallSummary, NodeInfo } from '../../publishing/sections.ts'
-import { grouped, perView, published } from '../data/published.ts'
+import { groupBy, memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { spoken } from '../parts/quantity.tsx'
+import { formatDuration } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
 
 export interface Instance extends CallSummary, Partial<NodeInfo> {
@@ -47,76 +47,79 @@ export function isSlow({ calls, p50Ms, p99Ms }: CallSummary): boolean {
   return (calls >= callsMin && p50Ms >= slowMedianMs) || (calls >= 100 && p99Ms >= slowTailMs)
 }
 
-export const isIll = ({ state }: Service): boolean => state === 'slow' || state === 'failing'
+export const isUnhealthy = ({ state }: Service): boolean => state === 'slow' || state === 'failing'
 
-export const servicesOf: (view: ConsoleView) => readonly Service[] = perView((view) => {
-  const instances = grouped(instancesOf(view), ({ service }) => service)
+export const selectServices: (view: ConsoleView) => readonly Service[] = memoizeByView((view) => {
+  const instances = groupBy(listInstances(view), ({ service }) => service)
   const edges = [...instances].flatMap(([from, own]) =>
-    edgesOf(
+    buildEdges(
       from,
       own.filter(({ isCaller }) => isCaller),
     ),
   )
-  const outgoing = grouped(edges, ({ from }) => from)
-  const incoming = grouped(edges, ({ service }) => service)
+  const outgoing = groupBy(edges, ({ from }) => from)
+  const incoming = groupBy(edges, ({ service }) => service)
   return [...new Set([...instances.keys(), ...incoming.keys()])]
-    .map((name) => serviceOf(name, instances.get(name), outgoing.get(name), incoming.get(name)))
+    .map((name) => buildService(name, instances.get(name), outgoing.get(name), incoming.get(name)))
     .sort(
-      (one, other) =>
-        ranks.indexOf(one.state) - ranks.indexOf(other.state) ||
-        (isIll(one) ? other.ownMs - one.ownMs : 0) ||
-        byName(one.service, other.service),
+      (a, b) =>
+        ranks.indexOf(a.state) - ranks.indexOf(b.state) ||
+        (isUnhealthy(a) ? b.ownMs - a.ownMs : 0) ||
+        byName(a.service, b.service),
     )
 })
 
-function edgesOf(from: string, instances: readonly Instance[]): Edge[] {
-  const made = grouped(
+function buildEdges(from: string, instances: readonly Instance[]): Edge[] {
+  const made = groupBy(
     instances.flatMap(({ made }) => made),
     ({ service }) => service,
   )
-  return [...made].map(([service, pieces]) => ({ from, ...merged(service, pieces) }))
+  return [...made].map(([service, summaries]) => ({ from, ...mergeCalls(service, summaries) }))
 }
 
 /**
  * A process counts for each service that it serves. Its calls go out under its only service, or else under its own name.
  * A silent one has no figures.
  */
-function instancesOf(view: ConsoleView): readonly Instance[] {
+function listInstances(view: ConsoleView): readonly Instance[] {
   const activities = new Map(
-    published<Activity>(view, 'activity').map((each) => [each.instance, each]),
+    readSections<Activity>(view, 'activity').map((item) => [item.instance, item]),
   )
-  const facts = new Map(published<NodeInfo>(view, 'node').map((each) => [each.instance, each.part]))
+  const facts = new Map(
+    readSections<NodeInfo>(view, 'node').map((item) => [item.instance, item.part]),
+  )
   return view.processes.flatMap(({ instance, service }) => {
     const { part, old = true } = activities.get(instance) ?? {}
     const { served = [], made = [] } = part ?? {}
     const caller = served.length === 1 ? served[0]?.service : service
-    const isUnlisted = served.every((each) => each.service !== caller)
-    const own = isUnlisted && (served.length === 0 || made.length > 0) ? [merged(service, [])] : []
-    return [...served, ...own].map((figures) => ({
+    const isUnlisted = served.every((item) => item.service !== caller)
+    const callerOnly =
+      isUnlisted && (served.length === 0 || made.length > 0) ? [mergeCalls(service, [])] : []
+    return [...served, ...callerOnly].map((figures) => ({
       isCaller: figures.service === caller,
-      ...(old ? merged(figures.service, []) : figures),
+      ...(old ? mergeCalls(figures.service, []) : figures),
       ...facts.get(instance),
       instance,
       old,
-      made: old ? [] : made.filter((each) => each.service !== figures.service),
+      made: old ? [] : made.filter((item) => item.service !== figures.service),
     }))
   })
 }
 
-function serviceOf(
+function buildService(
   name: string,
   instances: Instance[] = [],
   outgoing: Edge[] = [],
   incoming: Edge[] = [],
 ): Service {
   // If a service's processes publish nothing, its callers' measurements are used.
-  const figures = merged(name, instances.length > 0 ? instances : incoming)
+  const figures = mergeCalls(name, instances.length > 0 ? instances : incoming)
   const { calls, errors, totalMs } = figures
   // Whether it waits is judged by all calls of its processes.
-  const made = edgesOf(name, instances)
-  const slowCalls = made.filter(isSlow).sort((one, other) => other.totalMs - one.totalMs)
+  const made = buildEdges(name, instances)
+  const slowCalls = made.filter(isSlow).sort((a, b) => b.totalMs - a.totalMs)
   const isLate = instances.some(isSlow) || incoming.some(isSlow)
-  const waits = (isLate || calls === 0) && merged(name, slowCalls).totalMs >= totalMs / 2
+  const waits = (isLate || calls === 0) && mergeCalls(name, slowCalls).totalMs >= totalMs / 2
   const waitsFor = waits ? slowCalls[0]?.service : undefined
   function stateOf(): Service['state'] {
     if (instances.length > 0 && instances.every(({ old }) => old)) return 'silent'
@@ -129,29 +132,28 @@ function serviceOf(
   return {
     ...figures,
     instances: instances.sort(
-      (one, other) =>
-        Number(isSlow(other)) - Number(isSlow(one)) || byName(one.instance, other.instance),
+      (a, b) => Number(isSlow(b)) - Number(isSlow(a)) || byName(a.instance, b.instance),
     ),
     outgoing,
     incoming,
-    ownMs: Math.max(0, totalMs - merged(name, made).totalMs) / Math.max(1, calls),
+    ownMs: Math.max(0, totalMs - mergeCalls(name, made).totalMs) / Math.max(1, calls),
     state: stateOf(),
     waitsFor,
   }
 }
 
-export function merged(service: string, pieces: readonly CallSummary[]): CallSummary {
+export function mergeCalls(service: string, summaries: readonly CallSummary[]): CallSummary {
   type Field = Exclude<keyof CallSummary, 'service'>
-  const sum = (field: Field) => pieces.reduce((total, piece) => total + piece[field], 0)
-  const most = (field: Field) => Math.max(0, ...pieces.map((piece) => piece[field]))
+  const sum = (field: Field) => summaries.reduce((total, summary) => total + summary[field], 0)
+  const max = (field: Field) => Math.max(0, ...summaries.map((summary) => summary[field]))
   return {
     service,
     calls: sum('calls'),
     errors: sum('errors'),
     perSecond: sum('perSecond'),
     totalMs: sum('totalMs'),
-    p50Ms: most('p50Ms'),
-    p99Ms: most('p99Ms'),
+    p50Ms: max('p50Ms'),
+    p99Ms: max('p99Ms'),
   }
 }
 
@@ -163,11 +165,11 @@ export function titleOf({ service, state, waitsFor, instances }: Service): strin
   const release = instances.find(isSlow)?.release
   const called = instances.filter(({ calls }) => calls >= callsMin)
   const isRelease =
-    !called.every(isSlow) && called.every((each) => isSlow(each) === (each.release === release))
+    !called.every(isSlow) && called.every((item) => isSlow(item) === (item.release === release))
   return `${service} is slow${release !== undefined && isRelease ? ` in release ${release}` : ''}`
 }
 
-export function reasonOf({
+export function describeProblem({
   state,
   instances,
   incoming,
@@ -179,9 +181,9 @@ export function reasonOf({
   if (state === 'failing') return `Its handlers threw in ${errors} of the last ${calls} calls.`
   const slow = instances.find(isSlow)
   if (slow !== undefined) {
-    return `${slow.instance} takes ${spoken(slow.p50Ms)} at the median and ${spoken(slow.p99Ms)} at p99. The service itself takes ${spoken(ownMs)} on average.`
+    return `${slow.instance} takes ${formatDuration(slow.p50Ms)} at the median and ${formatDuration(slow.p99Ms)} at p99. The service itself takes ${formatDuration(ownMs)} on average.`
   }
   const before =
     instances.length > 0 ? ' Its handlers are faster: the time passes before they begin.' : ''
-  return `Its callers wait ${spoken(merged(service, incoming).p99Ms)} at p99.${before}`
+  return `Its callers wait ${formatDuration(mergeCalls(service, incoming).p99Ms)} at p99.${before}`
 }

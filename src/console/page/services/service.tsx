@@ -8,17 +8,17 @@ import { ColumnTable } from '../parts/column-table.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
-import { counted, percent, Quantity, time } from '../parts/quantity.tsx'
-import { processesOf } from '../processes/process-list.ts'
-import { rolloutsOf, titleOf as rolloutTitleOf } from '../releases/release-list.ts'
+import { percentParts, pluralize, Quantity, timeParts } from '../parts/quantity.tsx'
+import { selectProcesses } from '../processes/process-list.ts'
+import { titleOf as rolloutTitleOf, selectRollouts } from '../releases/release-list.ts'
 import { CallCharts, callColumns, EdgeTable } from './call-columns.tsx'
 import {
+  describeProblem,
   type Instance,
-  isIll,
   isSlow,
-  reasonOf,
+  isUnhealthy,
   type Service,
-  servicesOf,
+  selectServices,
   titleOf,
 } from './service-list.ts'
 
@@ -31,30 +31,31 @@ export function ServicePage({
   readonly view: ConsoleView
   readonly id: string
 }): JSX.Element {
-  const found = servicesOf(view).find(({ service }) => service === id)
-  if (found === undefined) return <NotFound up={up} id={id} what="service" />
-  const edges = [...found.outgoing, ...found.incoming]
-  const rollout = rolloutsOf(view).find(({ part }) => part.service === id)?.part
-  const usages = new Map(processesOf(view).map(({ instance, usage }) => [instance, usage]))
-  const used = (field: 'cpuPercent' | 'loopDelayMs', parts: typeof time) => (row: Instance) => {
-    const value = usages.get(row.instance)?.[field]
-    return <Quantity of={value === undefined ? ['–', ''] : parts(value)} />
-  }
+  const current = selectServices(view).find(({ service }) => service === id)
+  if (current === undefined) return <NotFound up={up} id={id} what="service" />
+  const edges = [...current.outgoing, ...current.incoming]
+  const rollout = selectRollouts(view).find(({ part }) => part.service === id)?.part
+  const usages = new Map(selectProcesses(view).map(({ instance, usage }) => [instance, usage]))
+  const usageCell =
+    (field: 'cpuPercent' | 'loopDelayMs', parts: typeof timeParts) => (row: Instance) => {
+      const value = usages.get(row.instance)?.[field]
+      return <Quantity of={value === undefined ? ['–', ''] : parts(value)} />
+    }
   return (
     <>
       <Head
         up={up}
-        title={titleOf(found)}
-        say={`${counted(found.instances.length, 'instance')}; figures of the last 20 s.`}
+        title={titleOf(current)}
+        say={`${pluralize(current.instances.length, 'instance')}; figures of the last 20 s.`}
       >
         {rollout && <a href={hrefOf('releases')}>{rolloutTitleOf(rollout)}</a>}
       </Head>
-      <NextStep of={found} />
+      <NextStep of={current} />
       <CallCharts names={[id]} />
       <Panel id="instances" title="Instances">
         <ColumnTable<Instance>
           label={`Instances of ${id}, slow ones first`}
-          rows={found.instances}
+          rows={current.instances}
           keyOf={({ instance }) => instance}
           classOf={(row) => (row.old ? 'old' : isSlow(row) ? 'hot' : '')}
           columns={[
@@ -62,8 +63,8 @@ export function ServicePage({
             ['machine', ({ machine = '–' }) => machine, 'w'],
             ['release', ({ release = '–' }) => release],
             ...callColumns(),
-            ['loop delay', used('loopDelayMs', time), 'num w'],
-            ['CPU', used('cpuPercent', percent), 'num w'],
+            ['loop delay', usageCell('loopDelayMs', timeParts), 'num w'],
+            ['CPU', usageCell('cpuPercent', percentParts), 'num w'],
           ]}
         />
       </Panel>
@@ -87,13 +88,13 @@ function NextStep({ of }: { readonly of: Service }): JSX.Element | null {
       </div>
     )
   }
-  if (!isIll(of)) return null
+  if (!isUnhealthy(of)) return null
   const { instance } =
-    of.instances.find((each) => (of.state === 'slow' ? isSlow(each) : each.errors > 0)) ?? {}
+    of.instances.find((item) => (of.state === 'slow' ? isSlow(item) : item.errors > 0)) ?? {}
   return (
     <div class="note warn">
       <Icon name="warn" />
-      <div>{reasonOf(of)}</div>
+      <div>{describeProblem(of)}</div>
       {instance && <a href={hrefOf('processes', instance)}>See what {instance} does</a>}
     </div>
   )

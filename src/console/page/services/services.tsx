@@ -4,21 +4,21 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
-import { grouped } from '../data/published.ts'
+import { groupBy } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
-import { Spark } from '../parts/chart.tsx'
+import { Sparkline } from '../parts/chart.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
-import { spoken } from '../parts/quantity.tsx'
+import { formatDuration } from '../parts/quantity.tsx'
 import { matches, rowsMax, Search } from '../parts/rows.tsx'
-import { callColumns, serviceLink, took } from './call-columns.tsx'
-import { guardsOf } from './guard-list.ts'
+import { callColumns, latencyCell, serviceLink } from './call-columns.tsx'
+import { selectGuards } from './guard-list.ts'
 import {
-  isIll,
+  isUnhealthy,
   type Service,
-  servicesOf,
+  selectServices,
   slowMedianMs,
   slowTailMs,
   titleOf,
@@ -27,14 +27,16 @@ import { Traffic } from './traffic.tsx'
 
 export function Services({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
-  const ill = servicesOf(view).find(isIll)
-  const kept = servicesOf(view).filter(({ service, state }) => matches(search, service, state))
+  const unhealthy = selectServices(view).find(isUnhealthy)
+  const visible = selectServices(view).filter(({ service, state }) =>
+    matches(search, service, state),
+  )
   const latencyOf = ({ service }: Service): string => `calls/${service}/p99Ms`
-  const { series } = useHistories(kept.slice(0, rowsMax).map(latencyOf))
+  const { series } = useHistories(visible.slice(0, rowsMax).map(latencyOf))
   return (
     <>
       <Head
-        title={ill ? titleOf(ill) : 'Services'}
+        title={unhealthy ? titleOf(unhealthy) : 'Services'}
         say="The cause comes first. “Itself” is the mean time of a call without the calls to others."
       >
         <Search label="Name or state" text={search} change={setSearch} />
@@ -42,13 +44,13 @@ export function Services({ view }: { readonly view: ConsoleView }): JSX.Element 
       <section class="panel">
         <ColumnTable<Service>
           label="Services, the cause first"
-          rows={kept}
+          rows={visible}
           keyOf={({ service }) => service}
-          classOf={(row) => (isIll(row) ? 'hot' : '')}
+          classOf={(row) => (isUnhealthy(row) ? 'hot' : '')}
           columns={[
             ['service', ({ service }) => serviceLink(service)],
             ['state', stateOf],
-            ['itself', (row) => took(row, row.ownMs), 'num w'],
+            ['itself', (row) => latencyCell(row, row.ownMs), 'num w'],
             ...callColumns(),
             ['instances', ({ instances }) => instances.length, 'num w'],
             [
@@ -59,19 +61,21 @@ export function Services({ view }: { readonly view: ConsoleView }): JSX.Element 
             ],
             [
               'p99 over time',
-              (row) => <Spark values={series[latencyOf(row)]} least={100} warn={isIll(row)} />,
+              (row) => (
+                <Sparkline values={series[latencyOf(row)]} least={100} warn={isUnhealthy(row)} />
+              ),
               'num w',
             ],
           ]}
         />
         <p class="more">
           RPC calls of the last 20 s; p50 and p99 of the slowest instance. Slow means a p50 of{' '}
-          {spoken(slowMedianMs)} or a p99 of {spoken(slowTailMs)}.
+          {formatDuration(slowMedianMs)} or a p99 of {formatDuration(slowTailMs)}.
         </p>
       </section>
       <Traffic view={view} />
       <Guards view={view} search={search} />
-      <Machines services={kept.slice(0, rowsMax)} />
+      <Machines services={visible.slice(0, rowsMax)} />
     </>
   )
 }
@@ -87,7 +91,7 @@ function stateOf({ state, waitsFor }: Service): JSX.Element {
 }
 
 function Guards(props: { readonly view: ConsoleView; readonly search: string }): JSX.Element {
-  const guards = guardsOf(props.view).filter(({ name }) => matches(props.search, name))
+  const guards = selectGuards(props.view).filter(({ name }) => matches(props.search, name))
   return (
     <Panel id="guards" title="Breakers and limits" size="c8">
       {guards.length === 0 ? (
@@ -120,7 +124,7 @@ function Guards(props: { readonly view: ConsoleView; readonly search: string }):
 }
 
 function Machines({ services }: { readonly services: readonly Service[] }): JSX.Element {
-  const machines = grouped(
+  const machines = groupBy(
     services.flatMap(({ instances }) => instances),
     ({ machine = 'not published' }) => machine,
   )

@@ -7,10 +7,10 @@ import { useMemo, useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Panel } from '../parts/panel.tsx'
-import { counted, rate, spoken } from '../parts/quantity.tsx'
+import { formatDuration, pluralize, rateParts } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import { EdgeTable } from './call-columns.tsx'
-import { type Edge, isIll, isSlow, type Service, servicesOf } from './service-list.ts'
+import { type Edge, isSlow, isUnhealthy, type Service, selectServices } from './service-list.ts'
 
 const edgesMax = 40
 const box = { width: 132, height: 44 }
@@ -21,7 +21,7 @@ const choices = [
 
 export function Traffic({ view }: { readonly view: ConsoleView }): JSX.Element | null {
   const [chosen, setChosen] = useState('graph')
-  const services = servicesOf(view)
+  const services = selectServices(view)
   const edges = services.flatMap(({ outgoing }) => outgoing)
   if (edges.length === 0) return null
   const busy = edges.filter(({ calls }) => calls > 0)
@@ -39,14 +39,14 @@ export function Traffic({ view }: { readonly view: ConsoleView }): JSX.Element |
       <div class={isGraph ? 'narrow-only' : ''}>
         {busy.length > 0 && <EdgeTable edges={busy} />}
         {idle > 0 && (
-          <p class="more">{counted(idle, 'connection')} had no calls in the last 20 s.</p>
+          <p class="more">{pluralize(idle, 'connection')} had no calls in the last 20 s.</p>
         )}
       </div>
     </Panel>
   )
 }
 
-function layoutOf(pairs: readonly (readonly [string, string])[]) {
+function layOut(pairs: readonly (readonly [string, string])[]) {
   const graph = new dagre.graphlib.Graph()
   graph.setGraph({ rankdir: 'LR', nodesep: 18, ranksep: 50, marginx: 4, marginy: 8 })
   for (const name of pairs.flat()) graph.setNode(name, { ...box })
@@ -64,9 +64,9 @@ function Graph({
 }): JSX.Element {
   // Sorted, so that the drawing stays as it is when states change.
   const pairs = edges.map(({ from, service }) => [from, service] as const).sort()
-  const graph = useMemo(() => layoutOf(pairs), [pairs.join()])
+  const graph = useMemo(() => layOut(pairs), [pairs.join()])
   const { width, height } = graph.graph()
-  const ill = new Set(services.filter(isIll).map(({ service }) => service))
+  const unhealthy = new Set(services.filter(isUnhealthy).map(({ service }) => service))
   return (
     <div class="topo w">
       <svg viewBox={`0 0 ${width} ${height}`} width={width}>
@@ -86,7 +86,7 @@ function Graph({
         {edges.map((edge) => {
           const { points, x, y } = graph.edge(edge.from, edge.service)
           const path = points.map((point: { x: number; y: number }) => `${point.x} ${point.y}`)
-          const tone = ill.has(edge.service) ? 'hot' : 'due'
+          const tone = unhealthy.has(edge.service) ? 'hot' : 'due'
           return (
             <g key={`${edge.from} ${edge.service}`} class={isSlow(edge) ? tone : ''}>
               <path
@@ -97,7 +97,7 @@ function Graph({
               />
               <text class="label" x={x} y={y + 4}>
                 {edge.calls > 0
-                  ? `${rate(edge.perSecond).join('')} · ${spoken(edge.p99Ms)}`
+                  ? `${rateParts(edge.perSecond).join('')} · ${formatDuration(edge.p99Ms)}`
                   : 'idle'}
               </text>
             </g>
@@ -111,15 +111,15 @@ function Graph({
               <a
                 key={service}
                 href={hrefOf('services', service)}
-                class={ill.has(service) ? 'hot' : ''}
+                class={unhealthy.has(service) ? 'hot' : ''}
               >
                 <rect {...box} x={x - box.width / 2} y={y - box.height / 2} rx="6" />
                 <text x={x} y={calls > 0 ? y - 3 : y + 4}>
-                  {ill.has(service) && '▲ '}
+                  {unhealthy.has(service) && '▲ '}
                   {service.replace(/(?<=^.{16}).{2,}/, '…')}
                 </text>
                 <text class="label" x={x} y={y + 13}>
-                  {calls > 0 && `itself ${spoken(ownMs)}`}
+                  {calls > 0 && `itself ${formatDuration(ownMs)}`}
                 </text>
               </a>
             )

@@ -2,11 +2,11 @@
  * Backups: how far back each reaches, how old its log and its last drill are, and what fails.
  */
 import type { JSX } from 'preact'
-import { grouped, published } from '../data/published.ts'
+import { groupBy, readSections } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
-import { Nothing, Panel } from '../parts/panel.tsx'
-import { clock, time } from '../parts/quantity.tsx'
+import { EmptyState, Panel } from '../parts/panel.tsx'
+import { formatTime, timeParts } from '../parts/quantity.tsx'
 import { act } from '../processes/operate.ts'
 
 interface BackupPart {
@@ -27,32 +27,33 @@ type Row = BackupPart & { readonly instance: string }
 const steps: Readonly<Record<string, string>> = { base: 'base backup', log: 'upload of the log' }
 
 /** For each backup, uses the report of the process that archived most recently. */
-function backupsOf(view: ConsoleView): Row[] {
-  const rows = published<BackupPart>(view, 'backups/').map(({ part, instance }) => ({
+function selectBackups(view: ConsoleView): Row[] {
+  const rows = readSections<BackupPart>(view, 'backups/').map(({ part, instance }) => ({
     ...part,
     instance,
   }))
   const rank = ({ untilMs = 0, failures = [] }: Row): number => untilMs + failures.length
-  return [...grouped(rows, ({ name }) => name).values()].map((all) =>
-    all.reduce((one, other) => (rank(other) > rank(one) ? other : one)),
+  return [...groupBy(rows, ({ name }) => name).values()].map((all) =>
+    all.reduce((a, b) => (rank(b) > rank(a) ? b : a)),
   )
 }
 
-const dated = (ms: number): string =>
-  `${new Date(ms).toLocaleDateString('en', { month: 'short', day: 'numeric' })}, ${clock(ms)}`
+const formatDateTime = (ms: number): string =>
+  `${new Date(ms).toLocaleDateString('en', { month: 'short', day: 'numeric' })}, ${formatTime(ms)}`
 
 export function Backups({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const rows = backupsOf(view)
-  const ago = (ms?: number): string => (ms ? `${time(view.nowMs - ms).join(' ')} ago` : 'never')
+  const rows = selectBackups(view)
+  const ago = (ms?: number): string =>
+    ms ? `${timeParts(view.nowMs - ms).join(' ')} ago` : 'never'
   const archived = ({ untilMs = 0, logEveryMs }: Row) => (
     <span class={view.nowMs - untilMs > 3 * logEveryMs + 10_000 ? 'bad' : ''}>{ago(untilMs)}</span>
   )
   if (rows.length === 0) {
     return (
       <Panel id="backups" title="Backups">
-        <Nothing title="Nothing is backed up">
+        <EmptyState title="Nothing is backed up">
           {"Define one with backup(node, 'orders', { from, to, everyMs, retainMs })."}
-        </Nothing>
+        </EmptyState>
       </Panel>
     )
   }
@@ -64,11 +65,11 @@ export function Backups({ view }: { readonly view: ConsoleView }): JSX.Element {
         keyOf={({ name }) => name}
         columns={[
           ['name', ({ name, location }) => <span title={location}>{name}</span>],
-          ['reaches back to', ({ sinceMs }) => (sinceMs ? dated(sinceMs) : '–'), 'w'],
+          ['reaches back to', ({ sinceMs }) => (sinceMs ? formatDateTime(sinceMs) : '–'), 'w'],
           ['log archived', archived],
           ['base backup', ({ baseMs }) => ago(baseMs), 'w'],
           ['verified up to', ({ verifiedMs }) => ago(verifiedMs), 'w'],
-          ['drill took', ({ drillMs }) => (drillMs ? time(drillMs).join(' ') : '–'), 'w'],
+          ['drill took', ({ drillMs }) => (drillMs ? timeParts(drillMs).join(' ') : '–'), 'w'],
           ['actions', (row) => (mayAct() ? <Verify {...row} /> : '–')],
         ]}
       />
@@ -95,7 +96,9 @@ function Verify({ instance, name, isDrilling = false }: Row): JSX.Element {
 }
 
 function Problems({ name, failures = [], gaps = [] }: Row): JSX.Element {
-  const times = gaps.map(({ afterMs, beforeMs }) => `from ${dated(afterMs)} to ${dated(beforeMs)}`)
+  const times = gaps.map(
+    ({ afterMs, beforeMs }) => `from ${formatDateTime(afterMs)} to ${formatDateTime(beforeMs)}`,
+  )
   return (
     <>
       {failures.map(({ step, error }) => (

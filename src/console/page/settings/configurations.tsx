@@ -5,41 +5,39 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
-import { offerer, useAnswer } from '../data/ask.ts'
-import { grouped, published } from '../data/published.ts'
+import { findInstance, useCommand } from '../data/ask.ts'
+import { groupBy, readSections } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
-import { Answered } from '../parts/answered.tsx'
+import { QueryResult } from '../parts/answered.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
-import { ask as confirm, notify } from '../parts/dialog.tsx'
+import { showDialog as confirm, notify } from '../parts/dialog.tsx'
 import { NotFound } from '../parts/not-found.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { clock, counted } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { formatTime, pluralize } from '../parts/quantity.tsx'
 import { matches } from '../parts/rows.tsx'
 import { act, notOperable } from '../processes/operate.ts'
 
-interface Read {
+interface ReadResult {
   readonly value: unknown
   readonly history: readonly { version: string; seenAtMs: number; value: unknown }[]
 }
 
 const up = ['settings', 'Settings'] as const
 
-function configurationsOf(view: ConsoleView) {
-  const parts = published<Record<'name' | 'version', string>>(view, 'configurations/')
+function selectConfigurations(view: ConsoleView) {
+  const parts = readSections<Record<'name' | 'version', string>>(view, 'configurations/')
   return [
-    ...grouped(
+    ...groupBy(
       parts.filter(({ old }) => !old),
       ({ part }) => part.name,
     ),
   ].map(([name, all]) => {
-    const latest = all
-      .map(({ part }) => BigInt(part.version))
-      .reduce((one, other) => (one > other ? one : other))
+    const latest = all.map(({ part }) => BigInt(part.version)).reduce((a, b) => (a > b ? a : b))
     const current = all
       .filter(({ part }) => part.version === `${latest}`)
       .map(({ instance }) => instance)
-    const knownTo = `${current.length} of ${counted(all.length, 'process', 'processes')}`
+    const knownTo = `${current.length} of ${pluralize(all.length, 'process', 'processes')}`
     return { name, version: latest === 0n ? 'initial' : `${latest}`, current, knownTo }
   })
 }
@@ -48,13 +46,13 @@ export function Configurations(props: {
   readonly view: ConsoleView
   readonly search: string
 }): JSX.Element {
-  const all = configurationsOf(props.view)
+  const all = selectConfigurations(props.view)
   return (
     <Panel id="configurations" title="Configuration" size="c8">
       {all.length === 0 ? (
-        <Nothing title="Nothing is configured">
+        <EmptyState title="Nothing is configured">
           {"Define one with configuration(node, 'pricing', { initial })."}
-        </Nothing>
+        </EmptyState>
       ) : (
         <ColumnTable
           label="Configurations"
@@ -78,28 +76,34 @@ export function ConfigurationPage({
   readonly view: ConsoleView
   readonly id: string
 }): JSX.Element {
-  const found = configurationsOf(view).find(({ name }) => name === id)
+  const current = selectConfigurations(view).find(({ name }) => name === id)
   // A draft must outlive a moment in which no process answers.
   const [instance] = useState(() =>
-    mayAct() ? offerer(view, 'configurations/read', found?.current ?? []) : undefined,
+    mayAct() ? findInstance(view, 'configurations/read', current?.current ?? []) : undefined,
   )
-  const asked = (mayAct() && offerer(view, 'configurations/read', found?.current ?? [])) || instance
-  const answer = useAnswer<Read>(asked, 'configurations/read', { name: id }, found?.version)
-  if (found === undefined && asked === undefined)
+  const target =
+    (mayAct() && findInstance(view, 'configurations/read', current?.current ?? [])) || instance
+  const result = useCommand<ReadResult>(
+    target,
+    'configurations/read',
+    { name: id },
+    current?.version,
+  )
+  if (current === undefined && target === undefined)
     return <NotFound up={up} id={id} what="configuration" />
   return (
     <>
       <Head
         up={up}
         title={id}
-        say={found && `Version ${found.version}, known to ${found.knownTo}.`}
+        say={current && `Version ${current.version}, known to ${current.knownTo}.`}
       />
-      {asked === undefined ? (
+      {target === undefined ? (
         <p class="note">{mayAct() ? notOperable : 'Values are only for those who may act.'}</p>
       ) : (
-        <Answered answer={answer}>
-          {(read) => <Editor instance={asked} name={id} {...read} />}
-        </Answered>
+        <QueryResult answer={result}>
+          {(read) => <Editor instance={target} name={id} {...read} />}
+        </QueryResult>
       )}
     </>
   )
@@ -110,11 +114,11 @@ function Editor({
   name,
   value,
   history,
-}: Read & Record<'instance' | 'name', string>): JSX.Element {
+}: ReadResult & Record<'instance' | 'name', string>): JSX.Element {
   /** `expected` is the value at which the typing began. */
   const [draft, setDraft] = useState<{ readonly text: string; readonly expected: unknown }>()
   async function save(next: unknown, expected: unknown): Promise<void> {
-    const say = `${changesOf(expected, next)}\n\nAll processes use it within moments. Its schema is checked first.`
+    const say = `${describeChanges(expected, next)}\n\nAll processes use it within moments. Its schema is checked first.`
     if (!(await confirm({ title: `Change ${name}?`, say, verb: 'Save' }))) return
     const input = { name, expected, value: next }
     if (await act(instance, 'configurations/replace', input, () => `${name} is saved.`))
@@ -157,13 +161,14 @@ function Editor({
       >
         <ColumnTable
           label={`History of ${name}`}
-          rows={history.map((each, index) => ({ ...each, index, before: history[index + 1] }))}
+          rows={history.map((entry, index) => ({ ...entry, index, before: history[index + 1] }))}
           keyOf={({ version }) => version}
           columns={[
-            ['seen at', ({ seenAtMs }) => clock(seenAtMs)],
+            ['seen at', ({ seenAtMs }) => formatTime(seenAtMs)],
             [
               'change',
-              (row) => (row.before ? changesOf(row.before.value, row.value) : shown(row.value)),
+              (row) =>
+                row.before ? describeChanges(row.before.value, row.value) : formatValue(row.value),
               'prose',
             ],
             [
@@ -184,15 +189,15 @@ function Editor({
   )
 }
 
-const shown = (value: unknown): string =>
+const formatValue = (value: unknown): string =>
   (JSON.stringify(value) ?? 'nothing').replace(/(?<=^.{200}).+/, '…')
 
-function changesOf(before: unknown, after: unknown): string {
+function describeChanges(before: unknown, after: unknown): string {
   const fieldsOf = (value: unknown): Record<string, unknown> =>
     typeof value === 'object' && value ? { ...value } : { value }
-  const [one, other] = [fieldsOf(before), fieldsOf(after)]
-  const changes = Object.keys({ ...one, ...other })
-    .filter((key) => JSON.stringify(one[key]) !== JSON.stringify(other[key]))
-    .map((key) => `${key} from ${shown(one[key])} to ${shown(other[key])}`)
+  const [a, b] = [fieldsOf(before), fieldsOf(after)]
+  const changes = Object.keys({ ...a, ...b })
+    .filter((key) => JSON.stringify(a[key]) !== JSON.stringify(b[key]))
+    .map((key) => `${key} from ${formatValue(a[key])} to ${formatValue(b[key])}`)
   return changes.join('; ') || 'no change'
 }

@@ -2,10 +2,10 @@
  * The engine behind each port that is in use, and what its capabilities say that it cannot promise.
  */
 import type { JSX } from 'preact'
-import { useAnswer } from '../data/ask.ts'
-import { grouped, published } from '../data/published.ts'
+import { useCommand } from '../data/ask.ts'
+import { groupBy, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { Answered } from '../parts/answered.tsx'
+import { QueryResult } from '../parts/answered.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { byName } from '../parts/rows.tsx'
@@ -25,14 +25,14 @@ const caveats: Readonly<Record<string, string>> = {
 }
 
 export function Engines({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const uses = published<Readonly<Record<string, string>>>(view, 'engines')
+  const uses = readSections<Readonly<Record<string, string>>>(view, 'engines')
     .filter(({ old }) => !old)
     .flatMap(({ instance, part }) =>
       Object.entries(part).map(([port, engine]) => ({ instance, port, engine })),
     )
-  const rows = [...grouped(uses, ({ port, engine }) => `${port} ${engine}`)]
+  const rows = [...groupBy(uses, ({ port, engine }) => `${port} ${engine}`)]
     .map(([key, all]) => ({ ...all[0], key, processes: all.length }))
-    .sort((one, other) => byName(one.key, other.key))
+    .sort((a, b) => byName(a.key, b.key))
   return (
     <Panel id="engines" title="Engines">
       <ColumnTable
@@ -55,13 +55,17 @@ export function Engines({ view }: { readonly view: ConsoleView }): JSX.Element {
 }
 
 function Caveats({ instance, port }: Record<'instance' | 'port', string>): JSX.Element {
-  const answer = useAnswer<Record<string, Capabilities>>(instance, 'engines/capabilities')
-  return <Answered answer={answer}>{(all) => sentencesOf(all[port] ?? {}) || '–'}</Answered>
+  const result = useCommand<Record<string, Capabilities>>(instance, 'engines/capabilities')
+  return (
+    <QueryResult answer={result}>
+      {(all) => describeCapabilities(all[port] ?? {}) || '–'}
+    </QueryResult>
+  )
 }
 
-function sentencesOf({ notes, durability, ...others }: Capabilities): string {
-  const found = Object.entries(others).map(([name, value]) => caveats[`${name} ${value}`])
-  const all = [...found, durability && `Durability: ${durability}.`, notes].filter(Boolean)
+function describeCapabilities({ notes, durability, ...others }: Capabilities): string {
+  const warnings = Object.entries(others).map(([name, value]) => caveats[`${name} ${value}`])
+  const all = [...warnings, durability && `Durability: ${durability}.`, notes].filter(Boolean)
   // Notes are written for the documentation, in Markdown.
   return all.join(' ').replace(/`(.+?)`/g, '“$1”')
 }

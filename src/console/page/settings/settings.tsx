@@ -5,7 +5,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { type ConsoleView, mayAct, session } from '../data/view.ts'
 import { Head, Panel } from '../parts/panel.tsx'
-import { counted } from '../parts/quantity.tsx'
+import { pluralize } from '../parts/quantity.tsx'
 import { Search } from '../parts/rows.tsx'
 import { Backups } from './backups.tsx'
 import { Configurations } from './configurations.tsx'
@@ -51,7 +51,7 @@ function Access(): JSX.Element | null {
         </dd>
       </dl>
       {refused !== undefined && (
-        <p class="more">Refused before this page was opened: {counted(refused, 'request')}.</p>
+        <p class="more">Refused before this page was opened: {pluralize(refused, 'request')}.</p>
       )}
     </Panel>
   )

@@ -45,38 +45,45 @@ export interface AssembledTrace {
   readonly hasGaps: boolean
 }
 
-const byStart = (one: RecordedSpan, other: RecordedSpan): number => one.startMs - other.startMs
+const byStart = (a: RecordedSpan, b: RecordedSpan): number => a.startMs - b.startMs
 const endOf = ({ startMs, tookMs }: RecordedSpan): number => startMs + tookMs
 
 export function assemble(traceId: string, parts: readonly TracePart[]): AssembledTrace | undefined {
-  const own = parts.filter((part) => part.traceId === traceId)
-  const spans = own.flatMap(({ instance, spans }) => spans.map((span) => ({ ...span, instance })))
+  const traceParts = parts.filter((part) => part.traceId === traceId)
+  const spans = traceParts.flatMap(({ instance, spans }) =>
+    spans.map((span) => ({ ...span, instance })),
+  )
   const children = new Map<string | undefined, LocatedSpan[]>(spans.map(({ id }) => [id, []]))
   const roots: LocatedSpan[] = []
   for (const span of spans.sort(byStart)) (children.get(span.parentId) ?? roots).push(span)
 
-  function rowsOf(span: LocatedSpan, depth: number, shiftMs: number): SpanRow[] {
+  function buildRows(span: LocatedSpan, depth: number, shiftMs: number): SpanRow[] {
     const placed = { ...span, startMs: span.startMs + shiftMs }
     const direct = children.get(span.id) ?? []
     const below = direct.flatMap((child) =>
-      rowsOf(child, depth + 1, child.instance === span.instance ? shiftMs : skewMs(placed, child)),
+      buildRows(
+        child,
+        depth + 1,
+        child.instance === span.instance ? shiftMs : skewMs(placed, child),
+      ),
     )
     const ownMs = uncoveredMs(placed.startMs, endOf(placed), below)
     const callee = direct.find(({ kind }) => kind === 'server')?.instance
     return [{ ...placed, depth, shiftMs, ownMs, callee }, ...below]
   }
 
-  const rows = roots.flatMap((root) => rowsOf(root, 0, 0))
+  const rows = roots.flatMap((root) => buildRows(root, 0, 0))
   if (rows[0] === undefined) return undefined
   const { name, startMs, parentId: caller } = rows[0]
   const endMs = Math.max(...rows.map(endOf))
   return {
-    ...{ traceId, name, rows, startMs, tookMs: endMs - startMs, processes: own.length },
-    costs: costsOf(rows, uncoveredMs(startMs, endMs, rows)),
+    ...{ traceId, name, rows, startMs, tookMs: endMs - startMs, processes: traceParts.length },
+    costs: computeCosts(rows, uncoveredMs(startMs, endMs, rows)),
     failures: rows.filter(({ error }) => error !== undefined).length,
     isOpen: rows.some(({ isOpen }) => isOpen),
     hasGaps:
-      own.some(({ dropped }) => dropped > 0) || roots.some(({ parentId }) => parentId !== caller),
+      traceParts.some(({ dropped }) => dropped > 0) ||
+      roots.some(({ parentId }) => parentId !== caller),
   }
 }
 
@@ -99,7 +106,7 @@ function uncoveredMs(fromMs: number, untilMs: number, spans: readonly RecordedSp
   return gapsMs + Math.max(0, untilMs - reachedMs)
 }
 
-function costsOf(rows: readonly SpanRow[], idleMs: number): Cost[] {
+function computeCosts(rows: readonly SpanRow[], idleMs: number): Cost[] {
   const sums = new Map<string | undefined, number>([[undefined, idleMs]])
   for (const { instance, callee = instance, ownMs } of rows) {
     sums.set(callee, (sums.get(callee) ?? 0) + ownMs)
@@ -108,5 +115,5 @@ function costsOf(rows: readonly SpanRow[], idleMs: number): Cost[] {
   return [...sums]
     .filter(([, ms]) => ms > 0)
     .map(([instance, ms]) => ({ instance, ms, share: ms / totalMs }))
-    .sort((one, other) => other.ms - one.ms)
+    .sort((a, b) => b.ms - a.ms)
 }

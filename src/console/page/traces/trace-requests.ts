@@ -8,7 +8,7 @@ import type {
   RecordedTrace,
   TraceQuery,
 } from '../../../observability/tracing/recorded-trace.ts'
-import { ask, offers } from '../data/ask.ts'
+import { findOffers, sendCommand } from '../data/ask.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type AssembledTrace, assemble } from './assembled-trace.ts'
 
@@ -19,29 +19,29 @@ export interface Gathered<Item> {
   readonly silent: readonly string[]
 }
 
-export const recordersOf = (view: ConsoleView): string[] =>
-  offers(view, 'traces/find').map(({ instance }) => instance)
+export const listRecorders = (view: ConsoleView): string[] =>
+  findOffers(view, 'traces/find').map(({ instance }) => instance)
 
-async function askAll<Item>(
+async function queryAll<Item>(
   instances: readonly string[],
   command: string,
   input: unknown,
 ): Promise<Gathered<Item & { readonly instance: string }>> {
   const silent: string[] = []
-  const answers = instances.map((instance) =>
-    ask<readonly Item[]>(instance, command, input).then(
+  const requests = instances.map((instance) =>
+    sendCommand<readonly Item[]>(instance, command, input).then(
       (items) => items.map((item) => ({ ...item, instance })),
       () => void silent.push(instance),
     ),
   )
-  return { items: (await Promise.all(answers)).flatMap((items) => items ?? []), silent }
+  return { items: (await Promise.all(requests)).flatMap((items) => items ?? []), silent }
 }
 
 export async function readTraces(
   instances: readonly string[],
   traceIds: readonly string[],
 ): Promise<Gathered<AssembledTrace>> {
-  const { items, silent } = await askAll<RecordedTrace>(instances, 'traces/read', traceIds)
+  const { items, silent } = await queryAll<RecordedTrace>(instances, 'traces/read', traceIds)
   return { items: traceIds.flatMap((traceId) => assemble(traceId, items) ?? []), silent }
 }
 
@@ -52,15 +52,18 @@ export async function findTraces(
   query: TraceQuery,
 ): Promise<Gathered<AssembledTrace>> {
   const by = query.order === 'newest' ? 'startMs' : 'tookMs'
-  const inOrder = (one: FoundTrace, other: FoundTrace): number => other[by] - one[by]
-  const found = await askAll<FoundTrace>(searched, 'traces/find', { ...query, limit: tracesShown })
-  const traceIds = new Set(found.items.toSorted(inOrder).map(({ traceId }) => traceId))
-  const answering = instances.filter((instance) => !found.silent.includes(instance))
-  const read = await readTraces(answering, [...traceIds].slice(0, tracesShown))
-  return { items: read.items.toSorted(inOrder), silent: [...found.silent, ...read.silent] }
+  const compare = (a: FoundTrace, b: FoundTrace): number => b[by] - a[by]
+  const matches = await queryAll<FoundTrace>(searched, 'traces/find', {
+    ...query,
+    limit: tracesShown,
+  })
+  const traceIds = new Set(matches.items.toSorted(compare).map(({ traceId }) => traceId))
+  const responsive = instances.filter((instance) => !matches.silent.includes(instance))
+  const read = await readTraces(responsive, [...traceIds].slice(0, tracesShown))
+  return { items: read.items.toSorted(compare), silent: [...matches.silent, ...read.silent] }
 }
 
-const againMs = 2_000
+const pollEveryMs = 2_000
 
 /** Asks when `key` changes, and again for as long as a process is silent or `isChanging` holds. */
 export function useGathered<Item>(
@@ -71,14 +74,14 @@ export function useGathered<Item>(
   const [gathered, setGathered] = useState<Gathered<Item>>()
   useEffect(() => {
     let isCurrent = true
-    async function look(): Promise<void> {
-      const answer = await gather()
+    async function poll(): Promise<void> {
+      const result = await gather()
       if (!isCurrent) return
-      setGathered(answer)
-      if (answer.silent.length === 0 && !answer.items.some(isChanging)) return
-      setTimeout(() => isCurrent && look(), againMs)
+      setGathered(result)
+      if (result.silent.length === 0 && !result.items.some(isChanging)) return
+      setTimeout(() => isCurrent && poll(), pollEveryMs)
     }
-    void look()
+    void poll()
     return () => {
       isCurrent = false
     }
@@ -94,12 +97,15 @@ export interface TraceLine {
   readonly process: string
 }
 
-export async function logLinesOf(view: ConsoleView, traceId: string): Promise<Gathered<TraceLine>> {
+export async function fetchLogLines(
+  view: ConsoleView,
+  traceId: string,
+): Promise<Gathered<TraceLine>> {
   // Collections of one name may share a store or not, so all are asked and each line is kept once.
-  const searches = offers(view, 'logs/').filter(({ name }) => name.endsWith('/find'))
+  const searches = findOffers(view, 'logs/').filter(({ name }) => name.endsWith('/find'))
   const silent: string[] = []
-  const answers = searches.map(({ name, instance }) =>
-    ask<{ readonly lines: readonly TraceLine[] }>(
+  const requests = searches.map(({ name, instance }) =>
+    sendCommand<{ readonly lines: readonly TraceLine[] }>(
       instance,
       name,
       { trace: traceId },
@@ -110,6 +116,6 @@ export async function logLinesOf(view: ConsoleView, traceId: string): Promise<Ga
       return { lines: [] }
     }),
   )
-  const all = (await Promise.all(answers)).flatMap(({ lines }) => lines)
+  const all = (await Promise.all(requests)).flatMap(({ lines }) => lines)
   return { items: [...new Map(all.map((line) => [line.id, line])).values()], silent }
 }

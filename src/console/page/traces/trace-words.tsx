@@ -3,14 +3,15 @@
  */
 import type { JSX } from 'preact'
 import { Icon } from '../parts/icon.tsx'
-import { time } from '../parts/quantity.tsx'
+import { timeParts } from '../parts/quantity.tsx'
 import type { Cost } from './assembled-trace.ts'
 
 /** From here on a trace is drawn as slow. */
 export const slowMs = 500
 
 /** Many spans take less than a millisecond. */
-export const fineTime: typeof time = (ms) => (ms < 9.95 ? [ms.toFixed(1), 'ms'] : time(ms))
+export const fineTime: typeof timeParts = (ms) =>
+  ms < 9.95 ? [ms.toFixed(1), 'ms'] : timeParts(ms)
 export const placeOf = ({ instance }: Cost): string => instance ?? 'queues and pauses'
 export const shareOf = ({ share }: Cost): string => `${Math.round(100 * share)}\u00a0%`
 

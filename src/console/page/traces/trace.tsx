@@ -4,13 +4,13 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { offers } from '../data/ask.ts'
+import { findOffers } from '../data/ask.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Head, Panel } from '../parts/panel.tsx'
-import { clock, counted } from '../parts/quantity.tsx'
+import { formatTime, pluralize } from '../parts/quantity.tsx'
 import type { AssembledTrace } from './assembled-trace.ts'
-import { logLinesOf, readTraces, recordersOf, useGathered } from './trace-requests.ts'
+import { fetchLogLines, listRecorders, readTraces, useGathered } from './trace-requests.ts'
 import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
 import { Traces } from './traces.tsx'
 import { Waterfall } from './waterfall.tsx'
@@ -29,14 +29,16 @@ export function TracePage({ view, id }: Props): JSX.Element {
 
 function Trace({ view, id }: Props): JSX.Element {
   const [showsLines, setShowsLines] = useState(true)
-  const recorders = recordersOf(view)
+  const recorders = listRecorders(view)
   const read = useGathered(
     recorders,
     () => readTraces(recorders, [id]),
     ({ isOpen }) => isOpen,
   )
   const trace = read?.items[0]
-  const lines = useGathered([trace?.rows.length, offers(view, 'logs/')], () => logLinesOf(view, id))
+  const lines = useGathered([trace?.rows.length, findOffers(view, 'logs/')], () =>
+    fetchLogLines(view, id),
+  )
   const silent = <Silent instances={[...(read?.silent ?? []), ...(lines?.silent ?? [])]} />
   if (read === undefined) return <p class="q">Reading the trace …</p>
   if (trace === undefined) {
@@ -73,7 +75,7 @@ function Title({ trace }: { readonly trace: AssembledTrace }): JSX.Element {
   const { traceId, name, tookMs, isOpen, startMs, rows, processes, failures } = trace
   const [most] = trace.costs
   const took = `${name} ${isOpen ? 'has run for' : 'took'} ${fineTime(tookMs).join(' ')}`
-  const size = `${counted(rows.length, 'span')} in ${counted(processes, 'process', 'processes')}`
+  const size = `${pluralize(rows.length, 'span')} in ${pluralize(processes, 'process', 'processes')}`
   const errors = failures === 0 ? 'no error' : `${failures} failed`
   return (
     <Head
@@ -81,7 +83,7 @@ function Title({ trace }: { readonly trace: AssembledTrace }): JSX.Element {
       title={most ? `${took}, ${shareOf(most)} of it in ${placeOf(most)}` : took}
       say={
         <>
-          Trace <code>{traceId}</code> · {clock(startMs)} · {size}, {errors}
+          Trace <code>{traceId}</code> · {formatTime(startMs)} · {size}, {errors}
         </>
       }
     >

@@ -7,11 +7,11 @@ import type { TraceQuery } from '../../../observability/tracing/recorded-trace.t
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
-import { Head, Nothing } from '../parts/panel.tsx'
-import { clock, Quantity } from '../parts/quantity.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import { formatTime, Quantity } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import type { AssembledTrace } from './assembled-trace.ts'
-import { findTraces, recordersOf, tracesShown, useGathered } from './trace-requests.ts'
+import { findTraces, listRecorders, tracesShown, useGathered } from './trace-requests.ts'
 import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
 
 interface Search extends TraceQuery {
@@ -34,7 +34,7 @@ export function Traces({
 }): JSX.Element {
   const [search, setSearch] = useState<Search>({ text })
   const [order, setOrder] = useState<'slowest' | 'newest'>('slowest')
-  const recorders = recordersOf(view)
+  const recorders = listRecorders(view)
   const processes = view.processes.filter(({ instance }) => recorders.includes(instance))
   const searched = processes
     .filter(({ service }) => !search.service || service === search.service)
@@ -59,9 +59,9 @@ export function Traces({
       <Finding traces={found?.items ?? []} />
       <section class="panel">
         {recorders.length === 0 ? (
-          <Nothing title="No process records traces">
+          <EmptyState title="No process records traces">
             Add traceRecorder() of holdfast/observability to the option observe of each node.
-          </Nothing>
+          </EmptyState>
         ) : (
           <Results traces={found?.items} />
         )}
@@ -145,9 +145,9 @@ function Results({
   if (traces === undefined) return <p class="q">Searching …</p>
   if (traces.length === 0) {
     return (
-      <Nothing title="No such trace">
+      <EmptyState title="No such trace">
         Each process keeps its last recent, slow and failed ones.
-      </Nothing>
+      </EmptyState>
     )
   }
   const longestMs = Math.max(...traces.map(({ tookMs }) => tookMs))
@@ -223,7 +223,7 @@ function Row(props: { readonly trace: AssembledTrace; readonly longestMs: number
         )}
       </td>
       <td class="num w">{rows.length}</td>
-      <td class="num w">{clock(startMs)}</td>
+      <td class="num w">{formatTime(startMs)}</td>
     </tr>
   )
 }

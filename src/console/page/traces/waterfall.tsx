@@ -6,7 +6,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { hrefOf } from '../frame/route.ts'
 import { Icon } from '../parts/icon.tsx'
-import { clock, Quantity } from '../parts/quantity.tsx'
+import { formatTime, Quantity } from '../parts/quantity.tsx'
 import type { AssembledTrace, SpanRow } from './assembled-trace.ts'
 import type { TraceLine } from './trace-requests.ts'
 import { fineTime, slowMs } from './trace-words.tsx'
@@ -21,14 +21,14 @@ export function Waterfall(props: {
   readonly lines: readonly TraceLine[] | undefined
 }): JSX.Element {
   const { trace, lines } = props
-  const owners = lines?.map((line) => ownerOf(trace.rows, line))
+  const owners = lines?.map((line) => findSpan(trace.rows, line))
   function linesOf(row: SpanRow): Line[] {
     if (lines === undefined) return []
     const logged = lines.filter((_, index) => owners?.[index] === row)
     const events = row.events
       .filter(({ text }) => !lines.some((line) => line.text === text))
       .map((event) => ({ ...event, atMs: row.startMs - row.shiftMs + event.afterMs }))
-    return [...logged, ...events].sort((one, other) => one.atMs - other.atMs)
+    return [...logged, ...events].sort((a, b) => a.atMs - b.atMs)
   }
   return (
     <table class="fall" aria-labelledby="spans">
@@ -55,12 +55,12 @@ export function Waterfall(props: {
 }
 
 /** The innermost span that ran when the line was written, in its process if the trace knows that name. */
-function ownerOf(rows: readonly SpanRow[], { process, atMs }: TraceLine): SpanRow | undefined {
-  const own = rows.filter(({ instance }) => instance === process)
-  const among = own.length > 0 ? own : rows
-  const ran = ({ startMs, shiftMs, tookMs }: SpanRow): boolean =>
+function findSpan(rows: readonly SpanRow[], { process, atMs }: TraceLine): SpanRow | undefined {
+  const inProcess = rows.filter(({ instance }) => instance === process)
+  const candidates = inProcess.length > 0 ? inProcess : rows
+  const wasRunning = ({ startMs, shiftMs, tookMs }: SpanRow): boolean =>
     atMs + shiftMs >= Math.floor(startMs) && atMs + shiftMs <= startMs + tookMs
-  return among.findLast(ran) ?? among[0]
+  return candidates.findLast(wasRunning) ?? candidates[0]
 }
 
 function toneOf({ error, ownMs, tookMs }: SpanRow, trace: AssembledTrace): string {
@@ -118,7 +118,7 @@ function Span(props: {
             {isExpanded && <Attributes row={row} />}
             {lines.map(({ atMs, level, text }, index) => (
               <div key={index}>
-                {clock(atMs)}.{String(Math.floor(atMs % 1_000)).padStart(3, '0')}{' '}
+                {formatTime(atMs)}.{String(Math.floor(atMs % 1_000)).padStart(3, '0')}{' '}
                 <b class={tones[level]}>{level}</b> {text}
               </div>
             ))}

@@ -3,26 +3,30 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { useAnswer } from '../data/ask.ts'
-import { Answered, Json } from '../parts/answered.tsx'
+import { useCommand } from '../data/ask.ts'
+import { Json, QueryResult } from '../parts/answered.tsx'
 import { Panel } from '../parts/panel.tsx'
-import type { Listed } from './transaction-list.ts'
+import type { TransactionRow } from './transaction-list.ts'
 
-interface Stored {
+interface StoredInput {
   readonly input?: unknown
   readonly inputLength?: number
 }
 
-export function Input({ of: { instance, name, id } }: { readonly of: Listed }): JSX.Element {
+export function Input({
+  of: { instance, name, id },
+}: {
+  readonly of: TransactionRow
+}): JSX.Element {
   const [wanted, setWanted] = useState(false)
-  const answer = useAnswer<Stored>(wanted ? instance : undefined, 'transactions/input', {
+  const result = useCommand<StoredInput>(wanted ? instance : undefined, 'transactions/input', {
     name,
     id,
   })
   return (
     <Panel id="input" title="Input">
       {wanted ? (
-        <Answered answer={answer}>{shown}</Answered>
+        <QueryResult answer={result}>{renderInput}</QueryResult>
       ) : (
         <button type="button" onClick={() => setWanted(true)}>
           Show the input
@@ -32,7 +36,7 @@ export function Input({ of: { instance, name, id } }: { readonly of: Listed }): 
   )
 }
 
-function shown({ input, inputLength }: Stored): JSX.Element {
+function renderInput({ input, inputLength }: StoredInput): JSX.Element {
   if (input !== undefined) return <Json of={input} />
   return (
     <p class="q">

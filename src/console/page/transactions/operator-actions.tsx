@@ -2,20 +2,20 @@
  * An operator's actions on a parked transaction: retry, skip and force. What cannot be taken back asks first.
  */
 import type { JSX } from 'preact'
-import { ask, type Question } from '../parts/dialog.tsx'
+import { type Confirmation, showDialog } from '../parts/dialog.tsx'
 import { operate } from '../processes/operate.ts'
-import type { Listed } from './transaction-list.ts'
+import type { TransactionRow } from './transaction-list.ts'
 
 export function OperatorActions(props: {
-  readonly of: Listed
+  readonly of: TransactionRow
   readonly step: string
 }): JSX.Element {
   const {
     of: { instance, name, id },
     step,
   } = props
-  async function send(action: string, question?: Question): Promise<void> {
-    if (question !== undefined && !(await ask({ ...question, hard: true }))) return
+  async function send(action: string, question?: Confirmation): Promise<void> {
+    if (question !== undefined && !(await showDialog({ ...question, hard: true }))) return
     const reason = 'an operator ended it in the console'
     await operate(instance, 'transactions', { action, name, id, step, reason })
   }

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { type IconName, State, type Tone } from '../parts/icon.tsx'
-import { spoken } from '../parts/quantity.tsx'
+import { formatDuration } from '../parts/quantity.tsx'
 import { lengthMs, type Transaction } from './transaction-list.ts'
 
 /** Each looks different even without colour. */
@@ -24,11 +24,11 @@ export function Bar(props: {
   readonly nowMs: number
 }): JSX.Element {
   const { of, longestMs, nowMs } = props
-  const parts = partsOf(of, nowMs)
+  const parts = buildParts(of, nowMs)
   const rest = longestMs - lengthMs(of, nowMs)
-  const told = parts.filter(({ kind }) => kind !== 'waited').map(({ text }) => text)
+  const labels = parts.filter(({ kind }) => kind !== 'waited').map(({ text }) => text)
   return (
-    <div class="bar" role="img" aria-label={told.join('; ') || 'waits for its first step'}>
+    <div class="bar" role="img" aria-label={labels.join('; ') || 'waits for its first step'}>
       {parts.map(({ kind, text, fromMs, toMs }) => (
         <i key={`${kind} ${text}`} class={kind} title={text} style={{ flexGrow: toMs - fromMs }} />
       ))}
@@ -37,12 +37,12 @@ export function Bar(props: {
   )
 }
 
-function partsOf(saga: Transaction, nowMs: number): readonly Part[] {
+function buildParts(saga: Transaction, nowMs: number): readonly Part[] {
   const ran = saga.steps.flatMap(({ name, status, attempts, ...step }): Part[] => {
     const parts: Part[] = []
     const add = (kind: Kind, fromMs: number, toMs = nowMs): void => {
       const tries = attempts > 1 && kind !== 'undone' ? `, ${attempts} attempts` : ''
-      const text = `${name} ${kind}, ${spoken(Math.max(0, toMs - fromMs))}${tries}`
+      const text = `${name} ${kind}, ${formatDuration(Math.max(0, toMs - fromMs))}${tries}`
       parts.push({ kind, text, fromMs, toMs: Math.max(fromMs, toMs) })
     }
     const forward = status === 'failed' || status === 'running' ? status : 'done'
@@ -56,10 +56,10 @@ function partsOf(saga: Transaction, nowMs: number): readonly Part[] {
   const parts: Part[] = []
   let atMs = saga.startedAtMs ?? nowMs
   const wait = (untilMs: number): void => {
-    const text = `waited ${spoken(untilMs - atMs)}`
+    const text = `waited ${formatDuration(untilMs - atMs)}`
     if (untilMs > atMs) parts.push({ kind: 'waited', text, fromMs: atMs, toMs: untilMs })
   }
-  for (const part of ran.sort((one, other) => one.fromMs - other.fromMs)) {
+  for (const part of ran.sort((a, b) => a.fromMs - b.fromMs)) {
     wait(part.fromMs)
     parts.push(part)
     atMs = Math.max(atMs, part.toMs)
@@ -68,7 +68,7 @@ function partsOf(saga: Transaction, nowMs: number): readonly Part[] {
   return parts
 }
 
-const ends: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
+const endIcons: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
   completed: ['ok', '', 'committed'],
   compensated: ['back', '', 'rolled back'],
   cancelled: ['back', '', 'cancelled'],
@@ -78,10 +78,10 @@ const ends: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
 
 export function Progress({ of }: { readonly of: Transaction }): JSX.Element {
   const { status, steps, parked, cause } = of
-  const [icon, tone, word] = ends[status] ?? []
+  const [icon, tone, word] = endIcons[status] ?? []
   if (icon !== undefined && word !== undefined) {
-    const why = cause?.reason === undefined ? '' : `: ${cause.reason}`
-    return <State icon={icon} tone={tone ?? ''}>{`${word}${why}`}</State>
+    const reason = cause?.reason === undefined ? '' : `: ${cause.reason}`
+    return <State icon={icon} tone={tone ?? ''}>{`${word}${reason}`}</State>
   }
   if (status === 'parked') {
     return <State icon="bad" tone="bad">{`stuck at ${parked?.step ?? 'a step'}`}</State>

@@ -1,7 +1,7 @@
 /**
  * Transactions, merged from what all processes publish: what is stuck, then what is under way, then what ended last.
  */
-import { perView, published } from '../data/published.ts'
+import { memoizeByView, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 
 export interface Transaction {
@@ -45,7 +45,7 @@ interface StepError {
 
 export type Group = 'stuck' | 'open' | 'ended'
 
-export interface Listed extends Transaction {
+export interface TransactionRow extends Transaction {
   readonly key: string
   readonly group: Group
   /** The process that leads it, or led it last. */
@@ -61,27 +61,29 @@ interface SagasPart {
 }
 
 const partsOf = (view: ConsoleView) =>
-  ['sagas', 'commits'].flatMap((section) => published<SagasPart>(view, section))
+  ['sagas', 'commits'].flatMap((section) => readSections<SagasPart>(view, section))
 
 const order: readonly Group[] = ['stuck', 'open', 'ended']
 
-export const transactionsOf: (view: ConsoleView) => readonly Listed[] = perView((view) => {
-  const found = new Map<string, Listed>()
-  for (const { part, instance, old, atMs } of partsOf(view)) {
-    for (const saga of [...(part.recent ?? []), ...(part.running ?? [])]) {
-      const key = `${saga.name}/${saga.id}`
-      const before = found.get(key)
-      if (before !== undefined && !isLater(saga, before)) continue
-      found.set(key, { ...saga, key, group: groupOf(saga), instance, old, atMs })
+export const selectTransactions: (view: ConsoleView) => readonly TransactionRow[] = memoizeByView(
+  (view) => {
+    const byKey = new Map<string, TransactionRow>()
+    for (const { part, instance, old, atMs } of partsOf(view)) {
+      for (const saga of [...(part.recent ?? []), ...(part.running ?? [])]) {
+        const key = `${saga.name}/${saga.id}`
+        const before = byKey.get(key)
+        if (before !== undefined && !isLater(saga, before)) continue
+        byKey.set(key, { ...saga, key, group: groupOf(saga), instance, old, atMs })
+      }
     }
-  }
-  return [...found.values()].sort(
-    (one, other) =>
-      order.indexOf(one.group) - order.indexOf(other.group) ||
-      (other.endedAtMs ?? 0) - (one.endedAtMs ?? 0) ||
-      (one.startedAtMs ?? 0) - (other.startedAtMs ?? 0),
-  )
-})
+    return [...byKey.values()].sort(
+      (a, b) =>
+        order.indexOf(a.group) - order.indexOf(b.group) ||
+        (b.endedAtMs ?? 0) - (a.endedAtMs ?? 0) ||
+        (a.startedAtMs ?? 0) - (b.startedAtMs ?? 0),
+    )
+  },
+)
 
 /** A finished report is final. Otherwise the report with the highest epoch wins. */
 function isLater(saga: Transaction, before: Transaction): boolean {
@@ -95,7 +97,7 @@ function groupOf({ status, endedAtMs }: Transaction): Group {
 }
 
 /** Counts the due sagas whose definition a process lacks, by `name@version`. */
-export function unclaimableOf(view: ConsoleView): ReadonlyMap<string, number> {
+export function selectUnclaimable(view: ConsoleView): ReadonlyMap<string, number> {
   const parts = partsOf(view)
   return new Map(parts.flatMap(({ part }) => Object.entries(part.unclaimable ?? {})))
 }

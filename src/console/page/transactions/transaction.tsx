@@ -4,73 +4,74 @@
 
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { offerer, offers } from '../data/ask.ts'
+import { findInstance, findOffers } from '../data/ask.ts'
 import { type ConsoleView, mayAct, session } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
-import { clock, counted, spoken } from '../parts/quantity.tsx'
-import { day } from '../parts/when.tsx'
+import { formatDuration, formatTime, pluralize } from '../parts/quantity.tsx'
+import { formatDate } from '../parts/when.tsx'
 import { EntryPage } from '../work/detail.tsx'
 import { useWork } from '../work/requests.ts'
 import { Input } from './input.tsx'
 import { OperatorActions } from './operator-actions.tsx'
 import { Progress } from './progress.tsx'
 import {
-  type Listed,
   lengthMs,
   type Step,
+  selectTransactions,
   type Transaction,
-  transactionsOf,
+  type TransactionRow,
 } from './transaction-list.ts'
 
 const up = ['transactions', 'Transactions'] as const
 
-interface Shown {
+interface PageProps {
   readonly view: ConsoleView
   /** `NAME/ID`. */
   readonly id: string
 }
 
-export function TransactionPage(props: Shown): JSX.Element {
+export function TransactionPage(props: PageProps): JSX.Element {
   const [name = '', ...rest] = props.id.split('/')
-  if (!session.value?.readsStore || rest.length === 0) return <Published {...props} />
-  return <Stored key={props.id} shown={props} name={name} id={rest.join('/')} />
+  if (!session.value?.readsStore || rest.length === 0) return <LiveTransaction {...props} />
+  return <StoredTransaction key={props.id} shown={props} name={name} id={rest.join('/')} />
 }
 
 /** A service can keep its records in a store of its own. Then only its processes know the transaction. */
-function Stored({
+function StoredTransaction({
   shown,
   name,
   id,
-}: { readonly shown: Shown } & Record<'name' | 'id', string>): JSX.Element {
+}: { readonly shown: PageProps } & Record<'name' | 'id', string>): JSX.Element {
   const { output } = useWork<object | null>('show', { kind: 'saga', name, id })
   const wasPublished = useRef(false)
-  wasPublished.current ||= transactionsOf(shown.view).some(({ key }) => key === shown.id)
-  if (output === null && wasPublished.current) return <Published {...shown} />
+  wasPublished.current ||= selectTransactions(shown.view).some(({ key }) => key === shown.id)
+  if (output === null && wasPublished.current) return <LiveTransaction {...shown} />
   return <EntryPage kind="saga" name={name} id={id} />
 }
 
 /** Shows a transaction from the snapshots of running processes. */
-function Published(props: Shown): JSX.Element {
+function LiveTransaction(props: PageProps): JSX.Element {
   const { view, id } = props
   // Processes drop finished transactions, so the page keeps the last report.
-  const last = useRef<Listed>(undefined)
-  const found = transactionsOf(view).find(({ key }) => key === id)
-  if (found !== undefined) last.current = found
+  const last = useRef<TransactionRow>(undefined)
+  const current = selectTransactions(view).find(({ key }) => key === id)
+  if (current !== undefined) last.current = current
   const saga = last.current?.key === id ? last.current : undefined
   if (saga === undefined) return <NotFound up={up} id={id} what="transaction" />
   const { startedAtMs = view.nowMs, endedAtMs } = saga
   const parked = endedAtMs === undefined ? saga.parked : undefined
   const stuck = parked === undefined ? '' : ` is stuck at ${parked.step}`
-  const began = `Began on ${day(startedAtMs)} at ${clock(startedAtMs)}`
-  const ended = endedAtMs === undefined ? '' : `, ended after ${spoken(lengthMs(saga, view.nowMs))}`
-  const old = found === undefined || saga.old ? ` As it was at ${clock(saga.atMs)}.` : ''
+  const began = `Began on ${formatDate(startedAtMs)} at ${formatTime(startedAtMs)}`
+  const ended =
+    endedAtMs === undefined ? '' : `, ended after ${formatDuration(lengthMs(saga, view.nowMs))}`
+  const old = current === undefined || saga.old ? ` As it was at ${formatTime(saga.atMs)}.` : ''
   return (
     <>
       <Head up={up} title={`${saga.id}${stuck}`} say={`${began}${ended}.${old}`}>
-        {offers(view, 'traces/find').length > 0 && (
+        {findOffers(view, 'traces/find').length > 0 && (
           <a href={hrefOf('traces', saga.id)}>Find its trace</a>
         )}
       </Head>
@@ -101,7 +102,7 @@ function Published(props: Shown): JSX.Element {
           <dd class="reason">
             <Progress of={saga} />
           </dd>
-          <Why cause={saga.cause} />
+          <RollbackCause cause={saga.cause} />
           <dt>{saga.way ?? 'saga'}</dt>
           <dd>
             {saga.name}, version {saga.version ?? '?'}
@@ -113,31 +114,33 @@ function Published(props: Shown): JSX.Element {
           {Number(saga.epoch) > 1 && (
             <>
               <dt>resumed</dt>
-              <dd>{counted(Number(saga.epoch) - 1, 'time')}</dd>
+              <dd>{pluralize(Number(saga.epoch) - 1, 'time')}</dd>
             </>
           )}
         </dl>
       </Panel>
-      {mayAct() && offerer(view, 'transactions/input', [saga.instance]) && <Input of={saga} />}
+      {mayAct() && findInstance(view, 'transactions/input', [saga.instance]) && <Input of={saga} />}
     </>
   )
 }
 
-function Why({ cause }: { readonly cause: Transaction['cause'] }): JSX.Element | null {
+function RollbackCause({ cause }: { readonly cause: Transaction['cause'] }): JSX.Element | null {
   if (cause === undefined) return null
   const { kind, step, reason, error, afterMs } = cause
-  const what = reason ?? error?.message ?? (afterMs === undefined ? '' : `after ${spoken(afterMs)}`)
+  const detail =
+    reason ?? error?.message ?? (afterMs === undefined ? '' : `after ${formatDuration(afterMs)}`)
   return (
     <>
       <dt>turned back</dt>
       <dd>
-        {[kind, step === undefined ? '' : `at ${step}`].join(' ').trim() + (what && `: ${what}`)}
+        {[kind, step === undefined ? '' : `at ${step}`].join(' ').trim() +
+          (detail && `: ${detail}`)}
       </dd>
     </>
   )
 }
 
-const faces: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
+const stepIcons: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
   done: ['ok', '', 'done'],
   running: ['run', 'acc', 'runs'],
   prepared: ['wait', 'acc', 'voted yes'],
@@ -156,8 +159,9 @@ function StepRow(props: {
 }): JSX.Element {
   const { step, nowMs, isOver } = props
   const { name, status, attempts, startedAtMs, endedAtMs, error, doubt = false } = step
-  const face = isOver && status === 'waiting' ? (attempts === 0 ? 'unused' : 'failed') : status
-  const [icon, tone, word] = faces[face] ?? ['wait', '', status]
+  const displayStatus =
+    isOver && status === 'waiting' ? (attempts === 0 ? 'unused' : 'failed') : status
+  const [icon, tone, word] = stepIcons[displayStatus] ?? ['wait', '', status]
   const tookMs =
     startedAtMs === undefined
       ? undefined
@@ -176,7 +180,7 @@ function StepRow(props: {
           </State>
           <span class="q end">
             {attempts > 1 && `${attempts} attempts · `}
-            {tookMs !== undefined && spoken(Math.max(0, tookMs))}
+            {tookMs !== undefined && formatDuration(Math.max(0, tookMs))}
           </span>
         </div>
         {error && !settled && (

@@ -5,19 +5,31 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { type ConsoleView, session } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { AsOf, counted, Quantity, spoken, time, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import {
+  AsOf,
+  formatCount,
+  formatDuration,
+  pluralize,
+  Quantity,
+  timeParts,
+} from '../parts/quantity.tsx'
 import { More, matches, Pick, rowsMax, Search } from '../parts/rows.tsx'
 import { When } from '../parts/when.tsx'
 import { WorkNames } from '../work/names.tsx'
 import { namesByKind } from '../work/requests.ts'
 import { Bar, kinds, Progress } from './progress.tsx'
 import { StoredWithId } from './stored-with-id.tsx'
-import { type Group, type Listed, lengthMs, transactionsOf } from './transaction-list.ts'
+import {
+  type Group,
+  lengthMs,
+  selectTransactions,
+  type TransactionRow,
+} from './transaction-list.ts'
 
 type Filter = Group | 'all' | 'rolled-back'
 
-const isKept = (filter: Filter, { group, status }: Listed): boolean =>
+const matchesFilter = (filter: Filter, { group, status }: TransactionRow): boolean =>
   filter === 'rolled-back'
     ? status === 'compensated' || status === 'cancelled'
     : filter === 'all' || group === filter
@@ -25,13 +37,15 @@ const isKept = (filter: Filter, { group, status }: Listed): boolean =>
 export function Transactions({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [filter, setFilter] = useState<Filter>('all')
   const [search, setSearch] = useState('')
-  const all = transactionsOf(view)
-  const count = (group: Group): number => all.filter((each) => each.group === group).length
-  const kept = all.filter((each) => isKept(filter, each) && matches(search, each.id, each.name))
+  const all = selectTransactions(view)
+  const count = (group: Group): number => all.filter((row) => row.group === group).length
+  const visible = all.filter(
+    (row) => matchesFilter(filter, row) && matches(search, row.id, row.name),
+  )
   const choices = [
     { key: 'all', text: 'All' },
-    { key: 'stuck', text: `Stuck ${whole(count('stuck'))}` },
-    { key: 'open', text: `Under way ${whole(count('open'))}` },
+    { key: 'stuck', text: `Stuck ${formatCount(count('stuck'))}` },
+    { key: 'open', text: `Under way ${formatCount(count('open'))}` },
     { key: 'rolled-back', text: 'Rolled back' },
     { key: 'ended', text: 'Ended' },
   ] as const
@@ -41,7 +55,9 @@ export function Transactions({ view }: { readonly view: ConsoleView }): JSX.Elem
   const hasName = namesByKind.value.saga?.output?.names.some(({ name }) => matches(id, name))
   return (
     <>
-      <Head title={stuck === 0 ? 'Transactions' : `${counted(stuck, 'transaction')} cannot go on`}>
+      <Head
+        title={stuck === 0 ? 'Transactions' : `${pluralize(stuck, 'transaction')} cannot go on`}
+      >
         <Search label="Id or name" text={search} change={setSearch} />
       </Head>
       {readsStore && id !== '' && <StoredWithId id={id} />}
@@ -53,21 +69,21 @@ export function Transactions({ view }: { readonly view: ConsoleView }): JSX.Elem
           <Pick label="Show" choices={choices} chosen={filter} choose={(key) => setFilter(key)} />
         }
       >
-        {kept.length === 0 ? (
-          <Nothing title={all.length === 0 ? 'None at the moment' : 'None like that'}>
+        {visible.length === 0 ? (
+          <EmptyState title={all.length === 0 ? 'None at the moment' : 'None like that'}>
             Each process reports those under way, and the last 50 that ended.
-          </Nothing>
+          </EmptyState>
         ) : (
-          <Table list={kept.slice(0, rowsMax)} nowMs={view.nowMs} />
+          <Table list={visible.slice(0, rowsMax)} nowMs={view.nowMs} />
         )}
-        <More of={kept.length} shown={rowsMax} />
+        <More of={visible.length} shown={rowsMax} />
       </Panel>
     </>
   )
 }
 
 export function Table(props: {
-  readonly list: readonly Listed[]
+  readonly list: readonly TransactionRow[]
   readonly nowMs: number
   /** Without the name, where there is little room. */
   readonly short?: boolean
@@ -75,7 +91,7 @@ export function Table(props: {
   const { list, nowMs, short = false } = props
   // One that is stuck for hours would leave all others no width.
   const moving = list.filter(({ group }) => group !== 'stuck')
-  const longestMs = Math.max(50, ...moving.map((each) => lengthMs(each, nowMs)))
+  const longestMs = Math.max(50, ...moving.map((row) => lengthMs(row, nowMs)))
   return (
     <>
       <p class="keys w">
@@ -87,7 +103,7 @@ export function Table(props: {
             {kind}
           </span>
         ))}
-        <span class="q">whole width: {spoken(longestMs)}</span>
+        <span class="q">whole width: {formatDuration(longestMs)}</span>
       </p>
       <table aria-label="Transactions">
         <thead>
@@ -113,37 +129,33 @@ export function Table(props: {
           </tr>
         </thead>
         <tbody>
-          {list.map((each) => (
+          {list.map((row) => (
             <tr
-              key={each.key}
-              class={`${each.group === 'stuck' ? 'hot b' : ''} ${each.old && each.group !== 'ended' ? 'old' : ''}`}
-              data-saga={each.id}
-              data-status={each.status}
+              key={row.key}
+              class={`${row.group === 'stuck' ? 'hot b' : ''} ${row.old && row.group !== 'ended' ? 'old' : ''}`}
+              data-saga={row.id}
+              data-status={row.status}
             >
               <th scope="row" class="mono id">
-                <a href={hrefOf('transactions', each.key)} title={each.id}>
-                  {each.id}
+                <a href={hrefOf('transactions', row.key)} title={row.id}>
+                  {row.id}
                 </a>
-                <AsOf old={each.old && each.group !== 'ended'} atMs={each.atMs} />
+                <AsOf old={row.old && row.group !== 'ended'} atMs={row.atMs} />
               </th>
-              {!short && <td class="w reason">{each.name}</td>}
+              {!short && <td class="w reason">{row.name}</td>}
               <td class="reason">
-                <Progress of={each} />
+                <Progress of={row} />
               </td>
               <td class="w">
-                <Bar
-                  of={each}
-                  longestMs={Math.max(longestMs, lengthMs(each, nowMs))}
-                  nowMs={nowMs}
-                />
+                <Bar of={row} longestMs={Math.max(longestMs, lengthMs(row, nowMs))} nowMs={nowMs} />
               </td>
               {!short && (
                 <td class="w">
-                  <When atMs={each.startedAtMs} />
+                  <When atMs={row.startedAtMs} />
                 </td>
               )}
               <td class="num">
-                <Quantity of={time(lengthMs(each, nowMs))} />
+                <Quantity of={timeParts(lengthMs(row, nowMs))} />
               </td>
             </tr>
           ))}

@@ -6,8 +6,8 @@ import { useState } from 'preact/hooks'
 import type { ActionPage, LoggedAction } from '../../work/action-log.ts'
 import { workHref } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
-import { Head, Nothing } from '../parts/panel.tsx'
-import { counted, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { conditionTexts } from '../search/filter-parameters.ts'
 import { kinds } from './kinds.ts'
@@ -24,9 +24,9 @@ export function ActionLog(): JSX.Element {
       <section class="panel work" aria-label="Actions">
         <Failure error={error} />
         {output?.actions.length === 0 && (
-          <Nothing title="No actions">
+          <EmptyState title="No actions">
             Each retry, cancel, discard, signal and pause appears here.
-          </Nothing>
+          </EmptyState>
         )}
         {output && output.actions.length > 0 && (
           <table class="entries actions" aria-label="Actions">
@@ -67,13 +67,13 @@ export function ActionLog(): JSX.Element {
 function Target({ of }: { readonly of: LoggedAction }): JSX.Element {
   const { kind, name = '', ids = [], idCount = 0, filter, detail } = of
   const words = kind && kinds[kind]
-  const more = idCount > ids.length ? ` and ${whole(idCount - ids.length)} more` : ''
+  const more = idCount > ids.length ? ` and ${formatCount(idCount - ids.length)} more` : ''
   return (
     <>
       {words ? (
         <a href={workHref({ kind, name, id: idCount === 1 ? ids[0] : undefined })}>
           {idCount === 1 && `${words.one} ${ids[0]} of `}
-          {idCount > 1 && `${counted(idCount, words.one, words.many)} of `}
+          {idCount > 1 && `${pluralize(idCount, words.one, words.many)} of `}
           {filter &&
             `${conditionTexts(filter).length > 0 ? 'matching' : 'all'} ${statusText(filter.status)} ${words.many} of `}
           {name}
@@ -109,7 +109,7 @@ function Result({ of }: { readonly of: LoggedAction }): JSX.Element {
       <State icon={tone || 'ok'} tone={tone}>
         {statusText(outcome)}
       </State>
-      {applied + skipped > 1 && ` ${whole(applied)} of ${whole(applied + skipped)}`}
+      {applied + skipped > 1 && ` ${formatCount(applied)} of ${formatCount(applied + skipped)}`}
       {error && <p>{error}</p>}
     </>
   )

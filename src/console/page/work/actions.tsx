@@ -9,11 +9,11 @@ import { useRef, useState } from 'preact/hooks'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
 import type { WorkAction, WorkActResult, WorkKind, WorkTarget } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
-import { ask, Modal, notify } from '../parts/dialog.tsx'
-import { counted, whole } from '../parts/quantity.tsx'
+import { Modal, notify, showDialog } from '../parts/dialog.tsx'
+import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { countMatches } from '../search/count-matches.ts'
 import { conditionTexts } from '../search/filter-parameters.ts'
-import { actionWords, kinds } from './kinds.ts'
+import { actionLabels, kinds } from './kinds.ts'
 import { statusText } from './parts.tsx'
 import { request, revision } from './requests.ts'
 
@@ -57,17 +57,17 @@ export function Actions(
     if (isPressed.current) return
     isPressed.current = true
     const subject = await withCount(props, action)
-    const fields = subject && (await confirmed(subject, action))
+    const fields = subject && (await confirmAction(subject, action))
     isPressed.current = false
     if (subject === undefined || fields === undefined) return
     setBusy(true)
-    const hasWorked = await run({ ...subject, target: { ...subject.target, ...fields } }, action)
+    const succeeded = await run({ ...subject, target: { ...subject.target, ...fields } }, action)
     setBusy(false)
     revision.value += 1
-    if (hasWorked) props.done?.(action)
+    if (succeeded) props.done?.(action)
   }
   const buttons = props.actions.map((action) => {
-    const { verb, isHard } = actionWords[action]
+    const { verb, isHard } = actionLabels[action]
     const isPrimary = isImmediate(props.target, action)
     return (
       <button
@@ -86,7 +86,7 @@ export function Actions(
 }
 
 const isImmediate = ({ ids = [], filter }: WorkTarget, action: WorkAction): boolean =>
-  actionWords[action].isImmediate === true && filter === undefined && ids.length <= 1
+  actionLabels[action].isImmediate === true && filter === undefined && ids.length <= 1
 
 /** @returns the subject with its count in words, or `undefined` if there is nothing to ask. */
 async function withCount(subject: Subject, action: WorkAction): Promise<Subject | undefined> {
@@ -95,16 +95,17 @@ async function withCount(subject: Subject, action: WorkAction): Promise<Subject 
   if (filter === undefined) return subject
   const { one, many } = kinds[kind]
   const status = statusText(filter.status)
-  const those = (count: number): string => counted(count, `${status} ${one}`, `${status} ${many}`)
+  const describe = (count: number): string =>
+    pluralize(count, `${status} ${one}`, `${status} ${many}`)
   let isShown = false
   const matches = await countMatches({ kind, name }, filter, (count) => {
     if (isShown && counting.value === undefined) return false
     isShown = true
-    counting.value = `${those(count)} so far.`
+    counting.value = `${describe(count)} so far.`
     return true
   }).catch(({ message }) => {
     const say = `${message}\n\nNothing was changed.`
-    void ask({ title: `${actionWords[action].verb} failed`, say })
+    void showDialog({ title: `${actionLabels[action].verb} failed`, say })
   })
   counting.value = undefined
   if (matches === undefined) return undefined
@@ -117,18 +118,21 @@ async function withCount(subject: Subject, action: WorkAction): Promise<Subject 
   const notes = [
     conditions !== '' && `Filter: ${conditions}.`,
     !isExact && 'Counting was stopped, so more may match. They are included.',
-    unsearched > 0 && `Left out: ${counted(unsearched, 'input')} that could not be searched.`,
+    unsearched > 0 && `Left out: ${pluralize(unsearched, 'input')} that could not be searched.`,
     kind !== 'schedule' && 'Those that get this status later are left out.',
   ]
-  const what = `${isExact ? '' : 'at least '}${those(count)} of ${name}`
+  const what = `${isExact ? '' : 'at least '}${describe(count)} of ${name}`
   return { ...subject, target, what, note: notes.filter(Boolean).join(' ') }
 }
 
 /** @returns what the operator has entered, or `undefined` if they declined. */
-async function confirmed(subject: Subject, action: WorkAction): Promise<WorkTarget | undefined> {
+async function confirmAction(
+  subject: Subject,
+  action: WorkAction,
+): Promise<WorkTarget | undefined> {
   const { kind, target, what, note = '', signals = [], input = '' } = subject
   if (isImmediate(target, action)) return {}
-  const { verb, effect, isHard = false } = actionWords[action]
+  const { verb, effect, isHard = false } = actionLabels[action]
   const title = `${verb} ${what}?`
   const say = `${kinds[kind].effects?.[action] ?? effect}\n\n${note}`.trim()
   const isEdited = action === 'run-again' && input !== ''
@@ -139,33 +143,37 @@ async function confirmed(subject: Subject, action: WorkAction): Promise<WorkTarg
   }
   const word = isHard && target.filter !== undefined ? { word: action } : {}
   const label = action === 'cancel' ? 'Yes, cancel' : verb
-  return (await ask({ title, say, verb: label, hard: isHard, ...word })) ? {} : undefined
+  return (await showDialog({ title, say, verb: label, hard: isHard, ...word })) ? {} : undefined
 }
 
 /** @returns whether it ended without a failure. */
 async function run({ kind, name, target, what }: Subject, action: WorkAction): Promise<boolean> {
-  const { verb, done } = actionWords[action]
+  const { verb, done } = actionLabels[action]
   const isMany = target.filter !== undefined || (target.ids?.length ?? 0) > 1
   let [applied, skipped] = [0, 0]
   const counts = (): string =>
-    `${done} ${counted(applied, kinds[kind].one, kinds[kind].many)}.` +
-    (skipped === 0 ? '' : ` Skipped ${whole(skipped)} whose status did not allow it.`)
-  let acted: Partial<WorkActResult> = {}
+    `${done} ${pluralize(applied, kinds[kind].one, kinds[kind].many)}.` +
+    (skipped === 0 ? '' : ` Skipped ${formatCount(skipped)} whose status did not allow it.`)
+  let result: Partial<WorkActResult> = {}
   if (target.filter !== undefined) progress.value = counts()
   do {
     const countMax = target.countMax && target.countMax - applied - skipped
-    const body = { kind, name, action, ...target, countMax, after: acted.next }
-    acted = await request<WorkActResult>('act', {}, body).catch((failure) => ({ failure }))
-    applied += acted.applied ?? 0
-    skipped += acted.skipped ?? 0
+    const body = { kind, name, action, ...target, countMax, after: result.next }
+    result = await request<WorkActResult>('act', {}, body).catch((failure) => ({ failure }))
+    applied += result.applied ?? 0
+    skipped += result.skipped ?? 0
     if (progress.value !== undefined) progress.value = counts()
-  } while (acted.next !== undefined && progress.value !== undefined)
+  } while (result.next !== undefined && progress.value !== undefined)
   progress.value = undefined
-  const { failure, next } = acted
+  const { failure, next } = result
   if (failure !== undefined) {
-    const doubt = failure.outcome === 'unknown' ? 'The last request may have taken effect.' : ''
-    const before = applied > 0 ? counts() : doubt === '' ? 'Nothing was changed.' : ''
-    void ask({ title: `${verb} failed`, say: `${failure.message}\n\n${before} ${doubt}`.trim() })
+    const unknownNote =
+      failure.outcome === 'unknown' ? 'The last request may have taken effect.' : ''
+    const before = applied > 0 ? counts() : unknownNote === '' ? 'Nothing was changed.' : ''
+    void showDialog({
+      title: `${verb} failed`,
+      say: `${failure.message}\n\n${before} ${unknownNote}`.trim(),
+    })
   } else if (isMany) notify(next === undefined ? counts() : `Stopped. ${counts()}`)
   else notify(applied > 0 ? `${done} ${what}.` : 'Nothing changed: its status does not allow it.')
   return failure === undefined
@@ -241,8 +249,8 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
         </label>
       )}
       <datalist id="signals">
-        {signals.map((each) => (
-          <option key={each} value={each} />
+        {signals.map((name) => (
+          <option key={name} value={name} />
         ))}
       </datalist>
       {(isSignal || isCopy) && (
@@ -263,11 +271,11 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
         </button>
         <button
           type="button"
-          class={actionWords[action].isHard ? 'danger' : 'go'}
+          class={actionLabels[action].isHard ? 'danger' : 'go'}
           disabled={!isFilled}
           onClick={submit}
         >
-          {isSignal ? 'Send signal' : actionWords[action].verb}
+          {isSignal ? 'Send signal' : actionLabels[action].verb}
         </button>
       </div>
     </Modal>

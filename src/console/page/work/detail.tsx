@@ -8,14 +8,14 @@ import { EntryForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { Copy, jsonText } from '../parts/copy.tsx'
 import { Icon } from '../parts/icon.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { When } from '../parts/when.tsx'
 import { Activity, Difference, Streams } from '../runs/run-parts.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
 import { Obstacles } from './obstacles.tsx'
 import { Attempts, Facts, Failure, Status, Value } from './parts.tsx'
-import { queryOf, useWork } from './requests.ts'
+import { toQueryString, useWork } from './requests.ts'
 import { Timeline } from './timeline.tsx'
 
 export function EntryPage(props: {
@@ -60,9 +60,9 @@ export function EntryPage(props: {
       {detail === undefined && error === undefined && <p class="q">Loading …</p>}
       {detail === null && (
         <section class="panel">
-          <Nothing title={`The store has no such ${one}`}>
+          <EmptyState title={`The store has no such ${one}`}>
             It may have been discarded, or deleted at the end of its retention.
-          </Nothing>
+          </EmptyState>
         </section>
       )}
       {detail?.status === 'waiting' && <Obstacles {...{ kind, name }} isOfEntry />}
@@ -106,7 +106,7 @@ export function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.El
         <Facts facts={facts} />
         <p class="more">
           <a
-            href={apiUrl('work/show', queryOf({ kind: detail.kind, name: detail.name, id }))}
+            href={apiUrl('work/show', toQueryString({ kind: detail.kind, name: detail.name, id }))}
             download={`${id}.json`}
           >
             Download as JSON

@@ -3,7 +3,7 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { WorkEntry, WorkPage } from '../../work/types.ts'
-import { type Parameters, poll, queryOf, request, revision } from './requests.ts'
+import { type Parameters, poll, request, revision, toQueryString } from './requests.ts'
 
 export interface Entries extends Partial<WorkPage> {
   readonly error?: string
@@ -20,7 +20,7 @@ export function useEntries(
   after: string | undefined,
   isFrozen: boolean,
 ): Entries {
-  const key = queryOf({ ...list, after })
+  const key = toQueryString({ ...list, after })
   const [shown, setShown] = useState<Entries & { readonly key?: string }>({})
   useEffect(() => {
     if (isFrozen) return
@@ -43,13 +43,13 @@ export function useEntries(
       }
     }
 
-    function failed({ message }: Error): void {
+    function onError({ message }: Error): void {
       requests = 0
       if (!isCurrent) return
       setShown((last) => ({ ...(last.key === key && last), key, error: message }))
     }
 
-    const stop = poll(() => read().catch(failed), 3_000)
+    const stop = poll(() => read().catch(onError), 3_000)
     return () => {
       isCurrent = false
       stop()

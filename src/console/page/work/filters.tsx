@@ -6,10 +6,10 @@ import { useMemo, useState } from 'preact/hooks'
 import type { WorkFilter, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct, view } from '../data/view.ts'
 import { changeQuery, route } from '../frame/route.ts'
-import { clock, whole } from '../parts/quantity.tsx'
-import { day } from '../parts/when.tsx'
+import { formatCount, formatTime } from '../parts/quantity.tsx'
+import { formatDate } from '../parts/when.tsx'
 import { ActiveConditions, ExactField, TextField } from '../search/conditions.tsx'
-import { conditionsOf } from '../search/filter-parameters.ts'
+import { parseConditions } from '../search/filter-parameters.ts'
 import { countOf } from '../search/search-progress.tsx'
 import { statusText } from './parts.tsx'
 
@@ -34,16 +34,17 @@ const periods: Readonly<Record<string, readonly [string, (nowMs: number) => Boun
 export function useFilter(statuses: readonly WorkStatus[], { counts }: WorkName): WorkFilter {
   const { query } = route.value
   const [first] = useState(() => {
-    const filled = statuses.filter(({ status }) => (counts[status] ?? 0) > 0)
-    return (filled.find(({ tone }) => tone === 'bad') ?? filled[0] ?? statuses[0])?.status ?? ''
+    const nonEmpty = statuses.filter(({ status }) => (counts[status] ?? 0) > 0)
+    return (nonEmpty.find(({ tone }) => tone === 'bad') ?? nonEmpty[0] ?? statuses[0])?.status ?? ''
   })
   return useMemo(() => {
-    const asked = statuses.find(({ status }) => status === query.get('status'))
-    const given = (name: string) => Math.max(0, Math.floor(Number(query.get(name)))) || undefined
+    const requested = statuses.find(({ status }) => status === query.get('status'))
+    const timeParam = (name: string) =>
+      Math.max(0, Math.floor(Number(query.get(name)))) || undefined
     const period = Object.entries(periods).find(([key]) => key === query.get('time'))?.[1]
     const nowMs = Math.floor(view.peek()?.nowMs ?? Date.now())
-    const bounds = period?.[1](nowMs) ?? { fromMs: given('from'), toMs: given('to') }
-    return { status: asked?.status ?? first, ...bounds, ...conditionsOf(query) }
+    const bounds = period?.[1](nowMs) ?? { fromMs: timeParam('from'), toMs: timeParam('to') }
+    return { status: requested?.status ?? first, ...bounds, ...parseConditions(query) }
   }, [String(query)])
 }
 
@@ -67,7 +68,7 @@ export function Tabs(props: {
             {statusText(status)}
             {count !== undefined && (
               <b class={count > 0 && tone === 'bad' ? 'bad' : ''}>
-                {whole(count)}
+                {formatCount(count)}
                 {isPartial && '+'}
               </b>
             )}
@@ -138,7 +139,7 @@ function Bound(props: {
       {name}{' '}
       <input
         type="datetime-local"
-        defaultValue={atMs === undefined ? '' : `${day(atMs)}T${clock(atMs, false)}`}
+        defaultValue={atMs === undefined ? '' : `${formatDate(atMs)}T${formatTime(atMs, false)}`}
         onChange={({ currentTarget }) =>
           changeQuery({ [name]: new Date(currentTarget.value).getTime() + restMs || '' })
         }

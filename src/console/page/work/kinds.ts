@@ -3,7 +3,7 @@
  */
 import type { WorkAction, WorkKind } from '../../work/types.ts'
 
-export interface KindWords {
+export interface KindLabels {
   readonly page:
     | 'jobs'
     | 'workflows'
@@ -25,7 +25,7 @@ export interface KindWords {
   readonly effects?: Partial<Record<WorkAction, string>>
 }
 
-export const kinds: Readonly<Record<WorkKind, KindWords>> = {
+export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
   job: {
     page: 'jobs',
     title: 'Jobs',
@@ -112,7 +112,7 @@ export const kinds: Readonly<Record<WorkKind, KindWords>> = {
   },
 }
 
-export interface ActionWords {
+export interface ActionLabels {
   readonly verb: string
   readonly done: string
   readonly effect: string
@@ -122,7 +122,7 @@ export interface ActionWords {
   readonly isImmediate?: true
 }
 
-export const actionWords: Readonly<Record<WorkAction, ActionWords>> = {
+export const actionLabels: Readonly<Record<WorkAction, ActionLabels>> = {
   retry: {
     verb: 'Retry',
     done: 'Retried',

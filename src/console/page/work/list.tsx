@@ -7,43 +7,43 @@ import { anyStatus } from '../../work/search/report.ts'
 import type { WorkEntry, WorkKind, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { changeQuery, route, workHref } from '../frame/route.ts'
-import { Nothing } from '../parts/panel.tsx'
-import { counted } from '../parts/quantity.tsx'
+import { EmptyState } from '../parts/panel.tsx'
+import { pluralize } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import { When } from '../parts/when.tsx'
 import { Activity } from '../runs/run-parts.tsx'
 import { EntryLabels, Preview } from '../search/conditions.tsx'
 import { ErrorGroups } from '../search/error-groups.tsx'
-import { isNarrowed, needsSearch, parametersOf } from '../search/filter-parameters.ts'
-import { type Searched, SearchProgress } from '../search/search-progress.tsx'
+import { isNarrowed, needsSearch, toParameters } from '../search/filter-parameters.ts'
+import { SearchProgress, type SearchScope } from '../search/search-progress.tsx'
 import { useSearch } from '../search/use-search.ts'
 import { Actions } from './actions.tsx'
 import { useEntries } from './entries.ts'
 import { Filters, Tabs, useFilter } from './filters.tsx'
 import { kinds } from './kinds.ts'
 import { Failure, Status, statusText } from './parts.tsx'
-import { queryOf, useNames } from './requests.ts'
+import { toQueryString, useNames } from './requests.ts'
 
-interface Listed {
+interface WorkListProps {
   readonly kind: WorkKind
   readonly name: string
 }
 
 /** A panel that any page can hold. */
-export function WorkList({ kind, name }: Listed): JSX.Element {
+export function WorkList({ kind, name }: WorkListProps): JSX.Element {
   const { output, error } = useNames(kind)
   // A name that the store does not list can still have entries.
-  const of = output?.names.find((each) => each.name === name) ?? { name, counts: {}, actions: [] }
+  const of = output?.names.find((item) => item.name === name) ?? { name, counts: {}, actions: [] }
   return (
     <section class="panel work" aria-label={`${kinds[kind].title} of ${name}`}>
       <Failure error={error} />
-      {output && <Filtered key={name} kind={kind} of={of} statuses={output.statuses} />}
+      {output && <FilteredList key={name} kind={kind} of={of} statuses={output.statuses} />}
       {!output && !error && <p class="q">Loading …</p>}
     </section>
   )
 }
 
-function Filtered(props: {
+function FilteredList(props: {
   readonly kind: WorkKind
   readonly of: WorkName
   readonly statuses: readonly WorkStatus[]
@@ -56,7 +56,7 @@ function Filtered(props: {
   const mayRetry = kind === 'job' && (filter.status === 'delayed' || filter.status === 'waiting')
   const hasErrors = tone === 'bad' || mayRetry
   const isGrouped = hasErrors && route.value.query.get('view') === 'errors'
-  const View = isGrouped ? ErrorGroups : needsSearch(filter) ? Found : Paged
+  const View = isGrouped ? ErrorGroups : needsSearch(filter) ? SearchResults : PagedList
   return (
     <>
       <Tabs statuses={statuses} of={of} chosen={filter.status} />
@@ -70,7 +70,10 @@ function Filtered(props: {
           />
         )}
       </Filters>
-      <View key={queryOf(parametersOf(filter))} {...{ kind, of, filter, statuses, actions }} />
+      <View
+        key={toQueryString(toParameters(filter))}
+        {...{ kind, of, filter, statuses, actions }}
+      />
     </>
   )
 }
@@ -81,15 +84,15 @@ const views = [
   { key: 'errors', text: 'Group by error' },
 ]
 
-interface Shown extends Searched {
+interface ListProps extends SearchScope {
   readonly statuses: readonly WorkStatus[]
 }
 
-function Paged(props: Shown): JSX.Element {
+function PagedList(props: ListProps): JSX.Element {
   const { kind, of, filter } = props
   const [cursors, setCursors] = useState<readonly string[]>([])
   const [ids, select] = useState<readonly string[]>([])
-  const list = { kind, name: of.name, ...parametersOf(filter) }
+  const list = { kind, name: of.name, ...toParameters(filter) }
   const {
     entries = [],
     next,
@@ -103,7 +106,7 @@ function Paged(props: Shown): JSX.Element {
   return (
     <>
       <Failure error={error} />
-      <Selectable {...props} {...{ entries, ids, select }} done={() => turn([])} />
+      <SelectableRows {...props} {...{ entries, ids, select }} done={() => turn([])} />
       {isSearching && !error && <p class="none">Loading …</p>}
       {entries.length === 0 && !isSearching && !error && (
         <NoEntries {...props} isLater={cursors.length > 0} isPartial={next !== undefined} />
@@ -113,42 +116,42 @@ function Paged(props: Shown): JSX.Element {
   )
 }
 
-function Found(props: Shown): JSX.Element {
+function SearchResults(props: ListProps): JSX.Element {
   const { kind, of, filter } = props
   const [ids, select] = useState<readonly string[]>([])
-  const search = useSearch({ kind, name: of.name, ...parametersOf(filter) })
+  const search = useSearch({ kind, name: of.name, ...toParameters(filter) })
   const { entries, phase, error } = search
   return (
     <>
       <Failure error={error} />
       <SearchProgress {...props} search={search} />
-      <Selectable {...props} {...{ entries, ids, select }} done={() => select([])} />
+      <SelectableRows {...props} {...{ entries, ids, select }} done={() => select([])} />
       {entries.length === 0 && phase === 'done' && <NoEntries {...props} />}
     </>
   )
 }
 
 function NoEntries(
-  props: Shown & { readonly isLater?: boolean; readonly isPartial?: boolean },
+  props: ListProps & { readonly isLater?: boolean; readonly isPartial?: boolean },
 ): JSX.Element {
   const { kind, filter, statuses, isLater, isPartial } = props
   const isAny = filter.status === anyStatus
   const words = ['No', isLater && 'more', !isAny && statusText(filter.status), kinds[kind].many]
   return (
-    <Nothing title={[...words, isPartial && 'so far'].filter(Boolean).join(' ')}>
+    <EmptyState title={[...words, isPartial && 'so far'].filter(Boolean).join(' ')}>
       {isNarrowed(filter) ? 'None matches the filter. ' : 'The list updates by itself.'}
       {isNarrowed(filter) && !isAny && statuses.includes(allStatuses) && (
         <button type="button" class="small" onClick={() => changeQuery({ status: anyStatus })}>
           Look in all statuses
         </button>
       )}
-    </Nothing>
+    </EmptyState>
   )
 }
 
 /** The rows, and the actions on those that are selected or on all that match. */
-function Selectable(
-  props: Shown & {
+function SelectableRows(
+  props: ListProps & {
     readonly entries: readonly WorkEntry[]
     readonly ids: readonly string[]
     select(ids: readonly string[]): void
@@ -160,7 +163,7 @@ function Selectable(
   if (entries.length === 0) return null
   const isAny = filter.status === anyStatus
   const actionsOf = (status: string) =>
-    statuses.find((each) => each.status === status)?.actions ?? []
+    statuses.find((item) => item.status === status)?.actions ?? []
   const selected = isAny ? entries.filter(({ id }) => ids.includes(id)) : []
   const actions = actionsOf(selected[0]?.status ?? filter.status).filter((action) =>
     selected.every(({ status }) => actionsOf(status).includes(action)),
@@ -177,7 +180,7 @@ function Selectable(
           <Actions
             {...{ kind, name: of.name, actions, done }}
             target={ids.length > 0 ? { ids } : { filter }}
-            what={counted(ids.length, one, many)}
+            what={pluralize(ids.length, one, many)}
           />
         </div>
       )}
@@ -241,20 +244,20 @@ function Rows(props: {
   select?(ids: readonly string[]): void
 }): JSX.Element {
   const { entries, hasStatus, ids = [], select } = props
-  const has = (field: keyof WorkEntry): boolean => entries.some((each) => each[field] !== undefined)
+  const has = (field: keyof WorkEntry): boolean => entries.some((item) => item[field] !== undefined)
   const [hasTime, hasAttempts] = [has('atMs'), has('attempts')]
   const hasDue = has('dueAtMs') && !has('activity')
   const hasDetails = has('activity') || has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'
-  const box = (label: string, own: readonly string[]) =>
+  const checkbox = (label: string, rowIds: readonly string[]) =>
     select && (
       <input
         type="checkbox"
         aria-label={label}
-        checked={own.every((id) => ids.includes(id))}
+        checked={rowIds.every((id) => ids.includes(id))}
         onChange={({ currentTarget }) => {
-          const others = ids.filter((id) => !own.includes(id))
-          select(currentTarget.checked ? [...others, ...own] : others)
+          const others = ids.filter((id) => !rowIds.includes(id))
+          select(currentTarget.checked ? [...others, ...rowIds] : others)
         }}
       />
     )
@@ -264,7 +267,7 @@ function Rows(props: {
         <tr>
           {select && (
             <td class="box">
-              {box(
+              {checkbox(
                 'Select this page',
                 entries.map(({ id }) => id),
               )}
@@ -293,7 +296,7 @@ function Rows(props: {
       <tbody>
         {entries.map((entry) => (
           <tr key={entry.id} data-entry={entry.id}>
-            {select && <td class="box">{box(`Select ${entry.id}`, [entry.id])}</td>}
+            {select && <td class="box">{checkbox(`Select ${entry.id}`, [entry.id])}</td>}
             <th scope="row">
               <IdLink entry={entry} />
               <EntryLabels entry={entry} />

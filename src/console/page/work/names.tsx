@@ -8,8 +8,8 @@ import { NameForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { HistoryCharts, hasHistory } from '../history/history-charts.tsx'
 import { LastHour, useLastHour } from '../history/last-hour.tsx'
-import { Head, Nothing } from '../parts/panel.tsx'
-import { whole } from '../parts/quantity.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import { formatCount } from '../parts/quantity.tsx'
 import { byName, More, matches, Search } from '../parts/rows.tsx'
 import { WorkersOfName } from '../workers/workers.tsx'
 import { Actions } from './actions.tsx'
@@ -66,7 +66,7 @@ export function WorkNames(props: {
                 class={count && tone === 'bad' ? 'bad' : ''}
                 href={workHref({ kind, name }, { status })}
               >
-                {count === undefined ? 'list' : `${whole(count)}${isPartial ? '+' : ''}`}
+                {count === undefined ? 'list' : `${formatCount(count)}${isPartial ? '+' : ''}`}
               </a>
             )}
           </td>
@@ -79,11 +79,11 @@ export function WorkNames(props: {
       <Failure error={error ?? lastHour.error} />
       {!output && !error && <p class="q">Loading …</p>}
       {output && names.length === 0 && (
-        <Nothing
+        <EmptyState
           title={all.length > 0 ? 'No name matches' : `No ${kinds[kind].title.toLowerCase()} yet`}
         >
           {kinds[kind].hint}
-        </Nothing>
+        </EmptyState>
       )}
       {names.length > 0 && (
         <table class="entries names" aria-label="Names">

@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import type { WorkKind } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
-import { obstacles } from '../overview/store-findings.ts'
+import { findObstacles } from '../overview/store-findings.ts'
 import { Icon } from '../parts/icon.tsx'
 import { useNames } from './requests.ts'
 
@@ -15,10 +15,12 @@ export function Obstacles(props: {
   readonly isOfEntry?: boolean
 }): JSX.Element {
   const { output } = useNames(props.kind)
-  const found = obstacles(output, props.name).filter(({ work }) => !(props.isOfEntry && work?.id))
+  const findings = findObstacles(output, props.name).filter(
+    ({ work }) => !(props.isOfEntry && work?.id),
+  )
   return (
     <>
-      {found.map(({ tone, title, why, remedy, work }) => (
+      {findings.map(({ tone, title, why, remedy, work }) => (
         <div key={title} class={`note ${tone} prose`}>
           <Icon name={tone} />
           <div>

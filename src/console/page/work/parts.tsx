@@ -6,13 +6,13 @@ import type { WorkAttempt, WorkFact, WorkKind, WorkStatus, WorkValue } from '../
 import { hrefOf, workHref } from '../frame/route.ts'
 import { Copy, JsonView } from '../parts/copy.tsx'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
-import { spoken } from '../parts/quantity.tsx'
+import { formatDuration } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { namesByKind } from './requests.ts'
 
-type Look = readonly [IconName, Tone]
+type StatusStyle = readonly [IconName, Tone]
 
-const byTone: Readonly<Record<WorkStatus['tone'], Look>> = {
+const byTone: Readonly<Record<WorkStatus['tone'], StatusStyle>> = {
   good: ['ok', ''],
   busy: ['run', 'acc'],
   idle: ['wait', ''],
@@ -20,7 +20,7 @@ const byTone: Readonly<Record<WorkStatus['tone'], Look>> = {
   bad: ['bad', 'bad'],
 }
 /** These look alike in every kind, and in steps and attempts. */
-const byStatus = new Map<string, Look>([
+const byStatus = new Map<string, StatusStyle>([
   ['completed', byTone.good],
   ['received', byTone.good],
   ['running', byTone.busy],
@@ -40,9 +40,9 @@ const byStatus = new Map<string, Look>([
   ['gone', byTone.bad],
 ])
 
-export function lookOf(status: string, kind?: WorkKind): Look {
+export function statusStyle(status: string, kind?: WorkKind): StatusStyle {
   const statuses = kind && namesByKind.value[kind]?.output?.statuses
-  const tone = statuses?.find((each) => each.status === status)?.tone
+  const tone = statuses?.find((item) => item.status === status)?.tone
   return byStatus.get(status) ?? byTone[tone ?? 'idle']
 }
 
@@ -50,7 +50,7 @@ export function lookOf(status: string, kind?: WorkKind): Look {
 export const statusText = (status: string): string => status.replaceAll('-', ' ')
 
 export function Status(props: { readonly status: string; readonly kind?: WorkKind }): JSX.Element {
-  const [icon, tone] = lookOf(props.status, props.kind)
+  const [icon, tone] = statusStyle(props.status, props.kind)
   return (
     <State icon={icon} tone={tone}>
       {statusText(props.status)}
@@ -73,7 +73,7 @@ export function FactValue({ fact }: { readonly fact: WorkFact }): JSX.Element {
   const href = link ? workHref(link) : traceId && hrefOf('traces', traceId)
   if (href) return <a href={href}>{text ?? traceId ?? link?.id ?? link?.name}</a>
   if (atMs !== undefined) return <When atMs={atMs} withDistance />
-  return <>{durationMs === undefined ? text : spoken(durationMs)}</>
+  return <>{durationMs === undefined ? text : formatDuration(durationMs)}</>
 }
 
 export function Facts({ facts }: { readonly facts: readonly WorkFact[] }): JSX.Element {
@@ -103,8 +103,8 @@ export function Value({ value }: { readonly value: WorkValue }): JSX.Element {
 /** Newest first. Only the newest stack is open. */
 export function Attempts({ list }: { readonly list: readonly WorkAttempt[] }): JSX.Element {
   const newestFailed = list.findLastIndex(({ error, stack }) => (stack ?? error) !== undefined)
-  const rows = list.map((one, at) => {
-    const { attempt, status, process, startedAtMs, endedAtMs, error, stack = error } = one
+  const rows = list.map((entry, at) => {
+    const { attempt, status, process, startedAtMs, endedAtMs, error, stack = error } = entry
     const head = (
       <>
         {attempt !== undefined && <b>Attempt {attempt}</b>}
@@ -114,7 +114,7 @@ export function Attempts({ list }: { readonly list: readonly WorkAttempt[] }): J
           <When atMs={endedAtMs ?? startedAtMs} />
           {startedAtMs !== undefined &&
             endedAtMs !== undefined &&
-            ` · ${spoken(endedAtMs - startedAtMs)}`}
+            ` · ${formatDuration(endedAtMs - startedAtMs)}`}
         </span>
       </>
     )

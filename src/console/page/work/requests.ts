@@ -5,7 +5,7 @@ import { type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
 import type { KindNames } from '../../work/stored-work.ts'
 import type { WorkKind } from '../../work/types.ts'
-import type { Answer } from '../data/ask.ts'
+import type { QueryState } from '../data/ask.ts'
 import { apiUrl } from '../data/view.ts'
 
 export type Parameters = Readonly<Record<string, string | number | undefined>>
@@ -15,9 +15,9 @@ export const revision: Signal<number> = signal(0)
 
 const noStore = 'This console has no connection to the store. Use dashboard() or holdfast console.'
 
-export function queryOf(parameters: Parameters): string {
-  const given = Object.entries(parameters).filter(([, value]) => (value ?? '') !== '')
-  return String(new URLSearchParams(given.map(([name, value]) => [name, String(value)])))
+export function toQueryString(parameters: Parameters): string {
+  const entries = Object.entries(parameters).filter(([, value]) => (value ?? '') !== '')
+  return String(new URLSearchParams(entries.map(([name, value]) => [name, String(value)])))
 }
 
 /**
@@ -32,11 +32,15 @@ export async function request<Output>(
   const post = { method: 'POST', headers: { 'content-type': 'application/json' } }
   const init = body === undefined ? {} : { ...post, body: JSON.stringify(body) }
   // Both failures become the error below.
-  const answer = await fetch(apiUrl(`work/${route}`, queryOf(parameters)), init).catch(() => {})
-  const read: { output?: Output; error?: object } | undefined = await answer?.json().catch(() => {})
-  if (read?.output !== undefined) return read.output
-  const error = new Error(answer?.status === 404 ? noStore : 'The server did not answer.')
-  throw Object.assign(error, { outcome: 'unknown' }, read?.error)
+  const response = await fetch(apiUrl(`work/${route}`, toQueryString(parameters)), init).catch(
+    () => {},
+  )
+  const result: { output?: Output; error?: object } | undefined = await response
+    ?.json()
+    .catch(() => {})
+  if (result?.output !== undefined) return result.output
+  const error = new Error(response?.status === 404 ? noStore : 'The server did not answer.')
+  throw Object.assign(error, { outcome: 'unknown' }, result?.error)
 }
 
 /**
@@ -47,13 +51,13 @@ export async function request<Output>(
 export function poll(read: () => Promise<unknown>, everyMs: number): () => void {
   let timer: ReturnType<typeof setTimeout> | undefined
   let isStopped = false
-  async function round(isFirst: boolean): Promise<void> {
+  async function tick(isFirst: boolean): Promise<void> {
     const beganMs = performance.now()
     if (isFirst || !document.hidden) await read()
     const pauseMs = Math.max(everyMs, Math.min(60_000, 10 * (performance.now() - beganMs)))
-    if (!isStopped) timer = setTimeout(() => void round(false), pauseMs)
+    if (!isStopped) timer = setTimeout(() => void tick(false), pauseMs)
   }
-  void round(true)
+  void tick(true)
   return () => {
     isStopped = true
     clearTimeout(timer)
@@ -65,18 +69,17 @@ export function useWork<Output>(
   route: string | undefined,
   parameters: Parameters,
   everyMs = 2_000,
-): Answer<Output> {
-  const key = `${route}?${queryOf(parameters)}`
-  const [answer, setAnswer] = useState<Answer<Output> & { readonly key?: string }>({})
+): QueryState<Output> {
+  const key = `${route}?${toQueryString(parameters)}`
+  const [state, setState] = useState<QueryState<Output> & { readonly key?: string }>({})
   useEffect(() => {
     if (route === undefined) return
     let isCurrent = true
     const read = () =>
       request<Output>(route, parameters).then(
-        (output) => isCurrent && setAnswer({ key, output }),
+        (output) => isCurrent && setState({ key, output }),
         ({ message }) =>
-          isCurrent &&
-          setAnswer((last) => ({ ...(last.key === key && last), key, error: message })),
+          isCurrent && setState((last) => ({ ...(last.key === key && last), key, error: message })),
       )
     const stop = poll(read, everyMs)
     return () => {
@@ -84,34 +87,34 @@ export function useWork<Output>(
       stop()
     }
   }, [key, revision.value])
-  return answer.key === key ? answer : {}
+  return state.key === key ? state : {}
 }
 
 /** The kinds that this console can read. */
 export const knownKinds: Signal<readonly WorkKind[]> = signal([])
 /** The names and counts of each kind, shared by the navigation, the overview, the search and the lists. */
-export const namesByKind: Signal<Partial<Record<WorkKind, Answer<KindNames>>>> = signal({})
+export const namesByKind: Signal<Partial<Record<WorkKind, QueryState<KindNames>>>> = signal({})
 
-const answeredAtMs = new Map<WorkKind, number>()
+const loadedAtMs = new Map<WorkKind, number>()
 /** A hidden page does not poll, and a slow store is asked once a minute. */
 const staleMs = 90_000
-const answerWithinMs = 10_000
+const timeoutMs = 10_000
 
 export const staleKinds = (): WorkKind[] =>
-  [...answeredAtMs].filter(([, atMs]) => Date.now() - atMs > staleMs).map(([kind]) => kind)
+  [...loadedAtMs].filter(([, atMs]) => Date.now() - atMs > staleMs).map(([kind]) => kind)
 
 const latestRead = new Map<WorkKind, symbol>()
 
 async function readNames(kind: WorkKind): Promise<void> {
-  const own = Symbol()
-  latestRead.set(kind, own)
-  function show(answer: Answer<KindNames>): void {
-    if (latestRead.get(kind) !== own) return
-    answeredAtMs.set(kind, Date.now())
-    namesByKind.value = { ...namesByKind.peek(), [kind]: answer }
+  const readId = Symbol()
+  latestRead.set(kind, readId)
+  function show(result: QueryState<KindNames>): void {
+    if (latestRead.get(kind) !== readId) return
+    loadedAtMs.set(kind, Date.now())
+    namesByKind.value = { ...namesByKind.peek(), [kind]: result }
   }
   const fail = (error: string): void => show({ ...namesByKind.peek()[kind], error })
-  const overdue = setTimeout(fail, answerWithinMs, 'The store has not answered for 10 seconds.')
+  const overdue = setTimeout(fail, timeoutMs, 'The store has not answered for 10 seconds.')
   await request<KindNames>('names', { kind }).then(
     (output) => show({ output }),
     ({ message }) => fail(message),
@@ -119,7 +122,7 @@ async function readNames(kind: WorkKind): Promise<void> {
   clearTimeout(overdue)
 }
 
-export function useNames(kind: WorkKind, isOffered = true): Answer<KindNames> {
+export function useNames(kind: WorkKind, isOffered = true): QueryState<KindNames> {
   useEffect(
     () => (isOffered ? poll(() => readNames(kind), 2_000) : undefined),
     [kind, isOffered, revision.value],
@@ -141,7 +144,7 @@ export function useAllNames(isOffered: boolean, everyMs: number): void {
   }, [isOffered, everyMs])
 }
 
-export interface Trouble {
+export interface Problem {
   readonly kind: WorkKind
   readonly name: string
   readonly status: string
@@ -149,7 +152,7 @@ export interface Trouble {
 }
 
 /** The statuses that need an operator and have entries, largest first. */
-export function troubles(): Trouble[] {
+export function listProblems(): Problem[] {
   const all = Object.values(namesByKind.value).flatMap(({ output }) => output ?? [])
   return all
     .flatMap(({ kind, statuses, names }) =>
@@ -160,5 +163,5 @@ export function troubles(): Trouble[] {
         ),
     )
     .filter(({ count }) => count > 0)
-    .sort((one, other) => other.count - one.count)
+    .sort((a, b) => b.count - a.count)
 }

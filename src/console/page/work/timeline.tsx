@@ -9,9 +9,9 @@ import { ForkButton } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { Copy, jsonText } from '../parts/copy.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { spoken, whole } from '../parts/quantity.tsx'
+import { formatCount, formatDuration } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
-import { Attempts, Facts, lookOf, Status, Value } from './parts.tsx'
+import { Attempts, Facts, Status, statusStyle, Value } from './parts.tsx'
 
 const rowsMax = 100
 const isOpen = (step: WorkStep): boolean =>
@@ -31,7 +31,7 @@ export function Timeline(props: {
   const [fromMs, toMs] = [Math.min(...times), Math.max(...times)]
   const aside = times.length > 0 && (
     <>
-      {spoken(toMs - fromMs)} from <When atMs={fromMs} />
+      {formatDuration(toMs - fromMs)} from <When atMs={fromMs} />
     </>
   )
   return (
@@ -39,7 +39,7 @@ export function Timeline(props: {
       {steps.length === 0 && <p class="q">No step is stored yet.</p>}
       {hidden > 0 && (
         <button type="button" class="small" onClick={() => setShownMax(shownMax + 5 * rowsMax)}>
-          Show earlier steps ({whole(hidden)})
+          Show earlier steps ({formatCount(hidden)})
         </button>
       )}
       <ol class="timeline">
@@ -64,7 +64,7 @@ function Step(props: {
   const [isShown, setShown] = useState(status === 'failed' || (isOpen(step) && failures > 0))
   const share = (ms: number): string => `${(100 * ms) / Math.max(1, toMs - fromMs)}%`
   const tookMs = startedAtMs === undefined || endMs === undefined ? undefined : endMs - startedAtMs
-  const look = lookOf(status)[1] || (type === 'sleep' || type === 'wait' ? 'idle' : '')
+  const look = statusStyle(status)[1] || (type === 'sleep' || type === 'wait' ? 'idle' : '')
   return (
     <li data-step={label}>
       <details open={isShown} onToggle={({ currentTarget }) => setShown(currentTarget.open)}>
@@ -81,7 +81,7 @@ function Step(props: {
               <i class={look} style={{ left: share(startedAtMs - fromMs), width: share(tookMs) }} />
             )}
           </span>
-          <span class="num q">{tookMs === undefined ? '' : spoken(tookMs)}</span>
+          <span class="num q">{tookMs === undefined ? '' : formatDuration(tookMs)}</span>
         </summary>
         {isShown && <StepBody step={step} of={of} />}
       </details>

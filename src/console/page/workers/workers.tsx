@@ -7,10 +7,10 @@ import type { WorkWorker } from '../../work/health/types.ts'
 import { view } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
-import { Head, Nothing, Panel } from '../parts/panel.tsx'
-import { counted, whole } from '../parts/quantity.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { byName, matches, rowsMax, Search } from '../parts/rows.tsx'
-import { distance } from '../parts/when.tsx'
+import { formatRelative } from '../parts/when.tsx'
 import { Failure } from '../work/parts.tsx'
 import { namesByKind, useWork } from '../work/requests.ts'
 
@@ -33,7 +33,7 @@ function summaryOf(workers: readonly WorkWorker[]): string {
   const live = workers.filter(({ announced }) => announced !== undefined)
   const inFlight = workers.reduce((sum, worker) => sum + worker.inFlight, 0)
   const unlisted = workers.some(({ process }) => process === undefined) ? ' and some of 0.3' : ''
-  return `${counted(live.length, 'live worker')}${unlisted}, ${whole(inFlight)} in flight`
+  return `${pluralize(live.length, 'live worker')}${unlisted}, ${formatCount(inFlight)} in flight`
 }
 
 export function Workers(): JSX.Element {
@@ -60,10 +60,10 @@ export function Workers(): JSX.Element {
         <Failure error={error} />
         {!shown && !error && <p class="q">Loading …</p>}
         {shown?.length === 0 && (
-          <Nothing title={workers?.length ? 'No worker matches' : 'No live worker'}>
+          <EmptyState title={workers?.length ? 'No worker matches' : 'No live worker'}>
             A worker is listed while its process runs. One of release 0.3 is listed only while it
             holds a job.
-          </Nothing>
+          </EmptyState>
         )}
         <WorkerTable workers={shown ?? []} />
       </section>
@@ -75,7 +75,7 @@ export function Workers(): JSX.Element {
                 <a href={workHref({ kind, name })}>{name}</a>{' '}
                 {health?.ready ? (
                   <State icon="warn" tone="warn">
-                    {whole(health.ready)} ready
+                    {formatCount(health.ready)} ready
                   </State>
                 ) : (
                   <span class="q">nothing ready</span>
@@ -133,8 +133,8 @@ function WorkerTable(props: {
     ['process', (worker) => <Identity worker={worker} />],
     ['machine', ({ announced }) => announced?.machine],
     ['release', ({ announced }) => announced?.release],
-    ['started', ({ announced }) => announced && distance(announced.startedAtMs)],
-    ['concurrency', ({ announced }) => announced && whole(announced.concurrency)],
+    ['started', ({ announced }) => announced && formatRelative(announced.startedAtMs)],
+    ['concurrency', ({ announced }) => announced && formatCount(announced.concurrency)],
     ['in flight', (worker) => <InFlight worker={worker} />],
   ]
   const columns = all.filter(([title, cell]) => title !== without && workers.some(cell))
@@ -171,7 +171,7 @@ function WorkerTable(props: {
       {workers.length > shownMax && (
         <p class="more">
           <button type="button" onClick={() => setShownMax(shownMax + rowsMax)}>
-            … and {whole(workers.length - shownMax)} more
+            … and {formatCount(workers.length - shownMax)} more
           </button>
         </p>
       )}
@@ -198,10 +198,10 @@ function InFlight({ worker }: { readonly worker: WorkWorker }): JSX.Element {
   const { kind, name, inFlight, jobIds } = worker
   const [isWhole, setWhole] = useState(false)
   const ids = isWhole ? jobIds : jobIds.slice(0, idsShown)
-  const rest = `${whole(inFlight - ids.length)} more`
+  const rest = `${formatCount(inFlight - ids.length)} more`
   return (
     <span class="held">
-      <b>{whole(inFlight)}</b>
+      <b>{formatCount(inFlight)}</b>
       {ids.map((id) => (
         <a key={id} href={workHref({ kind, name, id })} title={id}>
           {id}
