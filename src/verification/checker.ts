@@ -1,7 +1,6 @@
 /**
- * A checker as a value: something with a name that reads a history and says what it thinks of it.
- * Whoever keeps a history (the simulator's worlds do) takes any of these, and knows no more about
- * them.
+ * A checker is a named object that reads a history and returns a verdict. The simulator accepts any checker through this
+ * interface.
  */
 import type { CheckReport } from './checks/findings.ts'
 import type { History, Operation, Verdict } from './history.ts'
@@ -9,7 +8,7 @@ import { type CheckOptions, checkLinearizability } from './linearizability/check
 import { counterexample } from './linearizability/counterexample.ts'
 import type { Model } from './linearizability/model.ts'
 
-/** An operation, and whether it is known that it never happened. */
+/** An operation, with `failed` set if it definitely had no effect. */
 export interface Attempt<Input = unknown, Output = unknown> extends Operation<Input, Output> {
   readonly failed?: boolean
 }
@@ -21,25 +20,24 @@ export interface HistoryJudge<Input = unknown, Output = unknown> {
 
 export interface HistoryJudgement {
   readonly verdict: Verdict
-  /** What sort of violation. */
+  /** The kind of violation. */
   readonly kind?: string
-  /** Why, for people. */
+  /** A human-readable explanation. */
   readonly words?: string
-  /** Operations that cannot be right together: places in the history. */
+  /** The indexes of the conflicting operations in the history. */
   readonly places?: readonly number[]
 }
 
 export interface LinearizableOptions extends Pick<CheckOptions, 'memoryMax'> {
-  /** Operations tried before the verdict is `unknown`. Default 5_000_000: some seconds. */
+  /** The search steps after which the verdict is `unknown`. Default 5_000_000, which takes seconds. */
   readonly stepsMax?: number
 }
 
 /**
- * Was there one order, true to real time, in which a single copy could have given all these answers?
- * Operations that failed are left out: they never happened. A history in which nothing was answered is
- * `unknown`: nothing was tried.
+ * Creates a linearizability checker. It searches for a sequential order that respects real time and explains all outputs.
+ * Failed operations are ignored. If no operation completed, the verdict is `unknown`.
  *
- * @param model `register`, `keyValue` …, with its arguments (`register(0)`) or without.
+ * @param model a model such as `register(0)`, or its factory, such as `register` or `keyValue`.
  */
 export function linearizable<State, Input, Output>(
   model: Model<State, Input, Output> | (() => Model<State, Input, Output>),
@@ -69,9 +67,9 @@ export function linearizable<State, Input, Output>(
 }
 
 /**
- * Any other check: of deliveries, leases, totals … `read` makes of the history what the check reads.
+ * Turns a check, such as one of deliveries, leases or totals, into a checker for `world.check`.
  *
- * @param check of a violation, the first kind found becomes the judgement's.
+ * @param check returns a report. The kind of its first finding becomes the kind of the violation.
  */
 export function checked<Kind extends string>(
   name: string,
@@ -100,7 +98,7 @@ function reasonWords<State, Input, Output>(
   return model.partition === undefined || partition === undefined ? all : `${all}: ${partition}`
 }
 
-/** The few operations that cannot be right together, or else what the search was stuck at. */
+/** Returns a minimal counterexample, or else the operations at which the search was stuck. */
 function reasonOf<State, Input, Output>(
   operations: History<Input, Output>,
   model: Model<State, Input, Output>,

@@ -1,7 +1,6 @@
 /**
- * What a judge reads: who asked for what, when the call began, when it ended, and what came back. A judge
- * trusts nothing else. An operation whose end nobody saw stays open: it may take effect at any time after
- * its call, or never, and its result says nothing.
+ * A history is a checker's only input. It lists operations with their process, input, output, and times of call and return. An
+ * operation with no observed result is open: it may take effect at any time after its call, or never.
  */
 
 /** Times may be any numbers that agree with real time: milliseconds, or the line in a log. */
@@ -13,7 +12,7 @@ export interface Operation<Input = unknown, Output = unknown> {
   readonly output?: Output
   readonly calledAt: number
   /**
-   * Infinity: open. Intervals are closed: an operation that returns at the instant at which another is
+   * Infinity if the operation is open. Intervals are closed: an operation that returns at the instant at which another is
    * called overlaps it, because a clock cannot tell which was first.
    */
   readonly returnedAt: number

@@ -1,8 +1,8 @@
 /**
- * Causal consistency of registers: whoever sees an effect sees its cause. What came before a step is what its
- * process did before, what it read was written before, and so on. A vector clock for each step holds all of
- * that. The patterns looked for are those of "On verifying causal consistency" (Bouajjani et al.,
- * POPL 2017) for plain causal consistency, complete if every value is written once.
+ * Causal consistency of registers: a process that sees an effect also sees its cause. The happens-before relation consists of
+ * program order and reads-from, and is stored as a vector clock per step. The check looks for the bad patterns of plain causal
+ * consistency from "On verifying causal consistency" (Bouajjani et al., POPL 2017). It is complete if every value is written
+ * once.
  */
 import type { Value } from '../history.ts'
 import { type CheckReport, findings } from './findings.ts'
@@ -11,15 +11,16 @@ export interface CausalStep {
   readonly process: number | string
   readonly type: 'read' | 'write'
   readonly key: string
-  /** Of a read, null: never written. */
+  /** For a read, `null` means that the key was never written. */
   readonly value: Value
 }
 
 /**
- *   thin air     a value was read that was never written
- *   cycle        a step comes before itself
- *   overwritten  a read saw a value, though it knew of one that came after it
- *   unwritten    a read saw nothing, though it knew of a write
+ * The kinds of violation:
+ * - `thin air`: a read returned a value that was never written.
+ * - `cycle`: a step happens before itself.
+ * - `overwritten`: a read returned a value that was overwritten in its causal past.
+ * - `unwritten`: a read returned nothing despite a write in its causal past.
  */
 export type CausalFinding = 'thin air' | 'cycle' | 'overwritten' | 'unwritten'
 
@@ -28,14 +29,14 @@ interface Node extends CausalStep {
   /** From 1, within its process. */
   readonly index: number
   writer?: Node
-  /** Of each lane, how many of its steps came before this one or are it. */
+  /** The vector clock: for each process, the number of its steps up to and including this one. */
   clock?: Int32Array
 }
 
 /**
- * Time grows with steps × processes.
+ * Checks causal consistency, in time proportional to steps × processes.
  * @param history steps in the order in which each process took them
- * @throws RangeError a value was written twice: then reads do not name their writer
+ * @throws RangeError a value was written twice, so a read does not identify its writer
  */
 export function checkCausal(history: readonly CausalStep[]): CheckReport<CausalFinding> {
   const found = findings<CausalFinding>()
@@ -79,7 +80,7 @@ function nameOf({ key, value }: CausalStep): string {
   return `${key} = ${typeof value} ${String(value)}`
 }
 
-/** Gives each step its clock once all that comes before has one. @returns false: some never get one */
+/** Assigns vector clocks in causal order. Returns false if a cycle prevents that. */
 function clocked(lanes: readonly (readonly Node[])[], count: number): boolean {
   const next = lanes.map(() => 0)
   let done = 0
@@ -103,7 +104,7 @@ function clocked(lanes: readonly (readonly Node[])[], count: number): boolean {
   return done === count
 }
 
-/** Of each key, of each lane, its writes in order. */
+/** Groups the writes by key and then by process, in program order. */
 function writesByKey(nodes: readonly Node[]): Map<string, Map<number, Node[]>> {
   const writes = new Map<string, Map<number, Node[]>>()
   for (const node of nodes) {
@@ -117,7 +118,7 @@ function writesByKey(nodes: readonly Node[]): Map<string, Map<number, Node[]>> {
   return writes
 }
 
-/** The last write of each lane that the read knows is enough: if an earlier one tells, so does it. */
+/** Checks only the last visible write of each process, which reveals any violation that an earlier one would. */
 function judgeRead(
   read: Node,
   writes: ReadonlyMap<string, ReadonlyMap<number, readonly Node[]>>,

@@ -1,6 +1,6 @@
 /**
- * Once nothing is written any more and the network is whole, all replicas come to hold the same, and nothing
- * that was acknowledged is missing from it.
+ * Convergence: once writes have stopped and the network has healed, all replicas hold the same data, including every
+ * acknowledged write.
  */
 import type { Value } from '../history.ts'
 import { type CheckReport, findings } from './findings.ts'
@@ -14,7 +14,7 @@ export interface Replica {
 export interface Updates {
   /** Must be held at the end. Leave out what a later update may have replaced. */
   readonly acknowledged?: readonly Value[]
-  /** All that anyone tried to write, if it is known: anything else came from nowhere. */
+  /** All attempted writes, if known. Any other value is reported as a phantom. */
   readonly attempted?: readonly Value[]
 }
 

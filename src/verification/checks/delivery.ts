@@ -1,6 +1,6 @@
 /**
- * Work that was sent and work that arrived. Nothing acknowledged to its sender may be lost, nothing may
- * arrive that was not sent, nothing may come again once it was settled, and what shares a key comes in order.
+ * Message delivery: no acknowledged message is lost, no unsent message is delivered, no settled message is redelivered, and
+ * messages with the same key arrive in order.
  */
 import { type CheckReport, findings } from './findings.ts'
 
@@ -9,7 +9,7 @@ export interface Sent {
   readonly id: string
   readonly key?: string
   readonly calledAt: number
-  /** Infinity: no answer was seen. */
+  /** Infinity if no response was received. */
   readonly returnedAt: number
   /** `unknown` may have been sent; `failed` was not. */
   readonly outcome: 'sent' | 'failed' | 'unknown'
@@ -23,17 +23,17 @@ export interface Delivered {
 }
 
 export interface DeliveryOptions {
-  /** Was the history recorded until nothing was left? Only then is what is missing lost. */
+  /** Whether recording continued until the queue was empty. Only then is a missing message lost. */
   readonly drained: boolean
-  /** Must first deliveries of one key keep the order of their sends? Default false. */
+  /** Whether the first deliveries of each key must be in send order. Default false. */
   readonly ordered?: boolean
-  /** Is each message to arrive at most once, settled or not? Default false. */
+  /** Whether any redelivery is a violation, even of an unsettled message. Default false. */
   readonly once?: boolean
 }
 
 export type DeliveryFinding = 'lost' | 'phantom' | 'early' | 'again' | 'order'
 
-/** Linear but for a sort. */
+/** Checks deliveries against sends, in O(n log n) time. */
 export function checkDelivery(
   sends: readonly Sent[],
   deliveries: readonly Delivered[],
@@ -44,7 +44,7 @@ export function checkDelivery(
   const inOrder = [...deliveries].sort((a, b) => a.at - b.at)
   const settledAt = new Map<string, number>()
   const arrived = new Set<string>()
-  /** Of each key, the latest call among messages that have arrived. */
+  /** For each key, the delivered message that was sent last. */
   const latest = new Map<string, Sent>()
   for (const { id, at, settledAt: settled } of inOrder) {
     const send = byId.get(id)

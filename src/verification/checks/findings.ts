@@ -1,14 +1,14 @@
-/** What a check found wrong: each kind counted in full, some told in words. */
+/** The findings of a check. All are counted by kind, and the first ones are kept with a description. */
 import type { Verdict } from '../history.ts'
 
 export interface Finding<Kind extends string = string> {
   readonly kind: Kind
-  /** For people. */
+  /** A human-readable description. */
   readonly words: string
 }
 
 export interface CheckReport<Kind extends string = string> {
-  /** `unknown`: the history holds nothing that could have gone wrong. */
+  /** `unknown` if the history contains nothing to check. */
   readonly verdict: Verdict
   /** The first hundred. */
   readonly findings: readonly Finding<Kind>[]
@@ -18,7 +18,7 @@ export interface CheckReport<Kind extends string = string> {
 
 export interface Findings<Kind extends string> {
   add(kind: Kind, words: string): void
-  /** @param tried whether anything was put to the test */
+  /** @param wasTested whether the history contained anything to check */
   report(tried: boolean): CheckReport<Kind>
 }
 

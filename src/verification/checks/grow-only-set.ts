@@ -1,6 +1,6 @@
 /**
- * A set to which is only added, and which is read whole. What was acknowledged is in every read that is called
- * later; what was once read does not go away; nothing is in it that nobody tried to add.
+ * A grow-only set with reads of all values. Once a value has been acknowledged or read, every later read must contain it. No
+ * read may contain a value that was never added.
  */
 import type { Value } from '../history.ts'
 import { type CheckReport, findings } from './findings.ts'
@@ -8,7 +8,7 @@ import { type CheckReport, findings } from './findings.ts'
 export interface Added {
   readonly value: Value
   readonly calledAt: number
-  /** Infinity: no answer was seen. */
+  /** Infinity if no response was received. */
   readonly returnedAt: number
 }
 
@@ -18,17 +18,17 @@ export interface ReadAll {
   readonly returnedAt: number
 }
 
-/** `lost`: also from the last read. `stale`: missing from a read, but a later one has it. */
+/** A `lost` value is missing from the last read. A `stale` one is missing only from earlier reads. */
 export type SetFinding = 'lost' | 'stale' | 'phantom' | 'twice'
 
-/** Time grows with values times reads. */
+/** Checks the reads of a grow-only set, in time proportional to values × reads. */
 export function checkGrowOnlySet(
   adds: readonly Added[],
   reads: readonly ReadAll[],
 ): CheckReport<SetFinding> {
   const found = findings<SetFinding>()
   const called = new Map<Value, number>()
-  /** Of each value, since when it must be there. */
+  /** For each value, the time after which reads must contain it. */
   const due = new Map<Value, number>()
   for (const { value, calledAt, returnedAt } of adds) {
     called.set(value, Math.min(calledAt, called.get(value) ?? calledAt))

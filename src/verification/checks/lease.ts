@@ -1,6 +1,6 @@
 /**
- * What a resource behind a lease accepted, and the tokens that were granted. A paused holder may write
- * late; the fence must refuse it. So the accepted tokens of a name never go back.
+ * Fencing: a paused lease holder may write late, and the resource must reject that write. The tokens that it accepts for a
+ * name must therefore never decrease.
  */
 import { type CheckReport, findings } from './findings.ts'
 
@@ -27,8 +27,8 @@ export type LeaseFinding =
 /**
  * Checks that the fencing tokens which a resource accepted for a name never decrease.
  *
- * @param completeGrants were all grants recorded? Else a token without a recorded grant says nothing:
- * its answer may have been lost.
+ * @param completeGrants whether all grants were recorded. If not, a token without a grant is allowed, because the response may
+ * have been lost.
  */
 export function checkLease(
   grants: readonly Granted[],

@@ -1,6 +1,6 @@
 /**
- * What a client may expect of its own session, whatever others do (Terry et al., 1994). Versions of a key
- * grow in the order in which the store applied its writes.
+ * Session guarantees (Terry et al., 1994). The versions of a key must increase in the order in which the store applied its
+ * writes.
  */
 import { type CheckReport, findings } from './findings.ts'
 
@@ -8,7 +8,7 @@ export interface SessionStep {
   readonly process: number | string
   readonly type: 'read' | 'write'
   readonly key: string
-  /** Of a write, the version it made; of a read, the version it saw, 0 if none. */
+  /** The version that a write created or that a read saw (0 if none). */
   readonly version: number
 }
 
@@ -19,9 +19,8 @@ export type SessionFinding =
   | 'writes follow reads'
 
 /**
- * Judged key by key. (Writes that must follow a read of another key need the order between keys:
- * `checkCausal` checks that.)
- * @param history steps in the order in which each process took them; open ones left out
+ * Checks the four session guarantees for each key separately. Use `checkCausal` for the order between keys.
+ * @param history the completed steps, in the order in which each process took them
  */
 export function checkSession(history: readonly SessionStep[]): CheckReport<SessionFinding> {
   const found = findings<SessionFinding>()

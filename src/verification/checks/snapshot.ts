@@ -1,7 +1,7 @@
 /**
- * Reads of several keys as of one instant. With versions that grow by key, every two snapshots can be
- * compared: one is the older in all keys (else the history forked). A write of several keys is in a snapshot whole
- * or not at all. And, where real time counts, a snapshot taken later is not older.
+ * Snapshot reads of several keys, whose versions increase per key. Any two snapshots must be comparable in all keys; otherwise
+ * the history has forked. A multi-key write must be visible entirely or not at all. If real time is checked, a later snapshot
+ * must not be older.
  */
 import { type CheckReport, findings } from './findings.ts'
 

@@ -1,7 +1,6 @@
 /**
- * Three things that can be judged by adding up. A bank in which money only moves keeps its total at every
- * instant. A counter lies between what was surely added before a read and what may have been. And an id is
- * given once.
+ * Three counting checks: transfers conserve the total balance, a counter stays between its certain and its possible additions,
+ * and ids are unique.
  */
 import type { History, Value } from '../history.ts'
 import type { CounterInput, CounterOutput } from '../models/counter.ts'
@@ -44,8 +43,8 @@ export function checkBank(
 export type CounterFinding = 'too low' | 'too high'
 
 /**
- * Weaker than the linearizable counter and in time n log n: each read is judged alone. What was called and
- * had not returned when the read was called may count or not.
+ * Checks each read of a counter against its bounds, in O(n log n) time. This is weaker than linearizability. An addition that
+ * overlaps a read may or may not be included.
  */
 export function checkCounter(
   history: History<CounterInput, CounterOutput>,
@@ -58,7 +57,7 @@ export function checkCounter(
   const adds = history.flatMap(({ input, calledAt, returnedAt }) =>
     input.type === 'add' ? [{ amount: input.amount, calledAt, returnedAt }] : [],
   )
-  // At least: what pulls down may have happened as soon as called, what lifts must have once returned.
+  // The lower bound includes every decrement that was called, and every increment that has returned.
   const down = sums(adds.filter(({ amount }) => amount < 0n))
   const up = sums(adds.filter(({ amount }) => amount > 0n))
   for (const { output, calledAt, returnedAt } of reads) {
@@ -88,7 +87,7 @@ function sums(adds: readonly Added[]): {
   }
 }
 
-/** @returns the sum of those, from the earliest, whose time still passes */
+/** Returns a function that sums the earliest items for as long as their time passes a predicate. */
 function running(
   items: readonly { readonly amount: bigint; readonly at: number }[],
 ): (passes: (at: number) => boolean) => bigint {
@@ -110,7 +109,7 @@ function running(
 /**
  * Checks that no id was issued twice.
  *
- * @param ids all that were given out, by whomever
+ * @param ids the ids issued by all processes
  */
 export function checkUniqueIds(ids: readonly Value[]): CheckReport<'given twice'> {
   const found = findings<'given twice'>()

@@ -1,7 +1,6 @@
 /**
- * The intervals in which a container was surely not empty: between the end of a put and the begin
- * of the take of the same value, both ends excluded: at the very ends either may come first. A
- * visit that found nothing must have an instant that is in no such time.
+ * The intervals in which a container was certainly not empty: from the return of a put to the call of the take of the same
+ * value, with both ends excluded. A take that returned nothing must include an instant outside these intervals.
  */
 import type { Stay } from './value-intervals.ts'
 
@@ -18,7 +17,7 @@ export function occupied(stays: readonly Stay[]): Occupied {
   const ends: number[] = []
   for (const { putUntil, takeFrom } of inOrder) {
     const last = ends.length - 1
-    // Two times that only touch leave the instant between them free.
+    // Two intervals that only touch leave the instant between them free.
     if (last >= 0 && putUntil < (ends[last] ?? 0)) ends[last] = Math.max(ends[last] ?? 0, takeFrom)
     else {
       starts.push(putUntil)

@@ -1,13 +1,13 @@
 /**
- * First in, first out, without a search. A history whose values are all different is wrong exactly if
- * (Henzinger, Sezgin and Vafeiadis, CONCUR 2013) a value is taken that was not put in, or twice; or one put
- * in surely before another comes out surely after it, or not at all; or a take that found nothing has no instant at
- * which the queue may have been empty.
+ * Checks a FIFO queue without a search (Henzinger, Sezgin and Vafeiadis, CONCUR 2013). A history with distinct values is
+ * invalid if and only if one of these holds:
+ * - A value is taken twice, or was never put.
+ * - A value put strictly before another is taken strictly after it, or not at all.
+ * - A take returns nothing although the queue cannot have been empty during it.
  *
- * Takes whose end nobody saw are dealt out here to the values that nobody else took. Each may take any
- * value from its call on, so only numbers count: whenever some values must be gone by an instant, as many such takes must
- * have been called by then. Values that must be gone earlier were put in earlier, so the demands are nested
- * and the count at each of them is enough.
+ * Open takes are matched to the values that no completed take returned. An open take can remove any value after its call, so
+ * only counts matter: if n values must be gone by some time, n open takes must have been called by then. These constraints are
+ * nested, because values that must go earlier were put earlier, so checking the count at each one is enough.
  */
 import type { History, Value } from '../history.ts'
 import { occupied } from './non-empty-intervals.ts'
@@ -22,8 +22,8 @@ import {
 } from './value-intervals.ts'
 
 /**
- * Places that cannot be right together; none: an order exists; `undefined`: this way cannot tell. Takes time
- * n log n.
+ * Returns the indexes of conflicting operations, `[]` if the history is linearizable, or `undefined` if this method does not
+ * apply. Takes O(n log n) time.
  */
 export function queueConflict<Input>(
   history: History<Input, Value>,
@@ -40,11 +40,11 @@ export function queueConflict<Input>(
 
 const by = (one: number, other: number): number => (one < other ? -1 : one > other ? 1 : 0)
 
-/** Put in surely before another, and taken out surely after it. */
+/** Finds a value that was put strictly before another and taken strictly after it. */
 function overtaken(taken: readonly Stay[]): Conflict | undefined {
   const byEnd = taken.toSorted((a, b) => by(a.putUntil, b.putUntil))
   let next = 0
-  /** Of all put in before, the one that was taken last. */
+  /** Among the values put earlier, the one that was taken last. */
   let last: Stay | undefined
   for (const stay of taken.toSorted((a, b) => by(a.putFrom, b.putFrom))) {
     for (
@@ -60,7 +60,7 @@ function overtaken(taken: readonly Stay[]): Conflict | undefined {
   return undefined
 }
 
-/** Put in surely before another that was taken, and too few open takes to have taken it before. */
+/** Finds values that were put before a taken one, with too few open takes to have removed them. */
 function leftBehind(
   taken: readonly Stay[],
   left: readonly Stay[],
@@ -70,7 +70,7 @@ function leftBehind(
   const goneBy: Stay[] = []
   let next = 0
   let soonest: Stay | undefined
-  // From the last put in to the first, so that those put in after it are met before it.
+  // Iterates in reverse put order, so that all later puts have already been visited.
   for (let at = left.length - 1; at >= 0; at--) {
     const putUntil = left[at]?.putUntil ?? 0
     for (let one = later[next]; one !== undefined && one.putFrom > putUntil; one = later[next]) {
@@ -89,7 +89,7 @@ function leftBehind(
   return undefined
 }
 
-/** A take that found nothing, though something was in the queue at every instant of it. */
+/** Finds a take that returned nothing although the queue was never empty during it. */
 function notEmpty(
   taken: readonly Stay[],
   left: readonly Stay[],
@@ -99,14 +99,14 @@ function notEmpty(
   const putBefore = (time: number): number => countWhile(left, (stay) => stay.putUntil < time)
   const fits = (time: number): boolean => putBefore(time) <= calledBy(openTakes, time)
   const after = (take: number): number => freeFrom(openTakes[take]?.from ?? Infinity)
-  /** Of each open take, the first from it on by whose call enough are called. */
+  /** For each open take, the first one at or after it by whose call the queue can be empty. */
   const enough = new Int32Array(openTakes.length + 1).fill(openTakes.length)
   for (let take = openTakes.length - 1; take >= 0; take--) {
     enough[take] = fits(after(take)) ? take : (enough[take + 1] ?? 0)
   }
   for (const empty of empties) {
     let time = freeFrom(empty.from)
-    // Waiting helps only once more takes were called.
+    // A later time can fit only after another open take has been called.
     if (!fits(time)) time = after(enough[calledBy(openTakes, time)] ?? 0)
     if (time <= empty.until) continue
     const inside = taken.filter((stay) => stay.putUntil < empty.until && stay.takeFrom > empty.from)
@@ -120,7 +120,7 @@ function calledBy(openTakes: readonly Visit[], time: number): number {
   return countWhile(openTakes, ({ from }) => from <= time)
 }
 
-/** How many at the front of a list are so; behind the first that is not, none is. */
+/** Counts the leading items that match, by binary search. The matches must form a prefix. */
 function countWhile<T>(list: readonly T[], is: (one: T) => boolean): number {
   let low = 0
   let high = list.length

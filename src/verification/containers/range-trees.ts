@@ -1,16 +1,16 @@
-/** Two trees over a row of numbers that answer, in logarithmic time, what a stack's judge asks of a stretch of it. */
+/** Two segment trees for the stack checker's range queries, which take logarithmic time. */
 
 export interface LargestTree {
   set(index: number, value: number): void
   valueAt(index: number): number
-  /** Of the stretch from `from` up to, not including, `until`: where the largest stands; -1 if all are -Infinity. */
+  /** Returns the index of the maximum in `[from, until)`, or -1 if all values are -Infinity. */
   largest(from: number, until: number): number
 }
 
 /** All are -Infinity at first. */
 export function largestTree(size: number): LargestTree {
   const values = new Float64Array(size).fill(Number.NEGATIVE_INFINITY)
-  /** Of each inner node, where in its stretch the largest stands. Leaves are at `size` and up. */
+  /** For each inner node, the index of the maximum in its range. Leaves start at `size`. */
   const best = new Int32Array(2 * size)
   for (let index = 0; index < size; index++) best[size + index] = index
   const larger = (one: number, other: number): number =>
@@ -39,9 +39,9 @@ export function largestTree(size: number): LargestTree {
 }
 
 export interface CoverTree {
-  /** Covers each place from `from` up to, not including, `until` `times` more; less if negative. */
+  /** Adds `delta`, which may be negative, to the cover count of each index in `[from, until)`. */
   cover(from: number, until: number, times: number): void
-  /** A place of the stretch that nothing covers, or -1. */
+  /** Returns an index in the range whose cover count is 0, or -1. */
   bare(from: number, until: number): number
 }
 
@@ -49,7 +49,7 @@ export interface CoverTree {
 export function coverTree(places: number): CoverTree {
   let size = 1
   while (size < places) size *= 2
-  /** Least cover within the node, the node's own part included, those above it not. */
+  /** The minimum count in a node's range, including its own `added` but not its ancestors'. */
   const least = new Int32Array(2 * size)
   const own = new Int32Array(2 * size)
 
@@ -76,7 +76,7 @@ export function coverTree(places: number): CoverTree {
   function find(node: number, low: number, high: number, from: number, until: number): number {
     if (until <= low || high <= from || (least[node] ?? 0) > 0) return -1
     if (high - low === 1) return low
-    // What the node itself has, all below it have.
+    // A count added at this node covers all of its descendants.
     if ((own[node] ?? 0) > 0) return -1
     const middle = (low + high) >> 1
     const found = find(2 * node, low, middle, from, until)

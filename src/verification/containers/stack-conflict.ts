@@ -1,12 +1,11 @@
 /**
- * Last in, first out, without a search, where all values are different. In a right order the stays nest like
- * brackets. So either there is an instant at which the stack may have been empty, and what is before it and what
- * is after it are judged apart; or one value lay at the bottom all the time: its put may come before all others, and its
- * take after them. Taking it away leaves a history that is right exactly if the whole is, so any such value will
- * do and nothing is ever taken back. If there is neither, no order exists.
+ * Checks a LIFO stack with distinct values without a search. In a valid order, the values' lifetimes nest like brackets, so
+ * one of two cases applies. Either the stack may have been empty at some instant, and the parts before and after it are
+ * checked separately. Or one value was at the bottom throughout: its put can come first and its take last. Removing such a
+ * value does not change the verdict, so any will do and no backtracking is needed. If neither case applies, no order exists.
  *
- * The same idea is behind the polynomial judges of Gibbons and Korach (SIAM J. Comput. 1997); with trees over the
- * times it costs n log n.
+ * The polynomial checkers of Gibbons and Korach (SIAM J. Comput. 1997) use the same idea. With segment trees it takes O(n log
+ * n) time.
  */
 import type { History, Value } from '../history.ts'
 import { occupied } from './non-empty-intervals.ts'
@@ -21,9 +20,9 @@ import {
 } from './value-intervals.ts'
 
 /**
- * Places that cannot be right together; none: an order exists; `undefined`: this way cannot tell. Which values
- * open takes took is not tried out: if the history is right without them it is right, and if it is wrong even
- * though every value that is left may have gone from the first of them on, it is wrong.
+ * Returns the indexes of conflicting operations, `[]` if the history is linearizable, or `undefined` if this method cannot
+ * decide. Open takes are not matched to values. The history is valid if it is valid without them, and invalid if it fails even
+ * when any remaining value may vanish after the first of them.
  */
 export function stackConflict<Input>(
   history: History<Input, Value>,
@@ -52,11 +51,11 @@ function conflictOf({ stays, empties }: Stays): Conflict {
     )
     return placesOf(inside, [empty])
   }
-  // The others may come and go in one instant, whatever lies below.
+  // A value whose put and take overlap can be pushed and popped in one instant, so it always fits.
   return placesOf(unnested(stays.filter(({ putUntil, takeFrom }) => putUntil < takeFrom)))
 }
 
-/** Stays that no nesting explains; none if one explains all. */
+/** Returns lifetimes that cannot be nested, or `[]` if all can. */
 function unnested(given: readonly Stay[]): readonly Stay[] {
   const stays = given.toSorted((a, b) => by(a.putUntil, b.putUntil))
   const instants = Float64Array.from(
@@ -65,14 +64,14 @@ function unnested(given: readonly Stay[]): readonly Stay[] {
   const numberOf = new Map(Array.from(instants, (time, number) => [time, number]))
   const begins = stays.map(({ putUntil }) => numberOf.get(putUntil) ?? 0)
   const ends = stays.map(({ takeFrom }) => numberOf.get(takeFrom) ?? 0)
-  /** Of each instant, the first stay that begins at it or later. */
+  /** For each instant, the first lifetime that begins at it or later. */
   const firstAt = new Int32Array(instants.length + 1).fill(stays.length)
   for (let at = stays.length - 1; at >= 0; at--) firstAt[begins[at] ?? 0] = at
   for (let at = instants.length - 1; at >= 0; at--) {
     firstAt[at] = Math.min(firstAt[at] ?? 0, firstAt[at + 1] ?? 0)
   }
   const covered = coverTree(instants.length)
-  /** Begun too late to be the bottom, the earliest first; then those that began in time, by their end. */
+  /** `tooLate` has the values put too late to be the bottom, earliest first. `inTime` has the others, by the end of their take. */
   const tooLate = largestTree(stays.length)
   const inTime = largestTree(stays.length)
   stays.forEach(({ putFrom }, at) => {
@@ -80,7 +79,7 @@ function unnested(given: readonly Stay[]): readonly Stay[] {
     covered.cover((begins[at] ?? 0) + 1, ends[at] ?? 0, 1)
   })
 
-  /** Takes the bottom away. @returns false: there is none; undefined: nothing is left. */
+  /** Returns whether a bottom value was found and removed, or `undefined` if the range is empty. */
   function withoutBottom(low: number, high: number): boolean | undefined {
     const [from, until] = [firstAt[low] ?? 0, firstAt[high] ?? 0]
     let late = tooLate.largest(from, until)

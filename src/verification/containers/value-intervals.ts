@@ -1,18 +1,16 @@
 /**
- * The interval of each value in a container, from its put to its take. A container (a queue, a
- * stack) whose values are all different can be judged without a search: each value has one stay in
- * it, from one put to one take, and everything that can go wrong shows in the times of few stays.
- * Here the stays are read out of a history; `queue-conflict.ts` and `stack-conflict.ts` judge them.
+ * The lifetime (or stay) of each value in a queue or stack, from its put to its take. If all values are distinct, every
+ * violation shows in these intervals, so no search is needed. This file extracts them, and `queue-conflict.ts` and
+ * `stack-conflict.ts` check them.
  *
- * What a value's own two operations say about each other is put into the times: a value is put in before
- * it is taken out.
+ * The intervals are narrowed by the fact that a value is put before it is taken.
  */
 import type { History, Operation, Value } from '../history.ts'
 
-/** All times are those of the history: the put took effect between two of them, the take as well. */
+/** The history indexes of a value's put and take, and the interval in which each took effect. */
 export interface Stay {
   readonly put: number
-  /** -1: by nobody who said so; then both times are Infinity. */
+  /** -1 if no completed take returned the value. Both take times are then Infinity. */
   readonly take: number
   readonly putFrom: number
   readonly putUntil: number
@@ -20,7 +18,7 @@ export interface Stay {
   readonly takeUntil: number
 }
 
-/** A take that found nothing, or one whose end nobody saw (`until` is Infinity, it may have taken any value). */
+/** A take that returned nothing, or an open take, which may have removed any value and never ends. */
 export interface Visit {
   readonly place: number
   readonly from: number
@@ -34,16 +32,14 @@ export interface Stays {
   readonly openTakes: readonly Visit[]
 }
 
-/** What an operation asks: to put this in, or to take something out. */
 export type Asked = { readonly put: Value } | 'take'
 
-/** Places of operations that cannot be right together. */
+/** The history indexes of operations that contradict each other. */
 export type Conflict = readonly number[]
 
 /**
- * @returns the stays, or a conflict that is plain already: a value taken that was never put in, taken twice,
- * or taken before it was put in. `undefined`: a value comes twice, or an answer is missing, so nothing
- * can be said this way.
+ * Returns the lifetimes, or a conflict if a value was taken twice, before its put, or without one. Returns `undefined` if this
+ * method does not apply, as when a value is put twice or an output is missing.
  */
 export function staysOf<Input>(
   history: History<Input, Value>,
@@ -80,13 +76,13 @@ export function staysOf<Input>(
   }
   for (const put of puts.values()) {
     const operation = history[put]
-    // An open put that nobody took need never have happened.
+    // An open put whose value was never taken may not have happened.
     if (operation !== undefined && !isOpen(operation)) stays.push(left(operation, put))
   }
   return { stays, empties, openTakes: openTakes.sort((a, b) => (a.from < b.from ? -1 : 1)) }
 }
 
-/** Two takes of one value are one too many, and a hostile history may have a million. */
+/** Keeps at most two takes per value, which is enough to show a violation and bounds memory. */
 function noteTake(takes: Map<Value, number[]>, value: Value, place: number): void {
   const places = takes.get(value)
   if (places === undefined) takes.set(value, [place])
@@ -122,7 +118,7 @@ function left({ calledAt, returnedAt }: Operation, put: number): Stay {
   }
 }
 
-/** The operations of these stays, without those that never were. */
+/** Returns the sorted history indexes of the operations behind these lifetimes and takes. */
 export function placesOf(stays: readonly Stay[], more: readonly Visit[] = []): Conflict {
   return [...stays.flatMap(({ put, take }) => [put, take]), ...more.map(({ place }) => place)]
     .filter((place) => place >= 0)

@@ -1,6 +1,6 @@
 /**
- * Simple models hold simple values. A structured one is put in as its text, written in one way only: equal
- * values become equal texts, whatever the order in which a map or a set was written.
+ * The built-in models hold scalars, so a structured value is converted to canonical text. Equal values give equal text,
+ * regardless of the order of a map or set.
  */
 import type { Value } from '../history.ts'
 import type { EdnValue } from './edn.ts'
@@ -13,7 +13,7 @@ export function simple(value: EdnValue): Value {
     : value
 }
 
-/** Text of a value. A text stands for itself, so `"1"` and `1` are alike: for keys. */
+/** Returns the text of a value, for use as a key. Strings are not quoted, so `"1"` equals `1`. */
 export function canonical(value: EdnValue): string {
   return typeof value === 'string' ? value : written(value)
 }

@@ -1,10 +1,10 @@
 /**
- * A reader of EDN, the notation of Clojure in which Jepsen writes histories. It takes text in pieces and
- * gives one form at a time, so that a file larger than memory can be read; and it holds nesting, text
- * and tokens to limits, because a file may come from anywhere.
+ * A streaming reader of EDN, the Clojure notation in which Jepsen writes histories. It reads chunks and yields one form at a
+ * time, so a file may be larger than memory. It limits nesting and the length of strings and tokens, because files are
+ * untrusted.
  *
- * Keywords and symbols become JavaScript symbols (`:read` is `Symbol.for('read')`), lists and vectors
- * arrays, integers beyond 2^53 bigints. Tags are dropped: their values stand alone.
+ * Keywords and symbols become JavaScript symbols (`:read` is `Symbol.for('read')`), lists and vectors become arrays, and
+ * integers beyond 2^53 become bigints. Tags are dropped, and their values kept.
  */
 import { HistoryFormatError } from './history-format-error.ts'
 
@@ -26,7 +26,7 @@ export interface EdnForm {
 }
 
 const depthMax = 64
-/** Characters of one text or token. */
+/** The maximum length of a string or token. */
 const textMax = 1 << 20
 const closing: Readonly<Record<string, string>> = { '[': ']', '(': ')', '{': '}' }
 const escapes: Readonly<Record<string, string>> = {
@@ -40,7 +40,7 @@ const escapes: Readonly<Record<string, string>> = {
 }
 const integer = /^[+-]?\d+N?$/
 const float = /^[+-]?\d+(\.\d+)?([eE][+-]?\d+)?M?$/
-// Runs of characters that need no second look, matched from a given place.
+// Sticky patterns for runs of characters that need no special handling.
 const wordRun = /[^\s,;"[\](){}]+/y
 const spaceRun = /[ \t\r,\f\v]+/y
 const commentRun = /[^\n]+/y
@@ -84,7 +84,7 @@ interface Characters {
   /** '' at the end. */
   peek(): string
   take(): string
-  /** The longest run that the pattern matches from here: it matches no line end, and at most `textMax`. */
+  /** Consumes the longest match, up to `textMax`. The pattern must not match a newline. */
   run(pattern: RegExp): string
 }
 
@@ -155,7 +155,7 @@ function form(source: Characters, depth: number): EdnValue | typeof nothing {
   return atom(word(source), problem)
 }
 
-/** A set, nothing, or a tag and its value. */
+/** Reads a form that starts with `#`: a set, a discarded form or a tagged value. */
 function dispatched(source: Characters, depth: number): EdnValue | typeof nothing {
   source.take()
   if (source.peek() === '{') {
@@ -163,7 +163,7 @@ function dispatched(source: Characters, depth: number): EdnValue | typeof nothin
     return new Set(itemsUntil(source, '}', depth))
   }
   const tag = word(source)
-  // `#_` may stand right before the word that it takes away.
+  // No space is needed between `#_` and the token that it discards.
   if (tag.startsWith('_') && tag !== '_') return nothing
   skip(source)
   const value = formAfter(source, depth + 1)

@@ -1,4 +1,4 @@
-/** Which notation a recorded history is in, and the events in it. */
+/** Detects the format of a recorded history and reads its events. */
 
 import { HistoryFormatError } from './history-format-error.ts'
 import { readJepsenEdn } from './jepsen-edn.ts'
@@ -19,7 +19,7 @@ export const historyFormats: readonly HistoryFormat[] = [
 
 const kvEvent = /^\{:process \d+, :type :\w+, :f :(get|put|append), :key "[^"]*", :value ("|nil\})/
 
-/** A guess from the first thousand characters. A wrong one ends in an error, not in a wrong verdict. */
+/** Guesses the format from the start of a file. A wrong guess causes an error, not a wrong verdict. */
 export function guessFormat(start: string): HistoryFormat {
   const text = start.trimStart()
   if (/^(\[\s*)?\{\s*["}]/.test(text)) return 'jsonl'
@@ -29,7 +29,10 @@ export function guessFormat(start: string): HistoryFormat {
 
 const readers = { jsonl: readJsonLines, 'jepsen-log': readJepsenLog }
 
-/** One event after another, from text in pieces of any size. @throws HistoryFormatError also if there is no event */
+/**
+ * Yields the events of a history from text chunks of any size.
+ * @throws HistoryFormatError the text is malformed or has no event
+ */
 export function* readHistory(
   chunks: Iterable<string>,
   format: HistoryFormat,

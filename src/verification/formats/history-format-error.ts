@@ -1,6 +1,6 @@
 /**
- * A recorded history that cannot be read. A checker never guesses: one wrong line ends the reading, and the
- * error says which. Checkers import nothing, so this is not one of Holdfast's own errors.
+ * A recorded history is malformed. Reading stops at the first bad line, which the error names. This is not a `HoldfastError`,
+ * because the checkers import nothing from the rest of Holdfast.
  */
 export class HistoryFormatError extends Error {
   /** From 1. */

@@ -1,7 +1,6 @@
 /**
- * Jepsen runs many small tests in one, each on a key of its own (`jepsen.independent`), and writes the key into the
- * value: `:value [key value]`. Nothing in the file says so; but then every call carries a pair, and reads, which
- * otherwise ask with nil, carry a key and nil. Each key is a part of its own.
+ * `jepsen.independent` runs many small tests in one, each on its own key, and writes `:value [key value]`. The file does not
+ * declare this. It is detected when every call has a pair, and a read has a key and nil. Each key then becomes a partition.
  */
 import { canonical } from './canonical.ts'
 import type { EdnValue } from './edn.ts'
@@ -9,8 +8,8 @@ import { HistoryFormatError } from './history-format-error.ts'
 import type { RecordedOperation } from './recorded.ts'
 
 /**
- * The same operations, with keys of their own if their values carry them.
- * @throws HistoryFormatError an answer is about another key than the call
+ * Moves the keys out of the values, if the history has this form.
+ * @throws HistoryFormatError a response has a different key than its call
  */
 export function splitByKey(recorded: readonly RecordedOperation[]): readonly RecordedOperation[] {
   // The value of a compare-and-set is a pair anyway, so it tells nothing.

@@ -1,4 +1,4 @@
-/** The objects of a JSON file that comes in pieces: one in each line, spread over lines, or in one array. */
+/** Streams the objects of a JSON file. They may be one per line, span lines, or be in one array. */
 import { HistoryFormatError } from './history-format-error.ts'
 import type { Line } from './lines.ts'
 

@@ -1,4 +1,4 @@
-/** Lines of a file that comes in pieces, each of bounded length. */
+/** Splits a stream of text chunks into lines of bounded length. */
 import { HistoryFormatError } from './history-format-error.ts'
 
 export interface Line {

@@ -1,6 +1,6 @@
 /**
- * What all formats come down to: events, each the call of an operation or its end, in the order in which
- * they were seen. Pairs of them are the operations; the place in the file serves as the time.
+ * The common form of all formats: a sequence of events, each of which invokes or completes an operation. An event's position
+ * in the file serves as its time.
  */
 import type { EdnValue } from './edn.ts'
 import { HistoryFormatError } from './history-format-error.ts'
@@ -8,7 +8,7 @@ import { HistoryFormatError } from './history-format-error.ts'
 export interface RecordedEvent {
   /** From 1. */
   readonly line: number
-  /** '' : the file does not say who. Only transactions can be judged without. */
+  /** `''` if the file names no process, which only the isolation checker accepts. */
   readonly process: number | string
   readonly type: 'invoke' | 'ok' | 'fail' | 'info'
   /** The name of the operation: `read`, `cas`, … */
@@ -27,7 +27,7 @@ export interface RecordedOperation {
   readonly asked: EdnValue
   /** `failed`: it did not happen. `open`: the outcome is unknown. */
   readonly end: 'ok' | 'failed' | 'open'
-  /** The value of the answer: of those that ended `ok`, else null. */
+  /** The value of the response if the operation ended `ok`, and otherwise null. */
   readonly answered: EdnValue
   readonly calledAt: number
   readonly returnedAt: number
@@ -37,8 +37,8 @@ export interface RecordedOperation {
 const operationsMax = 10_000_000
 
 /**
- * The operations in the order of their calls. One that ends in `info`, or not at all, stays open.
- * @throws HistoryFormatError an end without a call, or a second call of a process that has one open
+ * Pairs events into operations, in call order. One that ends in `info`, or never, stays open.
+ * @throws HistoryFormatError a completion has no call, or a process has two calls open
  */
 export function paired(events: Iterable<RecordedEvent>): RecordedOperation[] {
   const operations: RecordedOperation[] = []

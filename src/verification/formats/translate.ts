@@ -1,9 +1,9 @@
 /**
- * What a recorded operation means to a model. Every model knows the names of its operations and what
- * their values must be; a history that does not fit the model is bad input, not a violation.
+ * Translates recorded operations into the inputs and outputs of a model. A history that does not fit the model is bad input,
+ * not a violation.
  *
- * An operation that failed did not happen and is left out, except a compare-and-set: some recorders write
- * `fail` where the store answered that the value differed, and that answer is an observation.
+ * Failed operations had no effect and are dropped. A compare-and-set can be an exception: some recorders write `fail` when the
+ * comparison failed, which is an observation of the value.
  */
 import type { Operation, Value } from '../history.ts'
 import type { Keyed } from '../linearizability/per-key.ts'
@@ -27,11 +27,11 @@ import { splitByKey } from './independent.ts'
 import type { RecordedOperation } from './recorded.ts'
 
 export interface TranslateOptions {
-  /** What a failed compare-and-set says: nothing (it is left out), or that the value was another. */
+  /** Whether a failed compare-and-set is dropped (the default), or shows that the value differed. */
   readonly failedCas?: 'absent' | 'observed'
 }
 
-/** Of one operation, what the model reads. `undefined` as output: nothing to observe. */
+/** An operation in the model's terms. The output is `undefined` if there is nothing to observe. */
 export interface Meaning<Input, Output> {
   readonly input: Input
   readonly output: Output | undefined
@@ -40,7 +40,7 @@ export interface Meaning<Input, Output> {
 /** @throws HistoryFormatError the model knows no such operation or value */
 export type Translation<Input, Output> = (recorded: RecordedOperation) => Meaning<Input, Output>
 
-/** Operations in the order of `recorded`, without those that did not happen; keys within values are taken out. */
+/** Translates operations in order. It drops failed ones, and extracts keys from `[key value]` pairs. */
 export function translated<Input, Output>(
   recorded: readonly RecordedOperation[],
   translation: Translation<Input, Output>,
@@ -106,7 +106,7 @@ export const keyValueMeaning: Translation<KeyValueInput, KeyValueOutput> = (reco
   throw unfit(recorded, 'key-value')
 }
 
-/** `enqueue 3`, `dequeue` answered by a value or nil. */
+/** Translates `enqueue 3`, and `dequeue`, which returns a value or nil. */
 export const queueMeaning: Translation<QueueInput, QueueOutput> = (recorded) => {
   const { f, asked, answered } = recorded
   if (f === 'enqueue' && asked !== null) {
@@ -116,7 +116,7 @@ export const queueMeaning: Translation<QueueInput, QueueOutput> = (recorded) => 
   throw unfit(recorded, 'queue')
 }
 
-/** `push 3`, `pop` answered by a value or nil. */
+/** Translates `push 3`, and `pop`, which returns a value or nil. */
 export const stackMeaning: Translation<StackInput, StackOutput> = (recorded) => {
   const { f, asked, answered } = recorded
   if (f === 'push' && asked !== null) {
@@ -126,7 +126,7 @@ export const stackMeaning: Translation<StackInput, StackOutput> = (recorded) => 
   throw unfit(recorded, 'stack')
 }
 
-/** `add 3`, `remove 3` (answered by true or false, or anything), `contains 3`, `read` answered by all. */
+/** Translates `add 3` and `remove 3`, which may return a boolean, `contains 3`, and `read`, which returns all values. */
 export const setMeaning: Translation<SetInput, SetOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
   const answer = typeof answered === 'boolean' ? answered : undefined
@@ -142,7 +142,7 @@ export const setMeaning: Translation<SetInput, SetOutput> = (recorded) => {
   throw unfit(recorded, 'set')
 }
 
-/** `add 3` (`add -3`), `read` answered by the number. */
+/** Translates `add 3` (or `add -3`), and `read`, which returns the count. */
 export const counterMeaning: Translation<CounterInput, CounterOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
   if (f === 'add') {
@@ -156,7 +156,10 @@ export const counterMeaning: Translation<CounterInput, CounterOutput> = (recorde
   throw unfit(recorded, 'counter')
 }
 
-/** `acquire` answered by a token, or nil: held; `release 7`, `write 7` answered by false if refused. */
+/**
+ * Translates `acquire`, which returns a token or nil if the lock is held, and `release 7` and `write 7`, which return false if
+ * rejected.
+ */
 export const fencedLockMeaning: Translation<FencedLockInput, FencedLockOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
   if (f === 'acquire') {
@@ -173,7 +176,7 @@ export const fencedLockMeaning: Translation<FencedLockInput, FencedLockOutput> =
   throw unfit(recorded, 'fenced-lock')
 }
 
-/** `acquire` (answered by false: refused), `release`. */
+/** Translates `acquire`, which returns false if the lock is held, and `release`. */
 export const mutexMeaning: Translation<MutexInput, MutexOutput> = (recorded) => {
   const { f, answered } = recorded
   if (f === 'acquire') return { input: { type: 'acquire' }, output: answered !== false }
@@ -216,7 +219,7 @@ function stepsOf(
   return known.length === steps.length ? known : undefined
 }
 
-/** A whole number, as a bigint; also as text, for formats that cannot write large ones. */
+/** Parses an integer. Strings are accepted too, for formats that cannot represent large numbers. */
 export function whole(value: EdnValue): bigint | undefined {
   if (typeof value === 'bigint') return value
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : undefined

@@ -1,12 +1,14 @@
 /**
- * A judge must end. Every loop that a hostile or very large history could stretch pays for its steps
- * here; when the steps or the time are spent, the work stops at once and the verdict is `unknown` for
- * all that was not yet decided. Two runs with the same `stepsMax` and no clock give the same answer.
+ * Bounds the work of the checker. Every loop whose length depends on the history charges its steps here. When the steps or the
+ * time run out, work stops and all undecided verdicts are `unknown`. Without a timeout, the result is deterministic.
  */
 export interface Budget {
-  /** Pays for so many steps. @throws the `BudgetSpent` of this budget when there are none left. */
+  /**
+   * Charges this many steps.
+   * @throws a `BudgetExhausted` when the steps or the time have run out.
+   */
   spend(steps: number): void
-  /** Would `spend` throw by steps now? */
+  /** The remaining steps. */
   readonly left: number
 }
 
@@ -21,7 +23,7 @@ export interface BudgetOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** Steps between two looks at the clock: about a millisecond of work. */
+/** The steps between two reads of the clock, which take about a millisecond. */
 const clockEvery = 16_384
 
 export function budget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
@@ -46,7 +48,7 @@ export function budget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
   }
 }
 
-/** Was this thrown by a budget, and why? */
+/** Returns the limit that ran out, or `undefined` if the error did not come from a budget. */
 export function budgetSpent(error: unknown): BudgetSpent['spent'] | undefined {
   if (typeof error !== 'object' || error === null || !('spent' in error)) return undefined
   return error.spent === 'steps' || error.spent === 'time' ? error.spent : undefined

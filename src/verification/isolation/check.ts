@@ -1,11 +1,12 @@
 /**
- * Judges the isolation of a recorded history, as a lawyer would: it looks for a set of transactions whose
- * observations no order of events can explain, and shows them (Elle: Kingsbury and Alvaro, VLDB 2020).
+ * Checks the isolation of a recorded history. It finds sets of transactions whose observations no order of events can explain
+ * (Elle: Kingsbury and Alvaro, VLDB 2020).
  *
- * Promised: no false alarm, under the assumptions named for registers; linear time but for the search of
- * shorter stories, which is limited; an answer within the given steps and time, `unknown` for what was not
- * decided. Not promised: `ok` says that nothing wrong can be inferred from what was observed, not that
- * nothing went wrong. Reads by predicate are outside of both models, so phantoms (G2) are not judged.
+ * There are no false positives, provided that the assumptions for registers hold. The time is linear, apart from a bounded
+ * search for shorter cycles. Levels that are undecided when the budget runs out are `unknown`.
+ *
+ * `ok` means that no anomaly can be inferred from the observations, not that none occurred. Neither model has predicate reads,
+ * so phantoms (G2) are not detected.
  */
 import { type Budget, budget as budgetOf, budgetSpent } from './budget.ts'
 import { nameCycles } from './classify-cycles.ts'
@@ -44,7 +45,7 @@ export interface IsolationOptions {
   /** With `nowMs`: the verdict is `unknown` after this long. */
   readonly timeoutMs?: number | undefined
   readonly nowMs?: (() => number) | undefined
-  /** 1 or more. Default 8: how many of each anomaly are told. */
+  /** How many examples of each anomaly are reported, from 1. Default 8. */
   readonly anomaliesMax?: number | undefined
   /** Only for registers. */
   readonly assumptions?: RegisterAssumptions | undefined
@@ -53,10 +54,11 @@ export interface IsolationOptions {
 export type IsolationVerdict = 'ok' | 'violation' | 'unknown'
 
 /**
- *   bad-input    what was given is not a history of this model
- *   ambiguous    a value was written twice, so that reads do not name their writer
- *   empty        no two committed transactions have anything to do with each other: nothing was tried
- *   steps, time  the budget was spent
+ * Why a verdict is `unknown`:
+ * - `bad-input`: the input is not a history of this model.
+ * - `ambiguous`: a value was written twice, so a read does not identify its writer.
+ * - `empty`: no transaction depends on another, so nothing was tested.
+ * - `steps`, `time`: the budget ran out.
  */
 export interface IsolationProblem {
   readonly code: 'bad-input' | 'ambiguous' | 'empty' | 'steps' | 'time'
@@ -66,12 +68,12 @@ export interface IsolationProblem {
 export interface IsolationReport {
   readonly model: IsolationModel
   readonly level: IsolationLevel
-  /** Of `level`. */
+  /** The verdict for `level`. */
   readonly verdict: IsolationVerdict
   readonly levels: Readonly<Record<IsolationLevel, IsolationVerdict>>
   /** The worst first. */
   readonly anomalies: readonly Anomaly[]
-  /** How often each was met, also beyond those told. Of cycles: how many different ones were looked at. */
+  /** How often each anomaly was found, including unreported ones. For cycles, this is the number of distinct ones examined. */
   readonly counts: Readonly<Partial<Record<AnomalyName, number>>>
   readonly transactions: number
   /** Dependencies inferred. */
@@ -88,7 +90,10 @@ interface Judged {
   readonly edges: number
 }
 
-/** See the top of this file. Never throws for what the history holds. */
+/**
+ * Checks which isolation levels a history of transactions violates. `ok` means that no anomaly can be inferred from it. A
+ * malformed history gives `unknown` and never throws.
+ */
 export function checkIsolation(
   history: readonly Transaction[],
   options: IsolationOptions,
@@ -121,7 +126,7 @@ export function checkIsolation(
   }
 }
 
-/** Levels that speak of an order that the caller does not want judged. */
+/** Returns the levels that depend on an order which the options exclude. */
 function notJudged({ realtime, process }: IsolationOptions): readonly IsolationLevel[] {
   if (process === false) return levelsFrom(['strong-session-snapshot-isolation'])
   return realtime === false ? levelsFrom(['strong-snapshot-isolation']) : []

@@ -1,9 +1,7 @@
 /**
- * Classifies the cycles of a graph by anomaly. Which levels do the circles of a graph break, and by
- * which story? Two questions, asked in this order. That a circle of some class exists is known from
- * its components, in linear time, and one cycle is then always at hand. The worst name and the
- * shortest cycle need a search, which is given a limited effort: a very tangled history may be told
- * with a longer story than necessary, never with a wrong verdict.
+ * Classifies the cycles of a dependency graph by anomaly. The strongly connected components show in linear time whether a
+ * class has a cycle, and always yield one. Finding the shortest cycle of the most severe class takes a search with limited
+ * effort. A complex history may therefore get a longer example than necessary, but never a wrong verdict.
  */
 import { type Budget, type BudgetSpent, budgetSpent } from './budget.ts'
 import {
@@ -32,7 +30,7 @@ export interface NamingOptions {
   readonly effortMax: number
 }
 
-/** Components looked at for each class, the smallest first: they give the shortest stories. */
+/** How many components are searched per class. The smallest come first, as their cycles are shortest. */
 const componentsMax = 16
 
 const suffixes: ReadonlyMap<number, '' | '-process' | '-realtime'> = new Map([
@@ -76,9 +74,9 @@ interface ClassSearch {
   readonly shape: CycleShape
   readonly order: number
   readonly found: Components
-  /** Ends with an answer; its steps are those of the whole judgement. */
+  /** A search that only the overall budget limits. */
   readonly certain: CycleSearch
-  /** Ends when the effort does. */
+  /** A search that also stops when `effort` runs out. */
   readonly thorough: CycleSearch
   readonly effort: Effort
   readonly report: (hops: readonly Hop[]) => void
@@ -168,7 +166,7 @@ function limitedEffort(budget: Budget, stepsMax: number): Effort {
   }
 }
 
-/** A closed walk taken apart where it meets itself. */
+/** Splits a closed walk into simple cycles. */
 function simpleCycles(hops: readonly Hop[]): readonly (readonly Hop[])[] {
   const cycles: (readonly Hop[])[] = []
   const open: Hop[] = []
@@ -193,7 +191,7 @@ const kindNames: ReadonlyMap<number, CycleEdge['kind']> = new Map([
   [realtimeOrder, 'realtime'],
 ])
 
-/** Says each hop by the strongest dependency that joins its ends, and names the whole by what is left. */
+/** Labels each hop with the strongest dependency between its ends, and classifies the cycle by those. */
 function addCycle(
   cycle: readonly Hop[],
   origin: Int32Array,
@@ -217,7 +215,7 @@ function addCycle(
   findings.add({ name, transactions, cycle: edges, words: cycleText(edges) }, weakest(name))
 }
 
-/** Edges told of a cycle: of a longer one its beginning and its last. */
+/** A longer cycle is described by its first edges and its last. */
 const edgesTold = 12
 
 function cycleText(edges: readonly CycleEdge[]): string {

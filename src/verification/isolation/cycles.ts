@@ -1,13 +1,12 @@
 /**
- * Finds the shortest story behind a component: breadth first from one edge that the class must have, back
- * to where it started. Among many such edges the shortest of those tried is kept; how many are tried is
- * limited, since that a level is broken is already known.
+ * Finds a short cycle in a component, by a breadth-first search from an edge that the class requires back to its source. Only
+ * a limited number of edges is tried, because the verdict is already known.
  */
 import type { Budget } from './budget.ts'
 import { type Graph, processOrder, realtimeOrder, rw, through, wr, ww } from './graph.ts'
 import type { CycleClass } from './levels.ts'
 
-/** What a class of cycles may and must hold. */
+/** The edges that a class of cycles allows and requires. */
 export interface CycleShape {
   readonly name: CycleClass
   /** The kind of the first edge: every cycle of the class has one. */
@@ -17,7 +16,7 @@ export interface CycleShape {
   /** Kinds among which its components are looked for. */
   readonly within: number
   readonly rwAdjacent: boolean
-  /** The edge that closes the circle must be an rw edge: two rw edges meet at the first node. */
+  /** The closing edge must be rw, so that two rw edges meet at the first node. */
   readonly lastRw: boolean
   /** More than one rw edge. */
   readonly rwTwice: boolean
@@ -137,7 +136,7 @@ export function cycleSearch(graph: Graph, budget: Budget): CycleSearch {
       parent[state] = from
       parentKind[state] = kind
       if (Math.floor(state / flagsCount) === start) found = state
-      // Out of a hub is free: what it leads to is as far away as the hub itself.
+      // An edge out of a hub has length 0.
       else (kind === through ? level : next).push(state)
     }
 

@@ -1,6 +1,6 @@
 /**
- * What a judge has found so far: the first few of each anomaly, with their words, and how many there were.
- * A broken database shows the same anomaly thousands of times; the tenth teaches nothing new.
+ * Collects the first few examples of each anomaly and counts the rest, because a faulty database can show the same anomaly
+ * thousands of times.
  */
 import {
   type AnomalyName,
@@ -22,7 +22,7 @@ export interface Anomaly {
   readonly name: AnomalyName
   /** Every level that this anomaly rules out, weakest first. */
   readonly breaks: readonly IsolationLevel[]
-  /** Places in the history; of a cycle in its order, the first not repeated. */
+  /** Indexes in the history. A cycle's are in cycle order, without repeating the first. */
   readonly transactions: readonly number[]
   /** Present for cycles. */
   readonly cycle?: readonly CycleEdge[]
@@ -35,7 +35,7 @@ export interface Findings {
   broken(level: IsolationLevel): boolean
   /** Worst first. */
   anomalies(): readonly Anomaly[]
-  /** How often each was met, also beyond those kept. */
+  /** How often each anomaly was found, including those that were not kept. */
   counts(): Readonly<Partial<Record<AnomalyName, number>>>
 }
 

@@ -1,12 +1,10 @@
 /**
- * Transactions out of a recorded file, in Elle's notation: the value of an event is a list of steps,
- * `[[:append :x 1] [:r :y [1 2]]]` for lists and `[[:w :x 1] [:r :y 2]]` for registers; in JSON lines
- * `[["append","x",1],["r","y",[1,2]]]`. What was asked is taken from the call, what was seen from the end.
- * The place in the file is the time.
+ * Reads transactions in Elle's notation, where an event's value is a list of steps: `[[:append :x 1] [:r :y [1 2]]]` for
+ * lists, `[[:w :x 1] [:r :y 2]]` for registers, and `[["append","x",1],["r","y",[1,2]]]` in JSON. Read results come from the
+ * completion event. The position in the file is the time.
  *
- * A file may hold ends without calls, as Elle's own examples do: such a transaction may have been called at
- * any time since its process's last end, so it claims no real-time order it does not have. Where the file does not
- * even name a process, each transaction is a process of its own and overlaps all others.
+ * A completion may lack an invocation, as in Elle's own examples. It is then assumed to have started at its process's previous
+ * completion, which adds no false real-time order. A transaction without a process gets its own, and overlaps all others.
  */
 import { canonical } from '../formats/canonical.ts'
 import type { EdnValue } from '../formats/edn.ts'
@@ -17,7 +15,10 @@ import { type IsolationModel, transactionsMax } from './validate.ts'
 
 const stepsMax = 100_000
 
-/** In the order of their calls. @throws HistoryFormatError with the line of what cannot be read */
+/**
+ * Converts recorded events to transactions, in call order.
+ * @throws HistoryFormatError with the number of the malformed line
+ */
 export function transactionsOf(
   events: Iterable<RecordedEvent>,
   model: IsolationModel,

@@ -1,6 +1,6 @@
 /**
- * Formats values and transactions for a verdict, short enough to be read: `T7` is the transaction
- * at place 7 of the history, a long list shows its ends, a long text its start.
+ * Formats values and transactions for reports. `T7` is the transaction at index 7 of the history. Long lists and strings are
+ * abbreviated.
  */
 import type { ListStep, RegisterStep, Scalar, Transaction } from './transaction.ts'
 

@@ -1,10 +1,9 @@
 /**
- * Who must have come before whom. Nodes are transactions; an edge says why one precedes the other.
+ * The dependency graph. Nodes are transactions, and an edge says why one precedes another.
  *
- * Some facts join every one of many transactions with every one of many others: all that read the empty
- * list came before all that appended to it. Written out, that is a square. So a fact may pass through
- * *hubs*, nodes that are no transaction: many edges in, many edges out, and the graph stays linear in the
- * history. A path through hubs counts as the one edge by which it entered.
+ * Some dependencies are many-to-many: every reader of an empty list precedes every appender to it. To avoid a quadratic number
+ * of edges, they pass through *hubs*, auxiliary nodes that keep the graph linear in the size of the history. A path through
+ * hubs counts as the edge by which it entered.
  */
 import type { Budget } from './budget.ts'
 
@@ -14,7 +13,7 @@ export const wr = 2
 export const rw = 4
 export const processOrder = 8
 export const realtimeOrder = 16
-/** Out of a hub: goes on with the kind by which the hub was entered. Never masked out. */
+/** An edge out of a hub. It inherits the kind of the entering edge, and is never masked out. */
 export const through = 32
 
 export interface Graph {
@@ -29,7 +28,7 @@ export interface Graph {
 }
 
 export interface GraphBuilder {
-  /** Says that one came before the other. An edge from a node to itself says nothing and is left out. */
+  /** Adds an edge. Self-edges are ignored. */
   link(source: number, target: number, kind: number): void
   hub(): number
   /** Every source came before every target but itself. */
@@ -92,8 +91,8 @@ export function graphBuilder(transactions: number, budget: Budget): GraphBuilder
         for (const source of from) for (const target of to) link(source, target, kind)
         return
       }
-      // Who is on both sides must not reach itself: it enters the chain after its own place, and a
-      // second chain, which runs the other way, before it.
+      // A node that is both source and target must not reach itself. It enters the forward chain after its own position, and
+      // the backward chain before it.
       const place = new Map(to.map((target, index) => [target, index]))
       const forth = chain(to)
       const back = from.some((source) => place.has(source)) ? chain([...to].reverse()) : []
@@ -112,7 +111,7 @@ export function graphBuilder(transactions: number, budget: Budget): GraphBuilder
   }
 }
 
-/** Sorts the edges by their source, by counting. */
+/** Orders the edges by source with a counting sort. */
 function compact(
   transactions: number,
   nodes: number,
@@ -144,7 +143,7 @@ function compact(
 
 export interface Part {
   readonly graph: Graph
-  /** The node of the whole graph that node n of the part stands for. */
+  /** Maps each node of the subgraph to its node in the full graph. */
   readonly origin: Int32Array
 }
 

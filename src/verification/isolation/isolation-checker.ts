@@ -1,6 +1,6 @@
 /**
- * The isolation checker for a history of transactions: the input is what the client asked for, the
- * output the same steps with what it was told.
+ * Adapts `checkIsolation` to the checker interface. An operation's input is a transaction's steps, and its output is the same
+ * steps with the values that were read.
  */
 import type { HistoryJudge } from '../checker.ts'
 import { checkIsolation, type IsolationOptions } from './check.ts'
@@ -8,13 +8,13 @@ import type { ListStep, RegisterStep } from './transaction.ts'
 import type { IsolationModel } from './validate.ts'
 
 export interface TransactionSteps {
-  /** In program order. Of a read in the input, the value counts for nothing: `null`. */
+  /** In program order. In the input, a read's value is ignored; pass `null`. */
   readonly steps: readonly (ListStep | RegisterStep)[]
 }
 
 /**
- * Are the transactions isolated as `level` says? A call that failed is an aborted transaction, one that is
- * open may have happened or not.
+ * Creates a checker for the isolation level in `options.level`. A failed call is an aborted transaction, and an open call may
+ * or may not have committed.
  */
 export function isolated(
   model: IsolationModel,

@@ -1,12 +1,10 @@
 /**
- * Isolation levels are a promise about which stories a database will never tell. Each anomaly is such a
- * story, and it breaks every level that forbids it and every level above those.
+ * Isolation levels and the anomalies that they forbid. An anomaly that violates a level also violates every stronger one.
  *
- * The levels are Adya's (PL-1, PL-2, PL-2.99, PL-SI, PL-3, PL-SS), monotonic atomic view of Bailis and
- * others, read atomic of Cerone and others, and the session forms of Daudjee and Salem; which anomaly
- * breaks which level follows Elle (Kingsbury and Alvaro, VLDB 2020). Reads here name their keys, so
- * phantoms (G2 by predicate) can not be seen: on such histories repeatable read and serializable differ
- * only by what a transaction sees of itself.
+ * The levels are Adya's (PL-1, PL-2, PL-2.99, PL-SI, PL-3, PL-SS), monotonic atomic view (Bailis et al.), read atomic (Cerone
+ * et al.), and the session variants of Daudjee and Salem. The mapping from anomalies to levels follows Elle (Kingsbury and
+ * Alvaro, VLDB 2020). All reads are by key, so phantoms (G2 by predicate) are not observable, and repeatable read differs from
+ * serializable only in internal consistency.
  */
 
 /** From weakest to strongest; repeatable read and snapshot isolation are not comparable. */
@@ -26,7 +24,7 @@ export const isolationLevels = [
 
 export type IsolationLevel = (typeof isolationLevels)[number]
 
-/** The levels directly above: what breaks a level breaks these. */
+/** The next stronger levels of each level. */
 const above: Readonly<Record<IsolationLevel, readonly IsolationLevel[]>> = {
   'read-uncommitted': ['read-committed'],
   'read-committed': ['monotonic-atomic-view'],
@@ -101,10 +99,10 @@ export function levelsFrom(levels: readonly IsolationLevel[]): readonly Isolatio
   return isolationLevels.filter((level) => reached.has(level))
 }
 
-/** Every level that a history with this anomaly does not have, weakest first. */
+/** Returns the levels that this anomaly violates, weakest first. */
 export function levelsBrokenBy(name: AnomalyName): readonly IsolationLevel[] {
   return levelsFrom(forbiddenBy[name])
 }
 
-/** Names in the order in which a reader should hear them: the worst first. */
+/** All anomalies, the most severe first. */
 export const anomalyNames: readonly AnomalyName[] = Object.keys(forbiddenBy) as AnomalyName[]

@@ -1,11 +1,9 @@
 /**
- * The real-time order and the order of each process. A process does one thing after another; and a
- * transaction that had returned before another was called came first, if the database promises real
- * time.
+ * Adds process-order and real-time edges. In real time, a transaction precedes all that were called after it returned.
  *
- * The real-time order has as many pairs as the square of the history. It is kept as a chain of hubs, one
- * for each moment at which calls follow returns: who has returned leads into the chain, who is called is
- * led to by the latest hub. Two edges a transaction, whatever the concurrency.
+ * That order has a quadratic number of pairs, so it is stored as a chain of hubs, one for each moment at which calls follow
+ * returns. A returning transaction links into the chain, and the latest hub links to each new call. That takes two edges per
+ * transaction at any concurrency.
  */
 import { type GraphBuilder, processOrder, realtimeOrder, through } from './graph.ts'
 import type { Transaction } from './transaction.ts'

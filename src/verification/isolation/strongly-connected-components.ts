@@ -1,13 +1,11 @@
 /**
- * Finds the strongly connected components of a graph. A strongly connected component of more than
- * one node holds a cycle, and every cycle lies within one: so whether a level is broken is known in
- * linear time, long before the shortest cycle is found. The algorithm is Tarjan's (SIAM J. Comput.
- * 1972), with its own stack instead of recursion, because a history may be one component of a
- * million transactions.
+ * Finds the strongly connected components of a graph. Every cycle lies within one, and every component of several nodes has a
+ * cycle, so a violation is detected in linear time. This is Tarjan's algorithm (SIAM J. Comput. 1972) with an explicit stack,
+ * because a component can have a million transactions.
  *
- * Snapshot isolation allows cycles in which two anti-dependencies (rw) follow each other. For it each node
- * is taken twice, as reached by an rw edge and as reached otherwise, and out of the first no rw edge leads:
- * what remains in circles is forbidden (Cerone and Gotsman, PODC 2016).
+ * Snapshot isolation allows cycles with two consecutive anti-dependencies (rw). To exclude those, each node is split into two
+ * states, by whether an rw edge led to it, and no rw edge may leave the state that one led to. Any remaining cycle is
+ * forbidden (Cerone and Gotsman, PODC 2016).
  */
 import type { Budget } from './budget.ts'
 import { type Graph, rw, through } from './graph.ts'
@@ -20,7 +18,7 @@ export interface Walk {
 }
 
 export interface Components {
-  /** Of each state, the number of its component, or -1 if it is on no cycle. */
+  /** The component of each state, or -1 if the state is on no cycle. */
   readonly component: Int32Array
   /** States in each component: at least two. */
   readonly sizes: readonly number[]
@@ -32,7 +30,7 @@ export function components(graph: Graph, walk: Walk, budget: Budget): Components
   const states = graph.nodes * width
   const component = new Int32Array(states).fill(-1)
   const sizes: number[] = []
-  /** 0: not yet met. */
+  /** The visit order of each state, or 0 if it has not been visited. */
   const order = new Int32Array(states)
   const low = new Int32Array(states)
   const nextEdge = new Int32Array(states)

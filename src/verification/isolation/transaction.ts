@@ -1,9 +1,8 @@
 /**
- * What a judge of isolation reads: which transactions were tried, what each of them did, in order, and
- * what it was told.
+ * The input of the isolation checker: transactions with their steps and outcomes.
  *
- * A transaction that failed did not happen. One whose end nobody saw may have happened or not: its
- * writes count once somebody has read them, and what it read counts for nothing.
+ * An aborted transaction had no effect. If the outcome is unknown, its writes count once another transaction has read them,
+ * and its reads are ignored.
  */
 
 /** A name or a value. Compared exactly: `1`, `1n` and `'1'` are three values. */

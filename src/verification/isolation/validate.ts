@@ -1,13 +1,12 @@
 /**
- * A judge may be handed anything. What is not a history of transactions is refused by naming the first
- * transaction that is wrong, before anything is inferred from it.
+ * Validates a history before any inference, and names its first malformed transaction.
  */
 import type { Budget } from './budget.ts'
 import type { Transaction } from './transaction.ts'
 
 export type IsolationModel = 'list-append' | 'rw-register'
 
-/** The most transactions judged at once. */
+/** The maximum number of transactions in a history. */
 export const transactionsMax = 2_000_000
 
 const isScalar = (value: unknown): boolean =>
@@ -19,7 +18,7 @@ const isScalar = (value: unknown): boolean =>
 const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null
 
-/** What is wrong with a history, in words, or undefined. */
+/** Returns a description of the first problem, or `undefined` if the history is well formed. */
 export function problemOf(
   history: readonly Transaction[],
   model: IsolationModel,

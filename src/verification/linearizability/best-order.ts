@@ -1,6 +1,6 @@
 /**
- * The longest order that the search has found, kept up to date at a cost of what changed since, not of its
- * length: a search that hardly ever goes back must not copy a million operations each time it does.
+ * The longest valid prefix that the search has found. An update copies only what has changed, so that backtracking does not
+ * copy a million operations each time.
  */
 export interface BestOrder {
   /** The stack shrinks to this depth. */
@@ -14,7 +14,7 @@ export function bestOrder(count: number): BestOrder {
   const kept = new Int32Array(count)
   let keptDepth = 0
   let completed = -1
-  /** Up to here what is kept and the stack agree. */
+  /** The length of the common prefix of `kept` and the stack. */
   let agreed = 0
   return {
     shrunkTo(depth) {

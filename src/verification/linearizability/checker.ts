@@ -1,8 +1,7 @@
 /**
- * Is there an order of the operations that a single copy could have shown, in which everything that had
- * returned comes before everything called later? Parts that share no state are searched in turns,
- * with slices that grow: so one part that nobody could decide does not hide the violation in another, and
- * the first violation ends the work.
+ * Searches for a sequential order of the operations that the model allows and that respects real time. Independent partitions
+ * are searched round-robin in growing slices, so that an intractable one cannot hide a violation in another. The first
+ * violation ends the check.
  */
 import type { History, Verdict } from '../history.ts'
 import type { Model } from './model.ts'
@@ -10,9 +9,9 @@ import { type Search, search } from './search.ts'
 import type { MemoPool } from './visited-states.ts'
 
 export interface CheckOptions {
-  /** Operations tried, over all parts. Default 1e9: some minutes. The same history gives the same answer. */
+  /** A deterministic limit on the search steps of all partitions. Default 1e9, which takes minutes. */
   readonly stepsMax?: number
-  /** Places kept, over all parts, before the largest part is given up. Default 2e6: some 200 MB. */
+  /** How many visited states all partitions may keep before the largest is abandoned. Default 2e6, which is about 200 MB. */
   readonly memoryMax?: number
   /** A clock that does not go back. Needed by `timeoutMs`. */
   readonly nowMs?: () => number
@@ -20,21 +19,18 @@ export interface CheckOptions {
   readonly timeoutMs?: number
 }
 
-/** Why nothing better can be said than `unknown`. */
+/** The limit whose exhaustion made the verdict `unknown`. */
 export type Spent = 'steps' | 'time' | 'memory'
 
-/** All numbers are places in the history given. */
+/** Explains a violation. All numbers are indexes in the history. */
 export interface Evidence {
-  /** The part in which no order exists; absent if the model has only one. */
+  /** The partition that has no valid order. Absent if the model has no partitions. */
   readonly partition?: string
-  /** The longest order that was possible, in this order. */
+  /** The longest valid sequence that the search found. */
   readonly prefix: readonly number[]
-  /** What might have come next by its time, but the model refuses all of it. */
+  /** The operations that real time allows next, all of which the model rejects. */
   readonly stuck: readonly number[]
-  /**
-   * From models that need no search: these alone cannot be right together, and `prefix` and `stuck` are about
-   * them only.
-   */
+  /** The conflicting operations, from a model that needs no search. `prefix` and `stuck` then refer only to these. */
   readonly reason?: readonly number[]
 }
 
@@ -44,9 +40,9 @@ export interface LinearizabilityReport {
   readonly partitions: number
   /** Operations tried: a measure that does not depend on the machine. */
   readonly steps: number
-  /** Of a violation. */
+  /** Present for a violation. */
   readonly evidence?: Evidence
-  /** Of an unknown: what ran out, and parts without a verdict, ten at most. */
+  /** For an `unknown` verdict: the limit that ran out, and up to ten undecided partitions. */
   readonly spent?: Spent
   readonly undecided?: readonly string[]
 }
@@ -59,7 +55,7 @@ interface Part {
 }
 
 const firstSlice = 1_000
-/** Tens of milliseconds; between two slices the clock is asked. */
+/** A slice takes tens of milliseconds. The timeout is checked between slices. */
 const sliceMax = 50_000
 const undecidedMax = 10
 const shownSteps = 100_000
@@ -102,7 +98,7 @@ export function checkLinearizability<State, Input, Output>(
     const reason = conflictOf(part, history, model)
     if (reason?.length === 0) part.state = 'ok'
     else if (reason !== undefined) {
-      // A short search, not to find out but to show how far one gets.
+      // The verdict is known. This short search only produces the evidence.
       part.search = search(model, history, reason, { left: memoryMax })
       part.search.advance(shownSteps)
       return end('violation', { evidence: { ...evidenceOf(part, model), reason } })
@@ -132,7 +128,7 @@ export function checkLinearizability<State, Input, Output>(
   return parts.every(({ state }) => state === 'ok') ? end('ok') : unknown('memory')
 }
 
-/** Without a search, if the model has a way. In places of the whole history. */
+/** Runs the model's own check, if it has one, and maps the result to indexes of the full history. */
 function conflictOf<State, Input, Output>(
   part: Part,
   history: History<Input, Output>,
@@ -142,7 +138,7 @@ function conflictOf<State, Input, Output>(
   return model.conflict?.(operations)?.map((place) => part.places[place] ?? 0)
 }
 
-/** It had most of the memory and still no verdict; the others may do with less. */
+/** Abandons the partition that uses the most memory, so that the others can continue. */
 function giveUpLargest(waiting: readonly Part[]): void {
   const size = (part: Part): number => part.search?.memorySize ?? 0
   const largest = waiting.reduce((a, b) => (size(b) > size(a) ? b : a))

@@ -1,23 +1,22 @@
 /**
- * A violation made small enough to read. First the history is cut at the earliest instant at which it is
- * already wrong. Then operations are excused, by delta debugging (Zeller and Hildebrandt, 2002), as long as it
- * stays wrong: an excused read is left out, any other excused operation may happen at any time after its
- * call, or never, with any answer. So nothing false comes in: a value that someone reads may still come from its writer.
+ * Shrinks a violation to a readable size. The history is first truncated at the earliest time at which it is invalid. Delta
+ * debugging (Zeller and Hildebrandt, 2002) then relaxes operations while it stays invalid. A relaxed read is removed, and any
+ * other operation becomes open. This cannot create a false violation, because a value that is read still has its writer.
  *
- * What remains is the reason. Whatever the others did, and however late, no order exists.
+ * The remaining operations have no valid order, whatever the others did.
  */
 import type { History, Operation } from '../history.ts'
 import { checkLinearizability } from './checker.ts'
 import type { Model } from './model.ts'
 
 export interface CounterexampleOptions {
-  /** Operations tried, over all attempts. Default 2e6: some seconds. When spent, the smallest so far. */
+  /** The search steps of all attempts, after which the smallest result so far is returned. Default 2e6, which takes seconds. */
   readonly stepsMax?: number
 }
 
 /**
- * Places of operations that cannot be right together, in the order of the history. Empty if no violation
- * was found within the steps.
+ * Returns the ascending indexes of a small set of conflicting operations, or `[]` if no violation was found within the step
+ * limit.
  */
 export function counterexample<State, Input, Output>(
   history: History<Input, Output>,
@@ -27,7 +26,7 @@ export function counterexample<State, Input, Output>(
   let stepsLeft = stepsMax
   const wrong = (candidate: History<Input, Output>): boolean => {
     if (stepsLeft <= 0) return false
-    // One attempt may not eat the rest: most attempts that take long would be undecided anyway.
+    // Each attempt gets a tenth of the budget, because slow attempts usually end undecided.
     const options = { stepsMax: Math.min(stepsLeft, stepsMax / 10), memoryMax: 2e5 }
     const report = checkLinearizability(candidate, model, options)
     stepsLeft -= report.steps + 1
@@ -67,7 +66,7 @@ function excused<Input, Output>(operation: Operation<Input, Output>): Operation<
   return { process, input, calledAt, returnedAt: Number.POSITIVE_INFINITY }
 }
 
-/** The first return at which the history is wrong. Once wrong it stays so, hence bisection. */
+/** Finds the first return at which the history is invalid. It then stays invalid, so bisection works. */
 function earliestWrong<Input, Output>(
   history: History<Input, Output>,
   wrong: (candidate: History<Input, Output>) => boolean,

@@ -1,15 +1,14 @@
 /**
- * One part of a history, laid out for the search. Completed operations become two entries each, a call and
- * a return, in one doubly linked list in the order of time: an operation may come next exactly if its
- * call stands before the first return. Taking both entries out, and putting them back, costs a few writes.
- * Open operations have no return and so never press; they stand in a list of their own and are tried last.
+ * One partition of a history, prepared for the search. Each completed operation has a call entry and a return entry in a
+ * doubly linked list ordered by time. An operation may come next if its call precedes the first return. Removing and restoring
+ * entries takes constant time. Open operations have no return, so they are kept in a separate list and tried last.
  */
 import type { Operation } from '../history.ts'
 
 export interface Entries<Input, Output> {
   /** Completed operations in the order of their calls, then the open ones in that order. */
   readonly operations: readonly Operation<Input, Output>[]
-  /** Of each operation, its place in the history given. */
+  /** The index of each operation in the history. */
   readonly places: Int32Array
   readonly completed: number
   /** Entry 0 is the head of the list, and its end. Entries 1 to 2 × completed stand in time order. */
@@ -47,7 +46,7 @@ export function entries<Input, Output>(
       const operation = operations[event >> 1]
       return (event & 1 ? operation?.returnedAt : operation?.calledAt) ?? 0
     })
-    // At one instant calls stand before returns: intervals are closed.
+    // At equal times, calls precede returns, because intervals are closed.
     const order = Uint32Array.from({ length: count }, (_, event) => event).sort(
       (a, b) =>
         compareTimes(times[a] ?? 0, times[b] ?? 0) || (a & 1) - (b & 1) || (a >> 1) - (b >> 1),

@@ -1,10 +1,9 @@
 /**
- * Equivalent operations are open ones that ask for the very same thing: wherever the one called
- * later may stand, the earlier one may stand as well. So the later is tried only once the earlier
- * has its place, which saves the search from trying every choice among them.
+ * Open operations with equal inputs are equivalent: the earlier one fits wherever the later one does. The search therefore
+ * tries the later one only after placing the earlier, and skips their permutations.
  */
 
-/** Of each input, the place of the last one before it that is the same; -1 if there is none. */
+/** Returns, for each input, the index of the previous equal input, or -1. */
 export function twins(inputs: readonly unknown[]): Int32Array {
   const last = new Map<string, number>()
   return Int32Array.from(inputs, (input, place) => {
@@ -16,7 +15,7 @@ export function twins(inputs: readonly unknown[]): Int32Array {
   })
 }
 
-/** Equal for equal inputs only. `undefined`: no plain data, so nothing can be said. */
+/** Returns a key that only equal inputs share, or `undefined` if the input is not plain data. */
 function nameOf(input: unknown): string | undefined {
   if (typeof input === 'function' || typeof input === 'symbol') return undefined
   if (typeof input !== 'object' || input === null) {

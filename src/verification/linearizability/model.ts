@@ -1,7 +1,6 @@
 /**
- * A model says what one copy of the object would do if operations came one at a time. The judge looks for
- * an order of the recorded operations, true to real time, that the model could have produced. States are
- * immutable values: the search keeps many of them and goes back.
+ * A model is the sequential specification of an object. The checker searches for an order of the operations that respects real
+ * time and that the model allows. States must be immutable, because the search keeps them for backtracking.
  */
 
 import type { History } from '../history.ts'
@@ -19,32 +18,31 @@ export interface Model<State, Input, Output> {
   /** 32 bits. Equal states have equal hashes. */
   hash(state: State): number
   /**
-   * Does this operation leave every state in which it is possible as it was? Such an operation is placed as
-   * early as it fits and never again elsewhere, which loses nothing and saves most of the search.
+   * Whether the operation never changes the state. The search places such an operation as early as it fits and tries no other
+   * position, which is sound and avoids most of the work.
    */
   reads?(input: Input, output: Output | undefined): boolean
   /**
-   * Is this possible in every state, and leaves the same state whatever was before? Then no open operation
-   * need come directly before it, which spares the search most of what many open writes could do.
+   * Whether the operation is valid in every state and always produces the same state. The search then never places an open
+   * operation directly before it, which helps with many open writes.
    */
   overwrites?(input: Input): boolean
   /**
-   * The part of the object that the operation touches. Parts share no state, so each is judged alone
-   * (linearizability is local: Herlihy and Wing, 1990). Absent: all is one part.
+   * The partition that the operation touches. Partitions share no state and are checked separately, because linearizability is
+   * local (Herlihy and Wing, 1990). By default there is one partition.
    */
   partition?(input: Input): string
   /**
-   * A way to a verdict without a search, for objects that have one. It is given one part.
+   * Decides one partition without a search, for objects that allow this.
    *
-   * @returns places of operations that cannot be right together, whatever the others did; none: an order exists;
-   * `undefined`: this way cannot tell.
+   * @returns the indexes of conflicting operations, `[]` if a valid order exists, or `undefined` to fall back to the search.
    */
   conflict?(operations: History<Input, Output>): readonly number[] | undefined
-  /** For people. */
+  /** Formats an operation for reports. */
   describe?(input: Input, output: Output | undefined): string
 }
 
-/** Like a `Model`, but chance or hidden events leave several states possible: none means refused. */
+/** A `Model` whose step may have several results. An empty result rejects the operation. */
 export interface NondeterministicModel<State, Input, Output>
   extends Omit<
     Model<State, Input, Output>,
@@ -83,7 +81,7 @@ export function stateSets<State, Input, Output>(
   }
 }
 
-/** Spreads 32 bits, so that near numbers have far hashes (the finalizer of MurmurHash3). */
+/** Scrambles a 32-bit value with the finalizer of MurmurHash3. */
 export function mixed(value: number): number {
   let bits = value | 0
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)

@@ -1,4 +1,4 @@
-/** Many objects of one kind, by key, each judged alone. */
+/** Models many independent objects of one kind, identified by key. */
 import type { Model } from './model.ts'
 
 export interface Keyed<Input> {
@@ -6,7 +6,7 @@ export interface Keyed<Input> {
   readonly input: Input
 }
 
-/** The key takes the place of the model's own partitions: the inner model sees one key's operations. */
+/** Applies a model to each key separately. The key replaces the model's own partitioning. */
 export function perKey<State, Input, Output>(
   model: Model<State, Input, Output>,
 ): Model<State, Keyed<Input>, Output> {

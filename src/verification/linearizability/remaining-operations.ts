@@ -9,9 +9,9 @@ import { mixed } from './model.ts'
 import type { DoneSet } from './visited-states.ts'
 
 export interface Board<Input, Output> extends Entries<Input, Output> {
-  /** Operations without the open reads, which say nothing. */
+  /** The number of operations, excluding open reads, which constrain nothing. */
   readonly count: number
-  /** Open operations by their number less `completed`, linked; the last index is head and end. */
+  /** A circular list of open operations, indexed by number minus `completed`. The last index is its head. */
   readonly openNext: Int32Array
   readonly openHead: number
   readonly done: DoneSet

@@ -1,12 +1,14 @@
 /**
- * The search for an order (Wing and Gong, 1993; Lowe's memory of places, 2017): take any operation that
- * may come next and that the model allows, go on, and when stuck take back the last one. It runs in slices,
- * so that many searches can take turns and each can be given up.
+ * A backtracking search for a linearization (Wing and Gong, 1993), with Lowe's memoization (2017). It places any operation
+ * that real time and the model allow, and undoes the last one when stuck. It runs in slices, so that searches can be
+ * interleaved or abandoned.
  *
- * Five cuts lose no order. A read that fits now is placed now, for good: later it would do nothing else.
- * An open operation that would change nothing is left out, for it need never have happened; so is one whose
- * effect the very next operation overwrites; and of two that ask the same, the earlier comes first. The
- * search ends once every completed operation has its place.
+ * Five pruning rules lose no valid order:
+ * - A read that fits is placed at once, and never tried later.
+ * - An open operation that would not change the state is skipped.
+ * - So is an open operation that the next operation overwrites.
+ * - Of two open operations with equal inputs, the earlier is placed first.
+ * - The search ends once all completed operations are placed.
  */
 import type { Operation } from '../history.ts'
 import { bestOrder } from './best-order.ts'
@@ -16,13 +18,13 @@ import { board } from './remaining-operations.ts'
 import { type MemoPool, memo } from './visited-states.ts'
 
 export interface Search {
-  /** Goes on for about so many steps; `undefined`: not decided yet; `full`: no memory left. */
+  /** Runs about this many steps. Returns `undefined` if undecided, and `full` if out of memory. */
   advance(steps: number): 'ok' | 'violation' | 'full' | undefined
   readonly stepsTaken: number
-  /** Places of operations, in the best order found, and those that might have come next but cannot. */
+  /** Returns the history indexes of the longest valid prefix, and of the rejected next operations. */
   best(): { readonly prefix: readonly number[]; readonly stuck: readonly number[] }
   readonly memorySize: number
-  /** Gives the memory back. */
+  /** Returns the memory to the pool. */
   close(): void
 }
 
@@ -50,7 +52,7 @@ export function search<State, Input, Output>(
   const stackState: State[] = []
   let depth = 0
   let state = model.initial
-  /** An entry; or, once past the first return, minus one minus an open operation's number. */
+  /** An entry or, past the first return, `-1 - n` for open operation n. */
   let cursor = next[0] ?? 0
   let arrived = true
   let stepsTaken = 0
@@ -86,7 +88,7 @@ export function search<State, Input, Output>(
       if (operation !== undefined) {
         spent += 1
         const after = model.step(state, operation.input, operation.output)
-        // Placing it takes the entry out: go on behind the one before.
+        // Placing the read unlinks its entry, so the loop continues from the previous one.
         if (after !== undefined) {
           place(number, after, true)
           entry = before
@@ -97,7 +99,7 @@ export function search<State, Input, Output>(
     return spent
   }
 
-  /** Remembers how far this order came, before part of it is taken back. */
+  /** Records the current prefix before backtracking, if it is the longest so far. */
   function noteBest(): void {
     if (!best.note(todo.completedDone, stackOperation, depth)) return
     bestStuck = []
@@ -106,7 +108,7 @@ export function search<State, Input, Output>(
     }
   }
 
-  /** @returns false if there is nothing to take back. */
+  /** @returns false if there is nothing left to undo. */
   function goBack(): boolean {
     noteBest()
     while (depth > 0) {
@@ -122,7 +124,7 @@ export function search<State, Input, Output>(
     return false
   }
 
-  /** Where has this been before? */
+  /** Adds the current configuration to the visited set. */
   function known(): 'new' | 'known' | 'full' {
     const first = operationOf[next[0] ?? 0] ?? 0
     done.firstWord = first >> 5

@@ -1,13 +1,12 @@
 /**
- * The states that the search has visited: which operations were done, and the state they left. To
- * arrive there again by another order is to fail again. A place is found by its hash and then
- * compared in full, so that chance never decides a verdict.
+ * The configurations that the search has visited, each a set of placed operations and a model state. Reaching one again by
+ * another order would fail again. Entries are found by hash and then compared in full, so a collision cannot change a verdict.
  *
- * The set of done operations is short to write down: all up to the first that is missing, a window of
- * bits as wide as the history is concurrent, and the bits of the open operations.
+ * The set is stored compactly, as the length of its complete prefix, a window of bits as wide as the history's concurrency,
+ * and the bits of the open operations.
  */
 
-/** Places that all searches of one judgement may keep together. */
+/** The number of entries that all searches of one check may still store. */
 export interface MemoPool {
   left: number
 }
@@ -19,17 +18,17 @@ export interface DoneSet {
   lastWord: number
   /** Bits of the open operations. */
   readonly openWords: Int32Array
-  /** Was the last operation an open one? Then not all that is possible may come next. */
+  /** Whether the last operation was open, which restricts what may come next. */
   afterOpen: boolean
   /** Exclusive or of one random-looking number for each operation done (Zobrist, 1970). */
   hash: number
 }
 
 export interface Memo<State> {
-  /** `full`: the pool is used up and the place was not kept. */
+  /** Returns `full` if the pool is exhausted and the entry was not stored. */
   add(done: DoneSet, state: State, stateHash: number): 'new' | 'known' | 'full'
   readonly size: number
-  /** Gives all places back to the pool. */
+  /** Returns all entries to the pool. */
   clear(): void
 }
 
@@ -38,7 +37,7 @@ export function memo<State>(
   pool: MemoPool,
 ): Memo<State> {
   let size = 0
-  /** Number of a place plus one, at its hash or the next free slot. At most half full. */
+  /** An open-addressing table of entry numbers plus one. It is at most half full. */
   let table = new Int32Array(64)
   let hashes = new Int32Array(32)
   let offsets = new Float64Array(33)

@@ -1,4 +1,4 @@
-/** A number to which amounts are added. The answer of an add may be its result, if the store says it. */
+/** A counter. An addition may return the new value. */
 import type { Model } from '../linearizability/model.ts'
 import { hashValue, shown } from './value.ts'
 
@@ -6,7 +6,7 @@ export type CounterInput =
   | { readonly type: 'add'; readonly amount: bigint }
   | { readonly type: 'read' }
 
-/** Of a read, the number; of an add, the number after it, or null where the store does not say. */
+/** The value that was read, or the value after an addition (null if the store does not return it). */
 export type CounterOutput = bigint | null
 
 /** The model of a counter with additions and reads. */

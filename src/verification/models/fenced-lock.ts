@@ -1,7 +1,6 @@
 /**
- * A lock that gives a growing token with each acquisition, and the resource it protects, which refuses a
- * token below the largest it has seen. Where a lease can run out, the hold may end at any instant
- * unseen; the tokens and the resource then have to keep order alone.
+ * A lock that issues increasing fencing tokens, and a resource that rejects any token below the largest that it has seen. A
+ * lease can expire unobserved at any time, and then only the tokens enforce order.
  */
 import { type Model, mixed } from '../linearizability/model.ts'
 import { shown } from './value.ts'
@@ -12,7 +11,7 @@ export type FencedLockInput =
   /** A use of the protected resource. */
   | { readonly type: 'write'; readonly token: bigint }
 
-/** Of an acquire, the token, or null: held by another. Of the others, whether it was accepted. */
+/** An acquire returns its token, or null if the lock is held. The others return whether they succeeded. */
 export type FencedLockOutput = bigint | boolean | null
 
 export interface FencedLockState {
@@ -25,7 +24,7 @@ export interface FencedLockState {
 }
 
 export interface FencedLockOptions {
-  /** Can a hold end without a release? Default true: leases do. */
+  /** Whether the lock can expire without a release, as a lease does. Default true. */
   readonly expires?: boolean
 }
 

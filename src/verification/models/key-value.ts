@@ -1,6 +1,5 @@
 /**
- * Many values by key: get, put, and append to text. Each key is judged alone. The text carries its hash,
- * so that a long list of appends costs each only its own length.
+ * A key-value store of strings. The state includes its hash, so an append hashes only the new text.
  */
 import type { Model } from '../linearizability/model.ts'
 import { hashText, shown } from './value.ts'
@@ -16,7 +15,7 @@ export interface KeyValueState {
   readonly hash: number
 }
 
-/** Of a get, the value, null if there is none. Of the others, anything. */
+/** The result of a get, or null if the key is absent. It is ignored for other operations. */
 export type KeyValueOutput = string | null
 
 /**

@@ -1,7 +1,6 @@
 /**
- * Several registers, read and written by several steps at one instant. The strongest thing that can be asked of
- * small transactions: one order for all of them, true to real time. All registers are one part, so keep
- * the keys few; for long histories of transactions see `checkIsolation`.
+ * Atomic transactions on several registers, which checks strict serializability. All registers form one partition, so use few
+ * keys. For long histories, use `checkIsolation`.
  */
 import type { Value } from '../history.ts'
 import { type Model, mixed } from '../linearizability/model.ts'

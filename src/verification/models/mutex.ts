@@ -1,11 +1,11 @@
-/** One lock without tokens: taken, then given back. Who does it is not asked, as a mutex of this kind does not know. */
+/** A mutex without tokens or owners: any process may release it. */
 import type { Model } from '../linearizability/model.ts'
 
 export interface MutexInput {
   readonly type: 'acquire' | 'release'
 }
 
-/** Of an acquire, false: it was refused, so it was held. Of a release, anything. */
+/** `false` if an acquire failed because the lock was held. It is ignored for a release. */
 export type MutexOutput = boolean
 
 /** The model of a lock without owners or tokens. */

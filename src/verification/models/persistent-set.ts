@@ -1,7 +1,7 @@
 /**
- * A set whose versions share what they have in common, so that a search can keep thousands of them. It is
- * a treap (Seidel and Aragon, 1996) with the hash of a value as its priority: the same values make the same
- * tree, whatever the order in which they came, and two trees are compared by their shared parts.
+ * A persistent set with structural sharing, so that a search can keep thousands of versions. It is a treap (Seidel and Aragon,
+ * 1996) whose priorities are the values' hashes. Equal sets thus have the same shape, and a comparison can skip shared
+ * subtrees.
  */
 import type { Value } from '../history.ts'
 import { hashValue } from './value.ts'

@@ -1,7 +1,6 @@
 /**
- * First in, first out. The state is two linked lists, the front in order and the back reversed, so that an
- * operation costs no copy of the queue and states share what they have in common; a hash of the whole
- * grows and shrinks with it.
+ * A FIFO queue. The state is two persistent linked lists, the front in order and the back reversed, so states share structure.
+ * Its hash is updated incrementally.
  */
 import { queueConflict } from '../containers/queue-conflict.ts'
 import type { History, Value } from '../history.ts'
@@ -12,7 +11,7 @@ export type QueueInput =
   | { readonly type: 'enqueue'; readonly value: Value }
   | { readonly type: 'dequeue' }
 
-/** Of a dequeue, the value, or null: the queue was empty. Of an enqueue, anything. */
+/** The dequeued value, or null if the queue was empty. It is ignored for an enqueue. */
 export type QueueOutput = Value
 
 interface Link {
@@ -36,7 +35,7 @@ function power(exponent: number): number {
   return powers[exponent] ?? 1
 }
 
-/** Never null as an element: null is the answer of the empty queue. */
+/** The model of a FIFO queue. Elements must not be null, which stands for an empty queue. */
 export function queue(): Model<QueueState, QueueInput, QueueOutput> {
   return {
     name: 'queue',

@@ -1,6 +1,5 @@
 /**
- * One value that can be read and written; and, in the second model, changed only if it is what the
- * caller expects. The plainest thing a store can promise, and where most stores are caught.
+ * A read-write register, with or without compare-and-set.
  */
 import type { Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
@@ -15,8 +14,8 @@ export type CasRegisterInput =
   | { readonly type: 'cas'; readonly from: Value; readonly to: Value }
 
 /**
- * Of a read, the value; null is the register that was never written. Of a cas, whether it swapped:
- * `false` says that the value was another. Of a write, anything.
+ * A read returns the value, or null if it was never written. A compare-and-set returns whether it swapped. The output of a
+ * write is ignored.
  */
 export type RegisterOutput = Value
 

@@ -1,4 +1,4 @@
-/** A set: add, remove, ask for one value, read all. Without reads of all, each value is judged alone. */
+/** Models of a set. If no operation reads the whole set, each value can be checked separately. */
 import type { Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
 import { type PersistentSet, sameSet, setHas, setWith, setWithout } from './persistent-set.ts'
@@ -12,8 +12,8 @@ export type ElementInput = {
 export type SetInput = ElementInput | { readonly type: 'read' }
 
 /**
- * Of `contains`, yes or no; of `add` and `remove`, whether the set changed, or anything else where the store
- * does not say; of `read`, all values in any order.
+ * `contains` returns a boolean, and `read` all values in any order. `add` and `remove` return whether the set changed, or null
+ * if the store does not say.
  */
 export type SetOutput = boolean | null | readonly Value[]
 
@@ -49,7 +49,7 @@ export function set(): Model<PersistentSet, SetInput, SetOutput> {
   }
 }
 
-/** Faster by far if no operation reads the whole set: each value is a part of its own. */
+/** The model of a set without reads of all values. It partitions by value, which is much faster. */
 export function setByElement(): Model<PersistentSet, ElementInput, SetOutput> {
   const { describe, reads, ...model } = set()
   return {

@@ -1,4 +1,4 @@
-/** Last in, first out. Each state is a link to the one below it, with the hash of all. */
+/** A LIFO stack. Each state links to the one below it, and holds the hash of the whole stack. */
 import { stackConflict } from '../containers/stack-conflict.ts'
 import type { History, Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
@@ -6,7 +6,7 @@ import { hashValue, shown } from './value.ts'
 
 export type StackInput = { readonly type: 'push'; readonly value: Value } | { readonly type: 'pop' }
 
-/** Of a pop, the value, or null: the stack was empty. Of a push, anything. */
+/** The popped value, or null if the stack was empty. It is ignored for a push. */
 export type StackOutput = Value
 
 export interface StackState {
@@ -17,7 +17,7 @@ export interface StackState {
   readonly hash: number
 }
 
-/** Never null as an element: null is the answer of the empty stack. */
+/** The model of a LIFO stack. Elements must not be null, which stands for an empty stack. */
 export function stack(): Model<StackState, StackInput, StackOutput> {
   return {
     name: 'stack',

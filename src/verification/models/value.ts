@@ -17,7 +17,7 @@ export function hashText(text: string, hash = 0x811c9dc5): number {
   return bits
 }
 
-/** As people read it in a report: text quoted, the absent as nil. */
+/** Formats a value for reports: strings are quoted, null is `nil`, and an unknown value is `?`. */
 export function shown(value: Value | undefined): string {
   if (value === undefined) return '?'
   if (value === null) return 'nil'

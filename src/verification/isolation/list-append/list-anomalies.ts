@@ -1,7 +1,6 @@
 /**
- * What a list shows without any cycle: elements that nobody appended, that were taken back, that appear
- * twice or in two orders, reads of half a transaction, and updates built on what somebody else was
- * changing.
+ * List anomalies that need no cycle: garbage reads, aborted reads (G1a), intermediate reads (G1b), duplicate elements,
+ * incompatible orders and dirty updates.
  */
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
@@ -29,7 +28,7 @@ export function findListAnomalies(
   for (const list of index.keys.values()) findDirtyUpdates(list, history, findings)
 }
 
-/** How many elements of the longest read have a writer that may have happened, up to the first other. */
+/** Counts the leading elements of the longest read whose writers may have committed. */
 function soundStart(list: ListKey, history: readonly ListTransaction[]): number {
   const place = list.order.findIndex((element) => {
     const writer = list.writers.get(element)
@@ -38,7 +37,7 @@ function soundStart(list: ListKey, history: readonly ListTransaction[]): number 
   return place < 0 ? list.order.length : place
 }
 
-/** Nearly every read is the start of the longest one: then what holds of that holds of it. */
+/** The fast path: most reads are a prefix of the longest read, which has already been checked. */
 function isSound(
   list: ListKey,
   value: readonly Scalar[],
@@ -110,7 +109,7 @@ function checkOrder(
   findings.add({ name: 'incompatible-order', transactions: [reader], words })
 }
 
-/** An aborted element with a committed one built on top of it. */
+/** Finds committed elements that were appended after an aborted one. */
 function findDirtyUpdates(
   list: ListKey,
   history: readonly ListTransaction[],

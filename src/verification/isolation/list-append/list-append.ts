@@ -1,7 +1,6 @@
 /**
- * From lists to dependencies: who wrote before whom (ww), who read what whom wrote (wr), who read what
- * whom overwrote (rw). An element that no read shows came after all that the longest read shows, which is
- * why nothing is known among several such, and much about each.
+ * Infers write-write (ww), write-read (wr) and read-write (rw) dependencies from lists. Elements that no read contains follow
+ * all elements of the longest read, in an unknown order.
  */
 import type { Budget } from '../budget.ts'
 import { listText, nameText, scalarText } from '../formatting.ts'
@@ -9,7 +8,7 @@ import { type GraphBuilder, rw, wr, ww } from '../graph.ts'
 import type { ListTransaction, Scalar } from '../transaction.ts'
 import type { ListIndex, ListKey } from './list-index.ts'
 
-/** The transaction behind an element, if it may have happened. */
+/** Returns the transaction that appended an element, unless it aborted. */
 function writerOf(
   list: ListKey,
   element: Scalar | undefined,

@@ -1,7 +1,6 @@
 /**
- * A list that is only appended to tells its own history: whoever reads `[1 2 3]` has seen that 1 came
- * first, then 2, then 3. So the longest read of a key fixes the order of its versions, every shorter read
- * is a place in it, and each element, being unique, names the transaction that wrote it.
+ * An append-only list reveals its version order: a read of `[1 2 3]` shows the order of three appends. The longest read of a
+ * key therefore fixes that order, and shorter reads are prefixes of it. Elements are unique, so each identifies its writer.
  */
 import type { Budget } from '../budget.ts'
 import type { ListTransaction, Scalar } from '../transaction.ts'
@@ -10,7 +9,7 @@ export interface ListKey {
   readonly key: Scalar
   /** The first of the longest reads of committed transactions, each element once. */
   order: readonly Scalar[]
-  /** The place of each element in `order`. */
+  /** The index of each element in `order`. */
   readonly places: Map<Scalar, number>
   /** Who appended each element; also transactions that aborted. */
   readonly writers: Map<Scalar, number>
@@ -18,9 +17,9 @@ export interface ListKey {
   readonly intermediate: Set<Scalar>
   /** `readers[n]`: committed transactions that read the list when it ended with the n-th element. */
   readonly readers: number[][]
-  /** Is every read of a committed transaction a start of `order`? Known once all have been checked. */
+  /** Whether every committed read is a prefix of `order`. Valid once all reads have been checked. */
   consistent: boolean
-  /** Elements that no read shows, by who appended them, if that may have happened. */
+  /** Elements that no read contains, and whose writer did not abort. */
   readonly unseen: Scalar[]
 }
 
@@ -43,7 +42,6 @@ function emptyKey(key: Scalar): ListKey {
   }
 }
 
-/** Does this read of the list show the element? */
 export function shows(list: ListKey, read: readonly Scalar[] | null, element: Scalar): boolean {
   if (!list.consistent) return read?.includes(element) === true
   return (list.places.get(element) ?? Number.POSITIVE_INFINITY) < (read?.length ?? 0)

@@ -1,8 +1,7 @@
 /**
- * What each transaction must see of itself, and of those it has already seen: its own appends, no more
- * and no less; nothing it has yet to write; and, once it has seen one effect of another transaction, all
- * of them (monotonic atomic view). Two that append to the same version without seeing each other have
- * lost an update.
+ * Checks each transaction's reads. It must see exactly its own earlier appends, and none of its later ones. Once it has seen
+ * one write of another transaction, it must see all of them (monotonic atomic view). Two transactions that read the same
+ * version and append to it are a lost update.
  */
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
@@ -10,7 +9,7 @@ import { listText, nameText, scalarText } from '../formatting.ts'
 import type { ListTransaction, ReadListStep, Scalar } from '../transaction.ts'
 import { type ListIndex, shows } from './list-index.ts'
 
-/** What a transaction knows of a list: all of it, or only how it ends. */
+/** What a transaction expects to read: a full list, or only a suffix if `start` is unknown. */
 interface Expected {
   readonly start: readonly Scalar[] | undefined
   readonly end: Scalar[]

@@ -1,7 +1,6 @@
 /**
- * What registers show without any cycle. The same stories as for lists, told by single values: a value
- * that nobody wrote, that was taken back or written over before the end, a transaction that does not see
- * itself, two that updated the same version, one whose effects come and go.
+ * Register anomalies that need no cycle: garbage, aborted (G1a), intermediate (G1b) and future reads, internal inconsistency,
+ * lost updates, and observed transactions that vanish.
  */
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
@@ -90,13 +89,13 @@ function findInternal(place: number, { steps }: RegisterTransaction, findings: F
       findings.add({ name: 'internal', transactions: [place], words })
       return
     }
-    // A value it already wrote is no sign of the future when it writes it once more.
+    // A read of the transaction's own write is not a future read, even if it writes that value again.
     if (wanted === undefined) read.set(key, (read.get(key) ?? new Set()).add(value))
     expected.set(key, value)
   }
 }
 
-/** Having seen one write of a transaction, it later reads a register as it was before another. */
+/** Finds a read that misses a write of a transaction whose other write was already seen. */
 function findVanished(
   index: RegisterIndex,
   place: number,
@@ -131,7 +130,7 @@ function findVanished(
   }
 }
 
-/** Is this surely the state that `own` wrote over? */
+/** Whether `version` certainly precedes the write in `access`. */
 function isBefore(
   index: RegisterIndex,
   register: Register,

@@ -20,8 +20,8 @@ export interface RegisterAssumptions {
   /** Default true. */
   readonly writesFollowReads?: boolean | undefined
   /**
-   * Default true: a value written twice to one register leaves `unknown` what else is not broken. False:
-   * such values are left out of the inference, and what is found without them is the verdict.
+   * If true (the default), a value written twice to one register makes every level that is not violated `unknown`. If false,
+   * such values are ignored, and the rest decides the verdict.
    */
   readonly uniqueWrites?: boolean | undefined
   /** Default false. */
@@ -38,11 +38,11 @@ export interface Before {
 
 export interface Register {
   readonly key: Scalar
-  /** Who wrote each value last in its transaction; only values that name their writer. */
+  /** The transaction whose final write was each value. Values with several writers are omitted. */
   readonly writers: Map<Scalar, number>
   /** Who wrote each value and then wrote over it. */
   readonly intermediate: Map<Scalar, number>
-  /** Who first wrote each value, in whatever way it ended. */
+  /** The first transaction that wrote each value, whatever its outcome. */
   readonly attempts: Map<Scalar, number>
   /** Values written by more than one transaction. */
   readonly repeated: Set<Scalar>
@@ -56,13 +56,13 @@ export interface RegisterIndex {
   readonly registers: ReadonlyMap<Scalar, Register>
   readonly assumptions: RegisterAssumptions
   isInitial(version: Version): boolean
-  /** A value written twice, in words. */
+  /** Describes a value that was written twice, if there is one. */
   readonly repeated: string | undefined
 }
 
-/** What one transaction shows of one register from the outside. */
+/** A transaction's first read and last write of one register. */
 export interface External {
-  /** Absent: it wrote before it read. */
+  /** Absent unless the transaction read the register before writing it. */
   readonly read?: Version
   readonly written?: Scalar
 }

@@ -1,6 +1,6 @@
 /**
- * The order of a register's versions, from what the assumptions allow (see register-index.ts), and the
- * registers in which it goes in circles: of those nothing more is inferred.
+ * Infers the version order of each register from the assumptions in `register-index.ts`. A cyclic order is reported and then
+ * discarded.
  */
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
@@ -75,7 +75,7 @@ interface Touch {
   readonly last: Version
 }
 
-/** For each register alone: what had returned came before what was called later. */
+/** Orders the versions of each register by real time. */
 function orderByTime(
   index: RegisterIndex,
   history: readonly RegisterTransaction[],
@@ -100,7 +100,7 @@ function orderByTime(
       for (; (returns[next]?.returnedAt ?? Infinity) < touch.calledAt; next++) {
         const done = returns[next]
         if (done === undefined) break
-        // Who had returned before `done` was called is reached through it.
+        // Accesses that returned before `done` was called are ordered transitively through it.
         budget.spend(latest.length + 1)
         latest = latest.filter(({ returnedAt }) => returnedAt >= done.calledAt)
         latest.push(done)

@@ -1,6 +1,6 @@
 /**
- * From registers to dependencies. A read names the writer of what it saw (wr); versions that follow each
- * other name who overwrote whom (ww) and who overwrote what was read (rw).
+ * Infers dependencies from registers. A read identifies its writer (wr), and the version order gives the write-write (ww) and
+ * read-write (rw) dependencies.
  */
 import { nameText, scalarText } from '../formatting.ts'
 import { type GraphBuilder, rw, wr, ww } from '../graph.ts'
