@@ -43,24 +43,26 @@ export function linearizable<State, Input, Output>(
   model: Model<State, Input, Output> | (() => Model<State, Input, Output>),
   { stepsMax = 5_000_000, memoryMax = 500_000 }: LinearizableOptions = {},
 ): HistoryJudge<Input, Output> {
-  const known = typeof model === 'function' ? model() : model
+  const resolved = typeof model === 'function' ? model() : model
   return {
-    name: `linearizable(${known.name})`,
+    name: `linearizable(${resolved.name})`,
     judge(history) {
-      const places = history.flatMap(({ failed }, place) => (failed === true ? [] : [place]))
-      const operations = places.flatMap((place) => history[place] ?? [])
+      const indexes = history.flatMap(({ failed }, at) => (failed === true ? [] : [at]))
+      const operations = indexes.flatMap((at) => history[at] ?? [])
       if (!operations.some(({ returnedAt }) => Number.isFinite(returnedAt))) {
         return { verdict: 'unknown', words: 'nothing was answered' }
       }
-      const report = checkLinearizability(operations, known, { stepsMax, memoryMax })
+      const report = checkLinearizability(operations, resolved, { stepsMax, memoryMax })
       const { verdict, evidence, spent } = report
       if (verdict === 'unknown') return { verdict, words: `${spent} ran out` }
       if (evidence === undefined) return { verdict }
       return {
         verdict,
         kind: 'no order',
-        words: `no order of ${reasonWords(operations, known, evidence.partition)}`,
-        places: reasonOf(operations, known, evidence).flatMap((index) => places[index] ?? []),
+        words: `no order of ${describeViolation(operations, resolved, evidence.partition)}`,
+        places: findConflict(operations, resolved, evidence).flatMap(
+          (index) => indexes[index] ?? [],
+        ),
       }
     },
   }
@@ -81,29 +83,29 @@ export function checked<Kind extends string>(
       const { verdict, findings } = check(history)
       const [first] = findings
       if (first === undefined) return { verdict }
-      const words = findings.slice(0, findingsTold).map((finding) => finding.words)
+      const words = findings.slice(0, findingsShownMax).map((finding) => finding.words)
       return { verdict, kind: first.kind, words: words.join('; ') }
     },
   }
 }
 
-const findingsTold = 5
+const findingsShownMax = 5
 
-function reasonWords<State, Input, Output>(
+function describeViolation<State, Input, Output>(
   operations: History<Input, Output>,
   model: Model<State, Input, Output>,
   partition: string | undefined,
 ): string {
-  const all = `${operations.length} operations is right`
-  return model.partition === undefined || partition === undefined ? all : `${all}: ${partition}`
+  const text = `${operations.length} operations is right`
+  return model.partition === undefined || partition === undefined ? text : `${text}: ${partition}`
 }
 
 /** Returns a minimal counterexample, or else the operations at which the search was stuck. */
-function reasonOf<State, Input, Output>(
+function findConflict<State, Input, Output>(
   operations: History<Input, Output>,
   model: Model<State, Input, Output>,
   evidence: { readonly prefix: readonly number[]; readonly stuck: readonly number[] },
 ): readonly number[] {
-  const least = counterexample(operations, model)
-  return least.length > 0 ? least : [...evidence.prefix.slice(-3), ...evidence.stuck]
+  const minimal = counterexample(operations, model)
+  return minimal.length > 0 ? minimal : [...evidence.prefix.slice(-3), ...evidence.stuck]
 }

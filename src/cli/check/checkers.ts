@@ -1,7 +1,7 @@
 /** The checkers of `holdfast check`, by model name. */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { canonical, simple } from '../../verification/formats/canonical.ts'
+import { canonical, toScalar } from '../../verification/formats/canonical.ts'
 import type { EdnValue } from '../../verification/formats/edn.ts'
 import { paired, type RecordedEvent } from '../../verification/formats/recorded.ts'
 import {
@@ -16,8 +16,8 @@ import {
   setMeaning,
   stackMeaning,
   type Translation,
+  toBigInt,
   translated,
-  whole,
 } from '../../verification/formats/translate.ts'
 import type { History, Value, Verdict } from '../../verification/history.ts'
 import type { IsolationLevel, IsolationModel } from '../../verification/isolation/index.ts'
@@ -106,7 +106,7 @@ export const checkers: Readonly<Record<ModelName, Checker>> = {
 }
 
 function initialValue({ initial }: CheckOptions): Value {
-  return initial === undefined ? null : simple(initial)
+  return initial === undefined ? null : toScalar(initial)
 }
 
 /** One value for all registers, or a map of them. */
@@ -114,7 +114,7 @@ function initialValues(options: CheckOptions): Value | ReadonlyMap<string, Value
   const { initial } = options
   if (!(initial instanceof Map)) return initialValue(options)
   const byKey: ReadonlyMap<EdnValue, EdnValue> = initial
-  return new Map(Array.from(byKey, ([key, value]) => [canonical(key), simple(value)]))
+  return new Map(Array.from(byKey, ([key, value]) => [canonical(key), toScalar(value)]))
 }
 
 function text(initial: EdnValue | undefined, unset: '' | null): string | null {
@@ -123,7 +123,7 @@ function text(initial: EdnValue | undefined, unset: '' | null): string | null {
 }
 
 function initialCount({ initial }: CheckOptions): bigint {
-  const value = initial === undefined ? 0n : whole(initial)
+  const value = initial === undefined ? 0n : toBigInt(initial)
   if (value !== undefined) return value
   throw new InvalidArgumentError('--initial of a counter is a whole number')
 }

@@ -5,7 +5,7 @@
  * once.
  */
 import type { Value } from '../history.ts'
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface CausalStep {
   readonly process: number | string
@@ -39,8 +39,8 @@ interface Node extends CausalStep {
  * @throws RangeError a value was written twice, so a read does not identify its writer
  */
 export function checkCausal(history: readonly CausalStep[]): CheckReport<CausalFinding> {
-  const found = findings<CausalFinding>()
-  const lanes = lanesOf(history)
+  const found = createFindings<CausalFinding>()
+  const lanes = groupByProcess(history)
   const nodes = lanes.flat()
   const writers = new Map<string, Node>()
   for (const node of nodes) {
@@ -54,18 +54,18 @@ export function checkCausal(history: readonly CausalStep[]): CheckReport<CausalF
     if (writer !== undefined) node.writer = writer
     else found.add('thin air', `${nameOf(node)} was read and never written`)
   }
-  if (!clocked(lanes, nodes.length)) {
+  if (!assignClocks(lanes, nodes.length)) {
     found.add('cycle', 'some steps come before themselves')
     return found.report(true)
   }
   const writes = writesByKey(nodes)
   for (const node of nodes) {
-    if (node.type === 'read') judgeRead(node, writes, found.add)
+    if (node.type === 'read') checkRead(node, writes, found.add)
   }
   return found.report(nodes.some(({ type }) => type === 'read'))
 }
 
-function lanesOf(history: readonly CausalStep[]): Node[][] {
+function groupByProcess(history: readonly CausalStep[]): Node[][] {
   const lanes = new Map<number | string, Node[]>()
   for (const step of history) {
     const steps = lanes.get(step.process) ?? []
@@ -81,7 +81,7 @@ function nameOf({ key, value }: CausalStep): string {
 }
 
 /** Assigns vector clocks in causal order. Returns false if a cycle prevents that. */
-function clocked(lanes: readonly (readonly Node[])[], count: number): boolean {
+function assignClocks(lanes: readonly (readonly Node[])[], count: number): boolean {
   const next = lanes.map(() => 0)
   let done = 0
   for (let progress = true; progress; ) {
@@ -109,42 +109,42 @@ function writesByKey(nodes: readonly Node[]): Map<string, Map<number, Node[]>> {
   const writes = new Map<string, Map<number, Node[]>>()
   for (const node of nodes) {
     if (node.type !== 'write') continue
-    const ofKey = writes.get(node.key) ?? new Map<number, Node[]>()
-    writes.set(node.key, ofKey)
-    const ofLane = ofKey.get(node.lane)
-    if (ofLane === undefined) ofKey.set(node.lane, [node])
-    else ofLane.push(node)
+    const keyWrites = writes.get(node.key) ?? new Map<number, Node[]>()
+    writes.set(node.key, keyWrites)
+    const laneWrites = keyWrites.get(node.lane)
+    if (laneWrites === undefined) keyWrites.set(node.lane, [node])
+    else laneWrites.push(node)
   }
   return writes
 }
 
 /** Checks only the last visible write of each process, which reveals any violation that an earlier one would. */
-function judgeRead(
+function checkRead(
   read: Node,
   writes: ReadonlyMap<string, ReadonlyMap<number, readonly Node[]>>,
   add: (kind: CausalFinding, words: string) => void,
 ): void {
   const { writer, clock, key, value } = read
   if (writer === undefined && value !== null) return
-  for (const [lane, ofLane] of writes.get(key) ?? []) {
-    const known = clock?.[lane] ?? 0
-    const last = lastUntil(ofLane, known)
+  for (const [lane, laneWrites] of writes.get(key) ?? []) {
+    const visibleCount = clock?.[lane] ?? 0
+    const last = lastWriteUpTo(laneWrites, visibleCount)
     if (last === undefined || last === writer) continue
-    const who = `process ${read.process} read ${nameOf(read)}`
-    if (writer === undefined) add('unwritten', `${who}, and knew ${nameOf(last)}`)
+    const subject = `process ${read.process} read ${nameOf(read)}`
+    if (writer === undefined) add('unwritten', `${subject}, and knew ${nameOf(last)}`)
     else if ((last.clock?.[writer.lane] ?? 0) >= writer.index) {
-      add('overwritten', `${who}, and knew that ${nameOf(last)} came after it`)
+      add('overwritten', `${subject}, and knew that ${nameOf(last)} came after it`)
     }
   }
 }
 
-function lastUntil(ofLane: readonly Node[], index: number): Node | undefined {
+function lastWriteUpTo(laneWrites: readonly Node[], index: number): Node | undefined {
   let low = 0
-  let high = ofLane.length
+  let high = laneWrites.length
   while (low < high) {
     const middle = (low + high) >> 1
-    if ((ofLane[middle]?.index ?? 0) <= index) low = middle + 1
+    if ((laneWrites[middle]?.index ?? 0) <= index) low = middle + 1
     else high = middle
   }
-  return ofLane[low - 1]
+  return laneWrites[low - 1]
 }

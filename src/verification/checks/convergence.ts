@@ -3,7 +3,7 @@
  * acknowledged write.
  */
 import type { Value } from '../history.ts'
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface Replica {
   readonly name: string
@@ -25,7 +25,7 @@ export function checkConvergence(
   replicas: readonly Replica[],
   { acknowledged = [], attempted }: Updates = {},
 ): CheckReport<ConvergenceFinding> {
-  const found = findings<ConvergenceFinding>()
+  const found = createFindings<ConvergenceFinding>()
   const sets = replicas.map(({ name, holds }) => ({ name, held: new Set(holds) }))
   const allowed = attempted === undefined ? undefined : new Set(attempted)
   const [first] = sets
@@ -43,6 +43,6 @@ export function checkConvergence(
   return found.report(replicas.length > 0)
 }
 
-function differs(one: ReadonlySet<Value>, other: ReadonlySet<Value>): boolean {
-  return one.size !== other.size || [...one].some((value) => !other.has(value))
+function differs(left: ReadonlySet<Value>, right: ReadonlySet<Value>): boolean {
+  return left.size !== right.size || [...left].some((value) => !right.has(value))
 }

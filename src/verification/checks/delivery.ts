@@ -2,7 +2,7 @@
  * Message delivery: no acknowledged message is lost, no unsent message is delivered, no settled message is redelivered, and
  * messages with the same key arrive in order.
  */
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface Sent {
   /** Unique among all that was sent. */
@@ -39,7 +39,7 @@ export function checkDelivery(
   deliveries: readonly Delivered[],
   { drained, ordered = false, once = false }: DeliveryOptions,
 ): CheckReport<DeliveryFinding> {
-  const found = findings<DeliveryFinding>()
+  const found = createFindings<DeliveryFinding>()
   const byId = new Map(sends.map((send) => [send.id, send]))
   const inOrder = [...deliveries].sort((a, b) => a.at - b.at)
   const settledAt = new Map<string, number>()

@@ -19,24 +19,24 @@ export interface CheckReport<Kind extends string = string> {
 export interface Findings<Kind extends string> {
   add(kind: Kind, words: string): void
   /** @param wasTested whether the history contained anything to check */
-  report(tried: boolean): CheckReport<Kind>
+  report(wasTested: boolean): CheckReport<Kind>
 }
 
-const toldMax = 100
+const keptMax = 100
 
-export function findings<Kind extends string>(): Findings<Kind> {
-  const told: Finding<Kind>[] = []
+export function createFindings<Kind extends string>(): Findings<Kind> {
+  const kept: Finding<Kind>[] = []
   const counts: Partial<Record<Kind, number>> = {}
-  let wrong = false
+  let hasViolation = false
   return {
     add(kind, words) {
-      wrong = true
+      hasViolation = true
       counts[kind] = (counts[kind] ?? 0) + 1
-      if (told.length < toldMax) told.push({ kind, words })
+      if (kept.length < keptMax) kept.push({ kind, words })
     },
-    report: (tried) => ({
-      verdict: wrong ? 'violation' : tried ? 'ok' : 'unknown',
-      findings: told,
+    report: (wasTested) => ({
+      verdict: hasViolation ? 'violation' : wasTested ? 'ok' : 'unknown',
+      findings: kept,
       counts,
     }),
   }

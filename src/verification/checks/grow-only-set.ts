@@ -3,7 +3,7 @@
  * read may contain a value that was never added.
  */
 import type { Value } from '../history.ts'
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface Added {
   readonly value: Value
@@ -26,13 +26,13 @@ export function checkGrowOnlySet(
   adds: readonly Added[],
   reads: readonly ReadAll[],
 ): CheckReport<SetFinding> {
-  const found = findings<SetFinding>()
+  const found = createFindings<SetFinding>()
   const called = new Map<Value, number>()
   /** For each value, the time after which reads must contain it. */
-  const due = new Map<Value, number>()
+  const visibleAt = new Map<Value, number>()
   for (const { value, calledAt, returnedAt } of adds) {
     called.set(value, Math.min(calledAt, called.get(value) ?? calledAt))
-    due.set(value, Math.min(returnedAt, due.get(value) ?? returnedAt))
+    visibleAt.set(value, Math.min(returnedAt, visibleAt.get(value) ?? returnedAt))
   }
   const inOrder = reads.map((read) => ({ ...read, has: new Set(read.values) }))
   inOrder.sort((a, b) => a.calledAt - b.calledAt)
@@ -42,11 +42,11 @@ export function checkGrowOnlySet(
       const from = called.get(value)
       if (from === undefined || from > returnedAt) {
         found.add('phantom', `${String(value)} was read but not added`)
-      } else due.set(value, Math.min(returnedAt, due.get(value) ?? returnedAt))
+      } else visibleAt.set(value, Math.min(returnedAt, visibleAt.get(value) ?? returnedAt))
     }
   }
   const last = inOrder.at(-1)
-  for (const [value, since] of due) {
+  for (const [value, since] of visibleAt) {
     const missing = inOrder.filter(({ has, calledAt }) => calledAt > since && !has.has(value))
     if (missing.length === 0) continue
     const kind = last !== undefined && missing.includes(last) ? 'lost' : 'stale'

@@ -2,7 +2,7 @@
  * Fencing: a paused lease holder may write late, and the resource must reject that write. The tokens that it accepts for a
  * name must therefore never decrease.
  */
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface Granted {
   readonly name: string
@@ -35,11 +35,11 @@ export function checkLease(
   accepted: readonly Accepted[],
   completeGrants = false,
 ): CheckReport<LeaseFinding> {
-  const found = findings<LeaseFinding>()
+  const found = createFindings<LeaseFinding>()
   const granted = new Map<string, ReadonlySet<bigint>>()
-  for (const [name, ofName] of grouped(grants)) {
-    const byCall = [...ofName].sort((a, b) => a.calledAt - b.calledAt)
-    const byReturn = [...ofName].sort((a, b) => a.returnedAt - b.returnedAt)
+  for (const [name, entries] of groupByName(grants)) {
+    const byCall = [...entries].sort((a, b) => a.calledAt - b.calledAt)
+    const byReturn = [...entries].sort((a, b) => a.returnedAt - b.returnedAt)
     const tokens = new Set<bigint>()
     let returned = 0
     let largest: bigint | undefined
@@ -57,9 +57,9 @@ export function checkLease(
     }
     granted.set(name, tokens)
   }
-  for (const [name, ofName] of grouped(accepted)) {
+  for (const [name, entries] of groupByName(accepted)) {
     let largest: bigint | undefined
-    for (const { token } of [...ofName].sort((a, b) => a.at - b.at)) {
+    for (const { token } of [...entries].sort((a, b) => a.at - b.at)) {
       if (completeGrants && granted.get(name)?.has(token) !== true) {
         found.add('never granted', `"${name}" accepted ${token}`)
       }
@@ -71,7 +71,7 @@ export function checkLease(
   return found.report(grants.length + accepted.length > 0)
 }
 
-function grouped<Item extends { readonly name: string }>(
+function groupByName<Item extends { readonly name: string }>(
   items: readonly Item[],
 ): Map<string, Item[]> {
   const groups = new Map<string, Item[]>()

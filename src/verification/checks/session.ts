@@ -2,7 +2,7 @@
  * Session guarantees (Terry et al., 1994). The versions of a key must increase in the order in which the store applied its
  * writes.
  */
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface SessionStep {
   readonly process: number | string
@@ -23,7 +23,7 @@ export type SessionFinding =
  * @param history the completed steps, in the order in which each process took them
  */
 export function checkSession(history: readonly SessionStep[]): CheckReport<SessionFinding> {
-  const found = findings<SessionFinding>()
+  const found = createFindings<SessionFinding>()
   const sessions = new Map<number | string, Map<string, { read: number; written: number }>>()
   for (const { process, type, key, version } of history) {
     const session = sessions.get(process) ?? new Map<string, { read: number; written: number }>()

@@ -3,7 +3,7 @@
  * the history has forked. A multi-key write must be visible entirely or not at all. If real time is checked, a later snapshot
  * must not be older.
  */
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export interface Snapshot {
   /** The version of each key, 0 if it was never written. All snapshots hold the same keys. */
@@ -27,13 +27,13 @@ export function checkSnapshots(
   writes: readonly WrittenTogether[] = [],
   realtime = true,
 ): CheckReport<SnapshotFinding> {
-  const found = findings<SnapshotFinding>()
+  const found = createFindings<SnapshotFinding>()
   // If all can be compared, the sum of versions puts them in order, and neighbours suffice.
   const bySum = snapshots.map((snapshot) => ({ snapshot, sum: sum(snapshot.versions) }))
   bySum.sort((a, b) => a.sum - b.sum)
   bySum.forEach(({ snapshot }, index) => {
     const before = bySum[index - 1]?.snapshot
-    if (before !== undefined && !notOlder(snapshot, before)) {
+    if (before !== undefined && !dominates(snapshot, before)) {
       found.add('fork', `[${before.versions}] and [${snapshot.versions}] cannot be ordered`)
     }
   })
@@ -70,6 +70,6 @@ function sum(versions: readonly number[]): number {
   return versions.reduce((total, version) => total + version, 0)
 }
 
-function notOlder(one: Snapshot, other: Snapshot): boolean {
-  return one.versions.every((version, key) => version >= (other.versions[key] ?? 0))
+function dominates(snapshot: Snapshot, other: Snapshot): boolean {
+  return snapshot.versions.every((version, key) => version >= (other.versions[key] ?? 0))
 }

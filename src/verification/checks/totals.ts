@@ -4,7 +4,7 @@
  */
 import type { History, Value } from '../history.ts'
 import type { CounterInput, CounterOutput } from '../models/counter.ts'
-import { type CheckReport, findings } from './findings.ts'
+import { type CheckReport, createFindings } from './findings.ts'
 
 export type BankFinding = 'wrong total' | 'negative balance' | 'missing account'
 
@@ -24,7 +24,7 @@ export function checkBank(
   reads: readonly ReadonlyMap<string, bigint>[],
   { accounts, total, negativeAllowed = false }: BankOptions,
 ): CheckReport<BankFinding> {
-  const found = findings<BankFinding>()
+  const found = createFindings<BankFinding>()
   reads.forEach((balances, index) => {
     let sum = 0n
     for (const account of accounts) {
@@ -50,7 +50,7 @@ export function checkCounter(
   history: History<CounterInput, CounterOutput>,
   initial = 0n,
 ): CheckReport<CounterFinding> {
-  const found = findings<CounterFinding>()
+  const found = createFindings<CounterFinding>()
   const reads = history.flatMap(({ input, output, calledAt, returnedAt }) =>
     input.type === 'read' && typeof output === 'bigint' ? [{ output, calledAt, returnedAt }] : [],
   )
@@ -58,29 +58,29 @@ export function checkCounter(
     input.type === 'add' ? [{ amount: input.amount, calledAt, returnedAt }] : [],
   )
   // The lower bound includes every decrement that was called, and every increment that has returned.
-  const down = sums(adds.filter(({ amount }) => amount < 0n))
-  const up = sums(adds.filter(({ amount }) => amount > 0n))
+  const down = sumsByTime(adds.filter(({ amount }) => amount < 0n))
+  const up = sumsByTime(adds.filter(({ amount }) => amount > 0n))
   for (const { output, calledAt, returnedAt } of reads) {
-    const least = initial + up.returnedBefore(calledAt) + down.calledUntil(returnedAt)
-    const most = initial + up.calledUntil(returnedAt) + down.returnedBefore(calledAt)
-    if (output < least) found.add('too low', `read ${output} at ${calledAt}, at least ${least}`)
-    if (output > most) found.add('too high', `read ${output} at ${calledAt}, at most ${most}`)
+    const min = initial + up.returnedBefore(calledAt) + down.calledUntil(returnedAt)
+    const max = initial + up.calledUntil(returnedAt) + down.returnedBefore(calledAt)
+    if (output < min) found.add('too low', `read ${output} at ${calledAt}, at least ${min}`)
+    if (output > max) found.add('too high', `read ${output} at ${calledAt}, at most ${max}`)
   }
   return found.report(reads.length > 0)
 }
 
-interface Added {
+interface Addition {
   readonly amount: bigint
   readonly calledAt: number
   readonly returnedAt: number
 }
 
-function sums(adds: readonly Added[]): {
+function sumsByTime(adds: readonly Addition[]): {
   calledUntil(time: number): bigint
   returnedBefore(time: number): bigint
 } {
-  const called = running(adds.map(({ amount, calledAt }) => ({ amount, at: calledAt })))
-  const returned = running(adds.map(({ amount, returnedAt }) => ({ amount, at: returnedAt })))
+  const called = prefixSums(adds.map(({ amount, calledAt }) => ({ amount, at: calledAt })))
+  const returned = prefixSums(adds.map(({ amount, returnedAt }) => ({ amount, at: returnedAt })))
   return {
     calledUntil: (time) => called((at) => at <= time),
     returnedBefore: (time) => returned((at) => at < time),
@@ -88,7 +88,7 @@ function sums(adds: readonly Added[]): {
 }
 
 /** Returns a function that sums the earliest items for as long as their time passes a predicate. */
-function running(
+function prefixSums(
   items: readonly { readonly amount: bigint; readonly at: number }[],
 ): (passes: (at: number) => boolean) => bigint {
   const sorted = [...items].sort((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : 0))
@@ -112,11 +112,11 @@ function running(
  * @param ids the ids issued by all processes
  */
 export function checkUniqueIds(ids: readonly Value[]): CheckReport<'given twice'> {
-  const found = findings<'given twice'>()
-  const given = new Set<Value>()
+  const found = createFindings<'given twice'>()
+  const seen = new Set<Value>()
   for (const id of ids) {
-    if (given.has(id)) found.add('given twice', `${String(id)} was given more than once`)
-    given.add(id)
+    if (seen.has(id)) found.add('given twice', `${String(id)} was given more than once`)
+    seen.add(id)
   }
   return found.report(ids.length > 0)
 }

@@ -11,8 +11,8 @@ import { checkLinearizability } from '../linearizability/checker.ts'
 import type { Model } from '../linearizability/model.ts'
 import { queue } from '../models/queue.ts'
 import { stack } from '../models/stack.ts'
-import { queueConflict } from './queue-conflict.ts'
-import { stackConflict } from './stack-conflict.ts'
+import { findQueueConflict } from './queue-conflict.ts'
+import { findStackConflict } from './stack-conflict.ts'
 
 type Kind = 'queue' | 'stack'
 type Container = Model<unknown, ContainerCall, Value>
@@ -48,7 +48,7 @@ function plain<State>(model: Model<State, never, Value>): Omit<Container, 'step'
   }
 }
 
-const conflicts = { queue: queueConflict, stack: stackConflict }
+const conflicts = { queue: findQueueConflict, stack: findStackConflict }
 
 function judged(kind: Kind, history: readonly Operation<ContainerCall, Value>[]): Verdict {
   const conflict = conflicts[kind](history, (input) => input)

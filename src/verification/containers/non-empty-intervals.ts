@@ -2,14 +2,14 @@
  * The intervals in which a container was certainly not empty: from the return of a put to the call of the take of the same
  * value, with both ends excluded. A take that returned nothing must include an instant outside these intervals.
  */
-import type { Stay } from './value-intervals.ts'
+import type { Lifetime } from './value-intervals.ts'
 
-export interface Occupied {
+export interface Occupancy {
   /** The first instant, not before this one, at which the container may have been empty. */
   freeFrom(time: number): number
 }
 
-export function occupied(stays: readonly Stay[]): Occupied {
+export function computeOccupancy(stays: readonly Lifetime[]): Occupancy {
   const inOrder = stays
     .filter(({ putUntil, takeFrom }) => putUntil < takeFrom)
     .sort((a, b) => (a.putUntil < b.putUntil ? -1 : 1))

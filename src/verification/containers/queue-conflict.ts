@@ -10,71 +10,80 @@
  * nested, because values that must go earlier were put earlier, so checking the count at each one is enough.
  */
 import type { History, Value } from '../history.ts'
-import { occupied } from './non-empty-intervals.ts'
+import { computeOccupancy } from './non-empty-intervals.ts'
 import {
-  type Asked,
   type Conflict,
-  placesOf,
-  type Stay,
-  type Stays,
-  staysOf,
-  type Visit,
+  type ContainerOp,
+  type Lifetime,
+  type Lifetimes,
+  parseLifetimes,
+  type TakeInterval,
+  toConflict,
 } from './value-intervals.ts'
 
 /**
  * Returns the indexes of conflicting operations, `[]` if the history is linearizable, or `undefined` if this method does not
  * apply. Takes O(n log n) time.
  */
-export function queueConflict<Input>(
+export function findQueueConflict<Input>(
   history: History<Input, Value>,
-  askedOf: (input: Input) => Asked,
+  classify: (input: Input) => ContainerOp,
 ): Conflict | undefined {
-  const read = staysOf(history, askedOf)
-  if (read === undefined || 'conflict' in read) return read?.conflict
-  const taken = read.stays.filter(({ take }) => take >= 0)
-  const left = read.stays.filter(({ take }) => take < 0).sort((a, b) => by(a.putUntil, b.putUntil))
+  const parsed = parseLifetimes(history, classify)
+  if (parsed === undefined || 'conflict' in parsed) return parsed?.conflict
+  const taken = parsed.stays.filter(({ take }) => take >= 0)
+  const untaken = parsed.stays
+    .filter(({ take }) => take < 0)
+    .sort((a, b) => compare(a.putUntil, b.putUntil))
   return (
-    overtaken(taken) ?? leftBehind(taken, left, read.openTakes) ?? notEmpty(taken, left, read) ?? []
+    findReordered(taken) ??
+    findSkipped(taken, untaken, parsed.openTakes) ??
+    findFalseEmpty(taken, untaken, parsed) ??
+    []
   )
 }
 
-const by = (one: number, other: number): number => (one < other ? -1 : one > other ? 1 : 0)
+const compare = (a: number, b: number): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /** Finds a value that was put strictly before another and taken strictly after it. */
-function overtaken(taken: readonly Stay[]): Conflict | undefined {
-  const byEnd = taken.toSorted((a, b) => by(a.putUntil, b.putUntil))
+function findReordered(taken: readonly Lifetime[]): Conflict | undefined {
+  const byEnd = taken.toSorted((a, b) => compare(a.putUntil, b.putUntil))
   let next = 0
   /** Among the values put earlier, the one that was taken last. */
-  let last: Stay | undefined
-  for (const stay of taken.toSorted((a, b) => by(a.putFrom, b.putFrom))) {
+  let last: Lifetime | undefined
+  for (const stay of taken.toSorted((a, b) => compare(a.putFrom, b.putFrom))) {
     for (
-      let one = byEnd[next];
-      one !== undefined && one.putUntil < stay.putFrom;
-      one = byEnd[next]
+      let item = byEnd[next];
+      item !== undefined && item.putUntil < stay.putFrom;
+      item = byEnd[next]
     ) {
-      if (last === undefined || one.takeFrom > last.takeFrom) last = one
+      if (last === undefined || item.takeFrom > last.takeFrom) last = item
       next += 1
     }
-    if (last !== undefined && last.takeFrom > stay.takeUntil) return placesOf([last, stay])
+    if (last !== undefined && last.takeFrom > stay.takeUntil) return toConflict([last, stay])
   }
   return undefined
 }
 
 /** Finds values that were put before a taken one, with too few open takes to have removed them. */
-function leftBehind(
-  taken: readonly Stay[],
-  left: readonly Stay[],
-  openTakes: readonly Visit[],
+function findSkipped(
+  taken: readonly Lifetime[],
+  untaken: readonly Lifetime[],
+  openTakes: readonly TakeInterval[],
 ): Conflict | undefined {
-  const later = taken.toSorted((a, b) => by(b.putFrom, a.putFrom))
-  const goneBy: Stay[] = []
+  const later = taken.toSorted((a, b) => compare(b.putFrom, a.putFrom))
+  const goneBy: Lifetime[] = []
   let next = 0
-  let soonest: Stay | undefined
+  let soonest: Lifetime | undefined
   // Iterates in reverse put order, so that all later puts have already been visited.
-  for (let at = left.length - 1; at >= 0; at--) {
-    const putUntil = left[at]?.putUntil ?? 0
-    for (let one = later[next]; one !== undefined && one.putFrom > putUntil; one = later[next]) {
-      if (soonest === undefined || one.takeUntil < soonest.takeUntil) soonest = one
+  for (let at = untaken.length - 1; at >= 0; at--) {
+    const putUntil = untaken[at]?.putUntil ?? 0
+    for (
+      let item = later[next];
+      item !== undefined && item.putFrom > putUntil;
+      item = later[next]
+    ) {
+      if (soonest === undefined || item.takeUntil < soonest.takeUntil) soonest = item
       next += 1
     }
     if (soonest !== undefined) goneBy[at] = soonest
@@ -84,19 +93,19 @@ function leftBehind(
     const takes = calledBy(openTakes, rival.takeUntil)
     if (takes > at) continue
     const rivals = new Set(goneBy.slice(0, at + 1))
-    return placesOf([...left.slice(0, at + 1), ...rivals], openTakes.slice(0, takes))
+    return toConflict([...untaken.slice(0, at + 1), ...rivals], openTakes.slice(0, takes))
   }
   return undefined
 }
 
 /** Finds a take that returned nothing although the queue was never empty during it. */
-function notEmpty(
-  taken: readonly Stay[],
-  left: readonly Stay[],
-  { empties, openTakes }: Stays,
+function findFalseEmpty(
+  taken: readonly Lifetime[],
+  untaken: readonly Lifetime[],
+  { empties, openTakes }: Lifetimes,
 ): Conflict | undefined {
-  const { freeFrom } = occupied(taken)
-  const putBefore = (time: number): number => countWhile(left, (stay) => stay.putUntil < time)
+  const { freeFrom } = computeOccupancy(taken)
+  const putBefore = (time: number): number => countWhile(untaken, (stay) => stay.putUntil < time)
   const fits = (time: number): boolean => putBefore(time) <= calledBy(openTakes, time)
   const after = (take: number): number => freeFrom(openTakes[take]?.from ?? Infinity)
   /** For each open take, the first one at or after it by whose call the queue can be empty. */
@@ -111,23 +120,23 @@ function notEmpty(
     if (time <= empty.until) continue
     const inside = taken.filter((stay) => stay.putUntil < empty.until && stay.takeFrom > empty.from)
     const takes = openTakes.slice(0, calledBy(openTakes, empty.until))
-    return placesOf([...inside, ...left.slice(0, putBefore(empty.until))], [empty, ...takes])
+    return toConflict([...inside, ...untaken.slice(0, putBefore(empty.until))], [empty, ...takes])
   }
   return undefined
 }
 
-function calledBy(openTakes: readonly Visit[], time: number): number {
+function calledBy(openTakes: readonly TakeInterval[], time: number): number {
   return countWhile(openTakes, ({ from }) => from <= time)
 }
 
 /** Counts the leading items that match, by binary search. The matches must form a prefix. */
-function countWhile<T>(list: readonly T[], is: (one: T) => boolean): number {
+function countWhile<T>(list: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0
   let high = list.length
   while (low < high) {
     const middle = (low + high) >> 1
-    const one = list[middle]
-    if (one !== undefined && is(one)) low = middle + 1
+    const item = list[middle]
+    if (item !== undefined && predicate(item)) low = middle + 1
     else high = middle
   }
   return low

@@ -8,15 +8,15 @@
  * n) time.
  */
 import type { History, Value } from '../history.ts'
-import { occupied } from './non-empty-intervals.ts'
-import { coverTree, largestTree } from './range-trees.ts'
+import { computeOccupancy } from './non-empty-intervals.ts'
+import { createCoverTree, createMaxTree } from './range-trees.ts'
 import {
-  type Asked,
   type Conflict,
-  placesOf,
-  type Stay,
-  type Stays,
-  staysOf,
+  type ContainerOp,
+  type Lifetime,
+  type Lifetimes,
+  parseLifetimes,
+  toConflict,
 } from './value-intervals.ts'
 
 /**
@@ -24,71 +24,71 @@ import {
  * decide. Open takes are not matched to values. The history is valid if it is valid without them, and invalid if it fails even
  * when any remaining value may vanish after the first of them.
  */
-export function stackConflict<Input>(
+export function findStackConflict<Input>(
   history: History<Input, Value>,
-  askedOf: (input: Input) => Asked,
+  classify: (input: Input) => ContainerOp,
 ): Conflict | undefined {
-  const read = staysOf(history, askedOf)
-  if (read === undefined || 'conflict' in read) return read?.conflict
-  const { stays, empties, openTakes } = read
-  const strict = conflictOf(read)
+  const parsed = parseLifetimes(history, classify)
+  if (parsed === undefined || 'conflict' in parsed) return parsed?.conflict
+  const { stays, empties, openTakes } = parsed
+  const strict = findConflict(parsed)
   const [first] = openTakes
   if (first === undefined || strict.length === 0) return strict
-  const eased = stays.map((stay) =>
+  const relaxed = stays.map((stay) =>
     stay.take >= 0 ? stay : { ...stay, takeFrom: Math.max(first.from, stay.putFrom) },
   )
-  const conflict = conflictOf({ stays: eased, empties, openTakes })
+  const conflict = findConflict({ stays: relaxed, empties, openTakes })
   if (conflict.length === 0) return undefined
   return [...conflict, ...openTakes.map(({ place }) => place)].sort((a, b) => a - b)
 }
 
-function conflictOf({ stays, empties }: Stays): Conflict {
-  const { freeFrom } = occupied(stays)
+function findConflict({ stays, empties }: Lifetimes): Conflict {
+  const { freeFrom } = computeOccupancy(stays)
   for (const empty of empties) {
     if (freeFrom(empty.from) <= empty.until) continue
     const inside = stays.filter(
       ({ putUntil, takeFrom }) => putUntil < empty.until && takeFrom > empty.from,
     )
-    return placesOf(inside, [empty])
+    return toConflict(inside, [empty])
   }
   // A value whose put and take overlap can be pushed and popped in one instant, so it always fits.
-  return placesOf(unnested(stays.filter(({ putUntil, takeFrom }) => putUntil < takeFrom)))
+  return toConflict(findUnnested(stays.filter(({ putUntil, takeFrom }) => putUntil < takeFrom)))
 }
 
 /** Returns lifetimes that cannot be nested, or `[]` if all can. */
-function unnested(given: readonly Stay[]): readonly Stay[] {
-  const stays = given.toSorted((a, b) => by(a.putUntil, b.putUntil))
+function findUnnested(unsorted: readonly Lifetime[]): readonly Lifetime[] {
+  const stays = unsorted.toSorted((a, b) => compare(a.putUntil, b.putUntil))
   const instants = Float64Array.from(
     new Set(stays.flatMap(({ putUntil, takeFrom }) => [putUntil, takeFrom])),
   ).sort()
-  const numberOf = new Map(Array.from(instants, (time, number) => [time, number]))
-  const begins = stays.map(({ putUntil }) => numberOf.get(putUntil) ?? 0)
-  const ends = stays.map(({ takeFrom }) => numberOf.get(takeFrom) ?? 0)
+  const rankOf = new Map(Array.from(instants, (time, number) => [time, number]))
+  const begins = stays.map(({ putUntil }) => rankOf.get(putUntil) ?? 0)
+  const ends = stays.map(({ takeFrom }) => rankOf.get(takeFrom) ?? 0)
   /** For each instant, the first lifetime that begins at it or later. */
   const firstAt = new Int32Array(instants.length + 1).fill(stays.length)
   for (let at = stays.length - 1; at >= 0; at--) firstAt[begins[at] ?? 0] = at
   for (let at = instants.length - 1; at >= 0; at--) {
     firstAt[at] = Math.min(firstAt[at] ?? 0, firstAt[at + 1] ?? 0)
   }
-  const covered = coverTree(instants.length)
+  const covered = createCoverTree(instants.length)
   /** `tooLate` has the values put too late to be the bottom, earliest first. `inTime` has the others, by the end of their take. */
-  const tooLate = largestTree(stays.length)
-  const inTime = largestTree(stays.length)
+  const tooLate = createMaxTree(stays.length)
+  const inTime = createMaxTree(stays.length)
   stays.forEach(({ putFrom }, at) => {
     tooLate.set(at, -putFrom)
     covered.cover((begins[at] ?? 0) + 1, ends[at] ?? 0, 1)
   })
 
   /** Returns whether a bottom value was found and removed, or `undefined` if the range is empty. */
-  function withoutBottom(low: number, high: number): boolean | undefined {
+  function removeBottom(low: number, high: number): boolean | undefined {
     const [from, until] = [firstAt[low] ?? 0, firstAt[high] ?? 0]
-    let late = tooLate.largest(from, until)
+    let late = tooLate.maxIndex(from, until)
     while (late >= 0 && -tooLate.valueAt(late) <= (instants[low] ?? 0)) {
       tooLate.set(late, Number.NEGATIVE_INFINITY)
       inTime.set(late, stays[late]?.takeUntil ?? 0)
-      late = tooLate.largest(from, until)
+      late = tooLate.maxIndex(from, until)
     }
-    const bottom = inTime.largest(from, until)
+    const bottom = inTime.maxIndex(from, until)
     if (bottom < 0) return late < 0 ? undefined : false
     if (inTime.valueAt(bottom) < (instants[high] ?? 0)) return false
     inTime.set(bottom, Number.NEGATIVE_INFINITY)
@@ -99,12 +99,12 @@ function unnested(given: readonly Stay[]): readonly Stay[] {
   const open: [low: number, high: number][] = [[0, instants.length - 1]]
   for (let range = open.pop(); range !== undefined; range = open.pop()) {
     const [low, high] = range
-    const bare = covered.bare(low + 1, high)
-    if (bare >= 0) open.push([low, bare], [bare, high])
+    const gap = covered.findUncovered(low + 1, high)
+    if (gap >= 0) open.push([low, gap], [gap, high])
     else if (low < high) {
-      const taken = withoutBottom(low, high)
-      if (taken === true) open.push(range)
-      if (taken === false) {
+      const isRemoved = removeBottom(low, high)
+      if (isRemoved === true) open.push(range)
+      if (isRemoved === false) {
         return stays.slice(firstAt[low], firstAt[high]).filter((_, index) => {
           const at = (firstAt[low] ?? 0) + index
           return Math.max(tooLate.valueAt(at), inTime.valueAt(at)) > Number.NEGATIVE_INFINITY
@@ -115,4 +115,4 @@ function unnested(given: readonly Stay[]): readonly Stay[] {
   return []
 }
 
-const by = (one: number, other: number): number => (one < other ? -1 : one > other ? 1 : 0)
+const compare = (a: number, b: number): number => (a < b ? -1 : a > b ? 1 : 0)

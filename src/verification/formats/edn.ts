@@ -47,7 +47,7 @@ const commentRun = /[^\n]+/y
 const textRun = /[^"\\\n]+/y
 
 /** What `#_ form` reads as. */
-const nothing: unique symbol = Symbol('nothing')
+const discarded: unique symbol = Symbol('nothing')
 
 /**
  * The forms of a file, one after another. If the file is one vector or list, its elements instead.
@@ -55,31 +55,31 @@ const nothing: unique symbol = Symbol('nothing')
  */
 export function* readEdn(chunks: Iterable<string>): Generator<EdnForm, void, undefined> {
   const source = characters(chunks)
-  let inside: string | undefined
-  let any = false
+  let closer: string | undefined
+  let hasStarted = false
   for (;;) {
-    skip(source)
+    skipSpace(source)
     const line = source.line
     const next = source.peek()
     if (next === '') break
-    if (!any && (next === '[' || next === '(')) {
-      inside = closing[next]
+    if (!hasStarted && (next === '[' || next === '(')) {
+      closer = closing[next]
       source.take()
-    } else if (next === inside) {
+    } else if (next === closer) {
       source.take()
-      skip(source)
+      skipSpace(source)
       if (source.peek() !== '') throw new HistoryFormatError(source.line, 'text after the history')
       return
     } else {
-      const value = form(source, 0)
-      if (value !== nothing) yield { line, value }
+      const value = readForm(source, 0)
+      if (value !== discarded) yield { line, value }
     }
-    any = true
+    hasStarted = true
   }
-  if (inside !== undefined) throw new HistoryFormatError(source.line, `"${inside}" is missing`)
+  if (closer !== undefined) throw new HistoryFormatError(source.line, `"${closer}" is missing`)
 }
 
-interface Characters {
+interface Scanner {
   readonly line: number
   /** '' at the end. */
   peek(): string
@@ -88,7 +88,7 @@ interface Characters {
   run(pattern: RegExp): string
 }
 
-function characters(chunks: Iterable<string>): Characters {
+function characters(chunks: Iterable<string>): Scanner {
   const rest = chunks[Symbol.iterator]()
   let chunk = ''
   let at = 0
@@ -114,21 +114,21 @@ function characters(chunks: Iterable<string>): Characters {
       return character
     },
     run(pattern) {
-      let found = ''
+      let matched = ''
       while (peek() !== '') {
         pattern.lastIndex = at
         const part = pattern.exec(chunk)?.[0] ?? ''
-        found += part
+        matched += part
         at += part.length
-        if (found.length > textMax) throw new HistoryFormatError(line, 'a text is too long')
+        if (matched.length > textMax) throw new HistoryFormatError(line, 'a text is too long')
         if (part === '' || at < chunk.length) break
       }
-      return found
+      return matched
     },
   }
 }
 
-function skip(source: Characters): void {
+function skipSpace(source: Scanner): void {
   for (let next = source.peek(); next !== ''; next = source.peek()) {
     if (next === '\n') source.take()
     else if (next === ';') while (source.run(commentRun) !== '');
@@ -136,117 +136,118 @@ function skip(source: Characters): void {
   }
 }
 
-function form(source: Characters, depth: number): EdnValue | typeof nothing {
-  const problem = (words: string): HistoryFormatError => new HistoryFormatError(source.line, words)
-  if (depth > depthMax) throw problem(`nested deeper than ${depthMax}`)
+function readForm(source: Scanner, depth: number): EdnValue | typeof discarded {
+  const syntaxError = (message: string): HistoryFormatError =>
+    new HistoryFormatError(source.line, message)
+  if (depth > depthMax) throw syntaxError(`nested deeper than ${depthMax}`)
   const next = source.peek()
-  if (next === '') throw problem('the file ends within a form')
-  if (next === '"') return text(source)
+  if (next === '') throw syntaxError('the file ends within a form')
+  if (next === '"') return readString(source)
   if (next === '[' || next === '(' || next === '{') {
     source.take()
-    const items = itemsUntil(source, closing[next] ?? '', depth)
-    return next === '{' ? mapOf(items, problem) : items
+    const items = readItems(source, closing[next] ?? '', depth)
+    return next === '{' ? toMap(items, syntaxError) : items
   }
-  if (next === '#') return dispatched(source, depth)
+  if (next === '#') return readDispatch(source, depth)
   if (next === '\\') {
     source.take()
     return source.take() + source.run(wordRun)
   }
-  return atom(word(source), problem)
+  return parseAtom(word(source), syntaxError)
 }
 
 /** Reads a form that starts with `#`: a set, a discarded form or a tagged value. */
-function dispatched(source: Characters, depth: number): EdnValue | typeof nothing {
+function readDispatch(source: Scanner, depth: number): EdnValue | typeof discarded {
   source.take()
   if (source.peek() === '{') {
     source.take()
-    return new Set(itemsUntil(source, '}', depth))
+    return new Set(readItems(source, '}', depth))
   }
   const tag = word(source)
   // No space is needed between `#_` and the token that it discards.
-  if (tag.startsWith('_') && tag !== '_') return nothing
-  skip(source)
-  const value = formAfter(source, depth + 1)
-  return tag === '_' ? nothing : value
+  if (tag.startsWith('_') && tag !== '_') return discarded
+  skipSpace(source)
+  const value = readNextValue(source, depth + 1)
+  return tag === '_' ? discarded : value
 }
 
-function formAfter(source: Characters, depth: number): EdnValue {
+function readNextValue(source: Scanner, depth: number): EdnValue {
   for (;;) {
-    const value = form(source, depth)
-    if (value !== nothing) return value
-    skip(source)
+    const value = readForm(source, depth)
+    if (value !== discarded) return value
+    skipSpace(source)
   }
 }
 
-function itemsUntil(source: Characters, end: string, depth: number): EdnValue[] {
+function readItems(source: Scanner, end: string, depth: number): EdnValue[] {
   const items: EdnValue[] = []
   for (;;) {
-    skip(source)
+    skipSpace(source)
     if (source.peek() === end) {
       source.take()
       return items
     }
-    const value = form(source, depth + 1)
-    if (value !== nothing) items.push(value)
+    const value = readForm(source, depth + 1)
+    if (value !== discarded) items.push(value)
   }
 }
 
-function mapOf(
+function toMap(
   items: readonly EdnValue[],
-  problem: (words: string) => HistoryFormatError,
+  syntaxError: (message: string) => HistoryFormatError,
 ): ReadonlyMap<EdnValue, EdnValue> {
-  if (items.length % 2 !== 0) throw problem('a map has a key without a value')
+  if (items.length % 2 !== 0) throw syntaxError('a map has a key without a value')
   const map = new Map<EdnValue, EdnValue>()
   for (let at = 0; at < items.length; at += 2) {
     const key = items[at] ?? null
-    if (map.has(key)) throw problem('a map has the same key twice')
+    if (map.has(key)) throw syntaxError('a map has the same key twice')
     map.set(key, items[at + 1] ?? null)
   }
   return map
 }
 
-function text(source: Characters): string {
-  const opened = source.line
+function readString(source: Scanner): string {
+  const startLine = source.line
   source.take()
   let characters = ''
   for (;;) {
     characters += source.run(textRun)
-    if (characters.length > textMax) throw new HistoryFormatError(opened, 'a text is too long')
+    if (characters.length > textMax) throw new HistoryFormatError(startLine, 'a text is too long')
     const character = source.take()
-    if (character === '') throw new HistoryFormatError(opened, 'a text has no end')
+    if (character === '') throw new HistoryFormatError(startLine, 'a text has no end')
     if (character === '"') return characters
-    characters += character === '\\' ? escaped(source) : character
+    characters += character === '\\' ? readEscape(source) : character
   }
 }
 
-function escaped(source: Characters): string {
+function readEscape(source: Scanner): string {
   const name = source.take()
-  const known = escapes[name]
-  if (known !== undefined) return known
+  const replacement = escapes[name]
+  if (replacement !== undefined) return replacement
   if (name !== 'u') throw new HistoryFormatError(source.line, `bad escape \\${name}`)
   const code = source.take() + source.take() + source.take() + source.take()
   if (!/^[\da-fA-F]{4}$/.test(code)) throw new HistoryFormatError(source.line, 'bad \\u')
   return String.fromCharCode(Number.parseInt(code, 16))
 }
 
-function word(source: Characters): string {
+function word(source: Scanner): string {
   const characters = source.run(wordRun)
   if (characters !== '') return characters
   throw new HistoryFormatError(source.line, `"${source.peek()}" does not belong here`)
 }
 
-function atom(word: string, problem: (words: string) => HistoryFormatError): EdnValue {
+function parseAtom(word: string, syntaxError: (message: string) => HistoryFormatError): EdnValue {
   if (word === 'nil') return null
   if (word === 'true') return true
   if (word === 'false') return false
   if (integer.test(word)) {
     // Numbers of a million digits take seconds to convert, and no history has them.
-    if (word.length > 100) throw problem('a number is too long')
+    if (word.length > 100) throw syntaxError('a number is too long')
     const value = BigInt(word.replace(/^\+|N$/g, ''))
     return Number.isSafeInteger(Number(value)) ? Number(value) : value
   }
   if (float.test(word)) return Number(word.replace(/M$/, ''))
-  if (/^[+-]?\d/.test(word)) throw problem(`"${word.slice(0, 40)}" is not a number`)
-  if (word === ':') throw problem('a keyword has no name')
+  if (/^[+-]?\d/.test(word)) throw syntaxError(`"${word.slice(0, 40)}" is not a number`)
+  if (word === ':') throw syntaxError('a keyword has no name')
   return Symbol.for(word.startsWith(':') ? word.slice(1) : word)
 }

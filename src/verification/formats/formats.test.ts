@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { canonical, simple } from './canonical.ts'
+import { canonical, toScalar } from './canonical.ts'
 import { type EdnValue, readEdn } from './edn.ts'
 import { guessFormat, type HistoryFormat, readHistory } from './history-file.ts'
 import { HistoryFormatError } from './history-format-error.ts'
@@ -120,7 +120,7 @@ describe('EDN', () => {
   it('canonical text does not depend on the order of writing', () => {
     const [one = null, other = null] = edn('{:a #{1 "2"} :b nil}', ' {:b nil :a #{"2" 1}}')
     expect(canonical(one)).toBe(canonical(other))
-    expect(simple(one)).toBe('{:a #{"2" 1}, :b nil}')
+    expect(toScalar(one)).toBe('{:a #{"2" 1}, :b nil}')
   })
 })
 

@@ -13,22 +13,23 @@ import type { RecordedOperation } from './recorded.ts'
  */
 export function splitByKey(recorded: readonly RecordedOperation[]): readonly RecordedOperation[] {
   // The value of a compare-and-set is a pair anyway, so it tells nothing.
-  const telling = recorded.some(({ f, asked }) => f !== 'cas' && pairOf(asked)?.[1] === null)
-  const isSplit = telling && recorded.every(({ key, asked }) => key === undefined && pairOf(asked))
+  const hasKeyedRead = recorded.some(({ f, asked }) => f !== 'cas' && asPair(asked)?.[1] === null)
+  const isSplit =
+    hasKeyedRead && recorded.every(({ key, asked }) => key === undefined && asPair(asked))
   return isSplit ? recorded.map(split) : recorded
 }
 
 function split(operation: RecordedOperation): RecordedOperation {
-  const [key = null, asked = null] = pairOf(operation.asked) ?? []
-  const named = { ...operation, key: canonical(key), asked }
-  if (operation.end !== 'ok') return named
-  const [sameKey = null, answered = null] = pairOf(operation.answered) ?? []
-  if (canonical(sameKey) !== named.key) {
-    throw new HistoryFormatError(operation.line, `the answer is not about key ${named.key}`)
+  const [key = null, asked = null] = asPair(operation.asked) ?? []
+  const keyed = { ...operation, key: canonical(key), asked }
+  if (operation.end !== 'ok') return keyed
+  const [sameKey = null, answered = null] = asPair(operation.answered) ?? []
+  if (canonical(sameKey) !== keyed.key) {
+    throw new HistoryFormatError(operation.line, `the answer is not about key ${keyed.key}`)
   }
-  return { ...named, answered }
+  return { ...keyed, answered }
 }
 
-function pairOf(value: EdnValue): readonly EdnValue[] | undefined {
+function asPair(value: EdnValue): readonly EdnValue[] | undefined {
   return Array.isArray(value) && value.length === 2 ? value : undefined
 }

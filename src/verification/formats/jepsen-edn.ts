@@ -8,7 +8,7 @@ import { type EdnForm, type EdnValue, readEdn } from './edn.ts'
 import { HistoryFormatError } from './history-format-error.ts'
 import type { RecordedEvent } from './recorded.ts'
 
-const named = {
+const keywords = {
   process: Symbol.for('process'),
   type: Symbol.for('type'),
   f: Symbol.for('f'),
@@ -27,34 +27,34 @@ export function* readJepsenEdn(
   chunks: Iterable<string>,
 ): Generator<RecordedEvent, void, undefined> {
   for (const form of readEdn(chunks)) {
-    const event = eventOf(form)
+    const event = toEvent(form)
     if (event !== undefined) yield event
   }
 }
 
-function eventOf({ line, value }: EdnForm): RecordedEvent | undefined {
+function toEvent({ line, value }: EdnForm): RecordedEvent | undefined {
   if (!(value instanceof Map)) throw new HistoryFormatError(line, 'an event is a map')
   const fields: ReadonlyMap<EdnValue, EdnValue> = value
-  const given = fields.get(named.process) ?? ''
-  const process = typeof given === 'symbol' ? `:${Symbol.keyFor(given)}` : given
+  const raw = fields.get(keywords.process) ?? ''
+  const process = typeof raw === 'symbol' ? `:${Symbol.keyFor(raw)}` : raw
   if (process === ':nemesis') return undefined
-  if (typeof process !== 'number' && process !== '' && typeof given !== 'symbol')
+  if (typeof process !== 'number' && process !== '' && typeof raw !== 'symbol')
     throw new HistoryFormatError(line, 'no :process')
-  const type = types.get(fields.get(named.type))
+  const type = types.get(fields.get(keywords.type))
   if (type === undefined)
     throw new HistoryFormatError(
       line,
       'no :type that is known; expected :invoke, :ok, :fail or :info',
     )
-  const f = fields.get(named.f) ?? Symbol.for('')
+  const f = fields.get(keywords.f) ?? Symbol.for('')
   if (typeof f !== 'symbol') throw new HistoryFormatError(line, 'no :f')
-  const key = fields.get(named.key)
+  const key = fields.get(keywords.key)
   return {
     line,
     process: process as number | string,
     type,
     f: Symbol.keyFor(f) ?? '',
     ...(key === undefined ? {} : { key: canonical(key) }),
-    value: fields.get(named.value) ?? null,
+    value: fields.get(keywords.value) ?? null,
   }
 }

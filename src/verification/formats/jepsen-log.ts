@@ -12,7 +12,7 @@ import { readLines } from './lines.ts'
 import type { RecordedEvent } from './recorded.ts'
 
 const clientLine = /(?:\bjepsen\.(?:util|print)(?:\s+-|:)?\s+|^\s*(?=\d+\s+:))(\d+)\s+(.*)$/
-const eventOf = /^:(invoke|ok|fail|info)\s+:([\w-]+)\s*(.*)$/
+const eventPattern = /^:(invoke|ok|fail|info)\s+:([\w-]+)\s*(.*)$/
 
 export const hasLogEvent = (text: string): boolean =>
   text.split('\n').some((line) => clientLine.test(line))
@@ -21,12 +21,12 @@ export const hasLogEvent = (text: string): boolean =>
 export function* readJepsenLog(
   chunks: Iterable<string>,
 ): Generator<RecordedEvent, void, undefined> {
-  for (const { line, text: whole } of readLines(chunks)) {
-    const [, process, said] = clientLine.exec(whole) ?? []
-    if (process === undefined || said === undefined) continue
-    const [, type, f, value] = eventOf.exec(said) ?? []
+  for (const { line, text: lineText } of readLines(chunks)) {
+    const [, process, rest] = clientLine.exec(lineText) ?? []
+    if (process === undefined || rest === undefined) continue
+    const [, type, f, value] = eventPattern.exec(rest) ?? []
     if (type === undefined || f === undefined || value === undefined) {
-      throw new HistoryFormatError(line, `no event: ${said.slice(0, 80)}`)
+      throw new HistoryFormatError(line, `no event: ${rest.slice(0, 80)}`)
     }
     // After a failure, a further column has the error.
     const [text = ''] = type === 'fail' || type === 'info' ? value.split('\t') : [value]

@@ -33,7 +33,7 @@ export function* readJsonLines(
       throw new HistoryFormatError(line, `"${order}" goes back; sort the events by it`)
     }
     last = event
-    yield eventOf(event, line)
+    yield toEvent(event, line)
   }
 }
 
@@ -45,19 +45,19 @@ function parse(text: string, line: number): Readonly<Record<string, unknown>> {
   }
 }
 
-function eventOf(event: Readonly<Record<string, unknown>>, line: number): RecordedEvent {
+function toEvent(event: Readonly<Record<string, unknown>>, line: number): RecordedEvent {
   const { process, type, f, key, value } = event
-  const wrong = (problem: string): HistoryFormatError => new HistoryFormatError(line, problem)
-  const strange = Object.keys(event).find((name) => !fields.has(name))
-  if (strange !== undefined)
-    throw wrong(
-      `"${strange.slice(0, 40)}" is no field of an event; expected ${[...fields].join(', ')}`,
+  const invalid = (problem: string): HistoryFormatError => new HistoryFormatError(line, problem)
+  const unknownField = Object.keys(event).find((name) => !fields.has(name))
+  if (unknownField !== undefined)
+    throw invalid(
+      `"${unknownField.slice(0, 40)}" is no field of an event; expected ${[...fields].join(', ')}`,
     )
-  if (typeof process !== 'string' && !Number.isSafeInteger(process)) throw wrong('no "process"')
-  if (!types.has(type)) throw wrong('no "type" that is known; expected invoke, ok, fail or info')
-  if (typeof f !== 'string') throw wrong('no "f"')
+  if (typeof process !== 'string' && !Number.isSafeInteger(process)) throw invalid('no "process"')
+  if (!types.has(type)) throw invalid('no "type" that is known; expected invoke, ok, fail or info')
+  if (typeof f !== 'string') throw invalid('no "f"')
   if (key !== undefined && typeof key !== 'string' && typeof key !== 'number') {
-    throw wrong('a "key" is a text or a number')
+    throw invalid('a "key" is a text or a number')
   }
   return {
     line,

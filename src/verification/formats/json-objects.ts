@@ -10,7 +10,7 @@ export function* readObjects(chunks: Iterable<string>): Generator<Line, void, un
   let [isInString, isEscaped] = [false, false]
   let array: 'unknown' | 'absent' | 'open' | 'closed' = 'unknown'
 
-  function outside(character: string): void {
+  function scanOutside(character: string): void {
     if (/\s/.test(character) || (character === ',' && array !== 'closed')) return
     if (character === '[' && array === 'unknown') array = 'open'
     else if (character === ']' && array === 'open') array = 'closed'
@@ -19,7 +19,7 @@ export function* readObjects(chunks: Iterable<string>): Generator<Line, void, un
       ;[depth, startLine] = [1, line]
     } else throw new HistoryFormatError(line, 'expected an event as a JSON object')
   }
-  function inside(character: string): void {
+  function scanInside(character: string): void {
     if (isEscaped) isEscaped = false
     else if (character === '"') isInString = !isInString
     else if (isInString) isEscaped = character === '\\'
@@ -34,10 +34,10 @@ export function* readObjects(chunks: Iterable<string>): Generator<Line, void, un
       if (character === '\n') line += 1
       if (depth === 0) {
         from = at
-        outside(character)
+        scanOutside(character)
         continue
       }
-      inside(character)
+      scanInside(character)
       if (depth > 0) continue
       yield { line: startLine, text: text + chunk.slice(from, at + 1) }
       text = ''

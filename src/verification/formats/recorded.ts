@@ -47,20 +47,20 @@ export function paired(events: Iterable<RecordedEvent>): RecordedOperation[] {
   for (const event of events) {
     time += 1
     if (event.process === '') throw new HistoryFormatError(event.line, 'no process')
-    const place = open.get(event.process)
+    const index = open.get(event.process)
     if (event.type === 'invoke') {
-      if (place !== undefined) {
+      if (index !== undefined) {
         throw new HistoryFormatError(event.line, `process ${event.process} calls twice at once`)
       }
       if (operations.length >= operationsMax) {
         throw new HistoryFormatError(event.line, `more than ${operationsMax} operations`)
       }
       open.set(event.process, operations.length)
-      operations.push(called(event, time))
+      operations.push(startOperation(event, time))
       continue
     }
-    const operation = place === undefined ? undefined : operations[place]
-    if (place === undefined || operation === undefined) {
+    const operation = index === undefined ? undefined : operations[index]
+    if (index === undefined || operation === undefined) {
       throw new HistoryFormatError(
         event.line,
         `process ${event.process} ends nothing; expected its "invoke" on an earlier line`,
@@ -70,12 +70,12 @@ export function paired(events: Iterable<RecordedEvent>): RecordedOperation[] {
       throw new HistoryFormatError(event.line, `"${operation.f}" ends as "${event.f}"`)
     }
     open.delete(event.process)
-    if (event.type !== 'info') operations[place] = ended(operation, event, time)
+    if (event.type !== 'info') operations[index] = endOperation(operation, event, time)
   }
   return operations
 }
 
-function called(event: RecordedEvent, calledAt: number): RecordedOperation {
+function startOperation(event: RecordedEvent, calledAt: number): RecordedOperation {
   const { line, process, f, key, value } = event
   return {
     line,
@@ -90,7 +90,7 @@ function called(event: RecordedEvent, calledAt: number): RecordedOperation {
   }
 }
 
-function ended(
+function endOperation(
   operation: RecordedOperation,
   event: RecordedEvent,
   returnedAt: number,

@@ -20,7 +20,7 @@ import type { QueueInput, QueueOutput } from '../models/queue.ts'
 import type { CasRegisterInput, RegisterOutput } from '../models/register.ts'
 import type { SetInput, SetOutput } from '../models/set.ts'
 import type { StackInput, StackOutput } from '../models/stack.ts'
-import { canonical, simple } from './canonical.ts'
+import { canonical, toScalar } from './canonical.ts'
 import type { EdnValue } from './edn.ts'
 import { HistoryFormatError } from './history-format-error.ts'
 import { splitByKey } from './independent.ts'
@@ -48,25 +48,25 @@ export function translated<Input, Output>(
 ): { readonly operations: Operation<Keyed<Input>, Output>[]; readonly lines: number[] } {
   const operations: Operation<Keyed<Input>, Output>[] = []
   const lines: number[] = []
-  for (const one of splitByKey(recorded)) {
-    const observed = one.end === 'failed' && one.f === 'cas' && failedCas === 'observed'
-    const { input, output } = translation(observed ? { ...one, answered: false } : one)
-    if (one.end === 'failed' && !observed) continue
-    const { process, calledAt, returnedAt } = one
-    const known = one.end !== 'open' && output !== undefined ? { output } : {}
+  for (const entry of splitByKey(recorded)) {
+    const observed = entry.end === 'failed' && entry.f === 'cas' && failedCas === 'observed'
+    const { input, output } = translation(observed ? { ...entry, answered: false } : entry)
+    if (entry.end === 'failed' && !observed) continue
+    const { process, calledAt, returnedAt } = entry
+    const result = entry.end !== 'open' && output !== undefined ? { output } : {}
     operations.push({
       process,
-      input: { key: one.key ?? '', input },
-      ...known,
+      input: { key: entry.key ?? '', input },
+      ...result,
       calledAt,
       returnedAt,
     })
-    lines.push(one.line)
+    lines.push(entry.line)
   }
   return { operations, lines }
 }
 
-function unfit({ line, f }: RecordedOperation, model: string): HistoryFormatError {
+function mismatchError({ line, f }: RecordedOperation, model: string): HistoryFormatError {
   return new HistoryFormatError(
     line,
     `"${f.slice(0, 40)}" with this value means nothing to a ${model}`,
@@ -76,18 +76,18 @@ function unfit({ line, f }: RecordedOperation, model: string): HistoryFormatErro
 /** `read nil`, `write 3`, `cas [from to]`. */
 export const casRegisterMeaning: Translation<CasRegisterInput, RegisterOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
-  if (f === 'read') return { input: { type: 'read' }, output: simple(answered) }
-  if (f === 'write') return { input: { type: 'write', value: simple(asked) }, output: undefined }
+  if (f === 'read') return { input: { type: 'read' }, output: toScalar(answered) }
+  if (f === 'write') return { input: { type: 'write', value: toScalar(asked) }, output: undefined }
   if (f === 'cas' && Array.isArray(asked) && asked.length === 2) {
-    const [from = null, to = null] = asked.map(simple)
+    const [from = null, to = null] = asked.map(toScalar)
     return { input: { type: 'cas', from, to }, output: end === 'ok' }
   }
-  throw unfit(recorded, 'cas-register')
+  throw mismatchError(recorded, 'cas-register')
 }
 
 /** Translates a recorded operation for the register models. */
 export const registerMeaning: Translation<CasRegisterInput, RegisterOutput> = (recorded) => {
-  if (recorded.f !== 'read' && recorded.f !== 'write') throw unfit(recorded, 'register')
+  if (recorded.f !== 'read' && recorded.f !== 'write') throw mismatchError(recorded, 'register')
   return casRegisterMeaning(recorded)
 }
 
@@ -103,57 +103,57 @@ export const keyValueMeaning: Translation<KeyValueInput, KeyValueOutput> = (reco
   if ((f === 'put' || f === 'append') && asked !== null) {
     return { input: { type: f, key, value }, output: undefined }
   }
-  throw unfit(recorded, 'key-value')
+  throw mismatchError(recorded, 'key-value')
 }
 
 /** Translates `enqueue 3`, and `dequeue`, which returns a value or nil. */
 export const queueMeaning: Translation<QueueInput, QueueOutput> = (recorded) => {
   const { f, asked, answered } = recorded
   if (f === 'enqueue' && asked !== null) {
-    return { input: { type: 'enqueue', value: simple(asked) }, output: undefined }
+    return { input: { type: 'enqueue', value: toScalar(asked) }, output: undefined }
   }
-  if (f === 'dequeue') return { input: { type: 'dequeue' }, output: simple(answered) }
-  throw unfit(recorded, 'queue')
+  if (f === 'dequeue') return { input: { type: 'dequeue' }, output: toScalar(answered) }
+  throw mismatchError(recorded, 'queue')
 }
 
 /** Translates `push 3`, and `pop`, which returns a value or nil. */
 export const stackMeaning: Translation<StackInput, StackOutput> = (recorded) => {
   const { f, asked, answered } = recorded
   if (f === 'push' && asked !== null) {
-    return { input: { type: 'push', value: simple(asked) }, output: undefined }
+    return { input: { type: 'push', value: toScalar(asked) }, output: undefined }
   }
-  if (f === 'pop') return { input: { type: 'pop' }, output: simple(answered) }
-  throw unfit(recorded, 'stack')
+  if (f === 'pop') return { input: { type: 'pop' }, output: toScalar(answered) }
+  throw mismatchError(recorded, 'stack')
 }
 
 /** Translates `add 3` and `remove 3`, which may return a boolean, `contains 3`, and `read`, which returns all values. */
 export const setMeaning: Translation<SetInput, SetOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
-  const answer = typeof answered === 'boolean' ? answered : undefined
+  const flag = typeof answered === 'boolean' ? answered : undefined
   if (f === 'read') {
     const all = answered instanceof Set ? [...answered] : answered
-    if (end === 'ok' && !Array.isArray(all)) throw unfit(recorded, 'set')
-    return { input: { type: 'read' }, output: Array.isArray(all) ? all.map(simple) : undefined }
+    if (end === 'ok' && !Array.isArray(all)) throw mismatchError(recorded, 'set')
+    return { input: { type: 'read' }, output: Array.isArray(all) ? all.map(toScalar) : undefined }
   }
-  if (f === 'contains' && end === 'ok' && answer === undefined) throw unfit(recorded, 'set')
+  if (f === 'contains' && end === 'ok' && flag === undefined) throw mismatchError(recorded, 'set')
   if (f === 'add' || f === 'remove' || f === 'contains') {
-    return { input: { type: f, value: simple(asked) }, output: answer }
+    return { input: { type: f, value: toScalar(asked) }, output: flag }
   }
-  throw unfit(recorded, 'set')
+  throw mismatchError(recorded, 'set')
 }
 
 /** Translates `add 3` (or `add -3`), and `read`, which returns the count. */
 export const counterMeaning: Translation<CounterInput, CounterOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
   if (f === 'add') {
-    const amount = whole(asked)
+    const amount = toBigInt(asked)
     if (amount !== undefined) return { input: { type: 'add', amount }, output: undefined }
   }
   if (f === 'read') {
-    const output = whole(answered)
+    const output = toBigInt(answered)
     if (end !== 'ok' || output !== undefined) return { input: { type: 'read' }, output }
   }
-  throw unfit(recorded, 'counter')
+  throw mismatchError(recorded, 'counter')
 }
 
 /**
@@ -163,17 +163,17 @@ export const counterMeaning: Translation<CounterInput, CounterOutput> = (recorde
 export const fencedLockMeaning: Translation<FencedLockInput, FencedLockOutput> = (recorded) => {
   const { f, asked, answered, end } = recorded
   if (f === 'acquire') {
-    const token = whole(answered)
+    const token = toBigInt(answered)
     const refused = answered === null || answered === false
     if (end !== 'ok' || token !== undefined || refused) {
       return { input: { type: 'acquire' }, output: token ?? null }
     }
   }
-  const token = whole(asked)
+  const token = toBigInt(asked)
   if ((f === 'release' || f === 'write') && token !== undefined) {
     return { input: { type: f, token }, output: answered !== false }
   }
-  throw unfit(recorded, 'fenced-lock')
+  throw mismatchError(recorded, 'fenced-lock')
 }
 
 /** Translates `acquire`, which returns false if the lock is held, and `release`. */
@@ -181,7 +181,7 @@ export const mutexMeaning: Translation<MutexInput, MutexOutput> = (recorded) => 
   const { f, answered } = recorded
   if (f === 'acquire') return { input: { type: 'acquire' }, output: answered !== false }
   if (f === 'release') return { input: { type: 'release' }, output: true }
-  throw unfit(recorded, 'mutex')
+  throw mismatchError(recorded, 'mutex')
 }
 
 /** Steps `[read key value]` and `[write key value]`, also `r` and `w`. */
@@ -189,10 +189,10 @@ export const multiRegisterMeaning: Translation<MultiRegisterInput, MultiRegister
   recorded,
 ) => {
   const { asked, answered, end } = recorded
-  const steps = stepsOf(asked)
-  const seen = end === 'ok' ? stepsOf(answered) : steps
+  const steps = parseSteps(asked)
+  const seen = end === 'ok' ? parseSteps(answered) : steps
   if (steps === undefined || seen?.length !== steps.length) {
-    throw unfit(recorded, 'multi-register')
+    throw mismatchError(recorded, 'multi-register')
   }
   return {
     input: steps.map(({ step }) => step),
@@ -200,27 +200,27 @@ export const multiRegisterMeaning: Translation<MultiRegisterInput, MultiRegister
   }
 }
 
-function stepsOf(
+function parseSteps(
   value: EdnValue,
 ): readonly { readonly step: MultiRegisterStep; readonly value: Value }[] | undefined {
   if (!Array.isArray(value)) return undefined
   const steps = value.map((step: EdnValue) => {
     if (!Array.isArray(step) || step.length < 2 || step.length > 3) return undefined
-    const [f, name = null, held = null]: readonly EdnValue[] = step
+    const [f, name = null, raw = null]: readonly EdnValue[] = step
     const kind = typeof f === 'symbol' ? Symbol.keyFor(f) : f
     const key = canonical(name)
-    const seen = simple(held)
+    const seen = toScalar(raw)
     if (kind === 'read' || kind === 'r')
       return { step: { type: 'read' as const, key }, value: seen }
     if (kind !== 'write' && kind !== 'w') return undefined
     return { step: { type: 'write' as const, key, value: seen }, value: seen }
   })
-  const known = steps.filter((step) => step !== undefined)
-  return known.length === steps.length ? known : undefined
+  const valid = steps.filter((step) => step !== undefined)
+  return valid.length === steps.length ? valid : undefined
 }
 
 /** Parses an integer. Strings are accepted too, for formats that cannot represent large numbers. */
-export function whole(value: EdnValue): bigint | undefined {
+export function toBigInt(value: EdnValue): bigint | undefined {
   if (typeof value === 'bigint') return value
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : undefined
   return typeof value === 'string' && /^-?\d{1,100}$/.test(value) ? BigInt(value) : undefined

@@ -12,7 +12,7 @@ export interface Budget {
   readonly left: number
 }
 
-export interface BudgetSpent {
+export interface BudgetExhausted {
   readonly spent: 'steps' | 'time'
 }
 
@@ -26,7 +26,7 @@ export interface BudgetOptions {
 /** The steps between two reads of the clock, which take about a millisecond. */
 const clockEvery = 16_384
 
-export function budget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
+export function createBudget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
   let left = stepsMax
   let untilClock = clockEvery
   const deadlineMs =
@@ -34,12 +34,12 @@ export function budget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
   return {
     spend(steps) {
       left -= steps
-      if (left < 0) throw { spent: 'steps' } satisfies BudgetSpent
+      if (left < 0) throw { spent: 'steps' } satisfies BudgetExhausted
       untilClock -= steps
       if (untilClock > 0) return
       untilClock = clockEvery
       if (deadlineMs !== undefined && nowMs !== undefined && nowMs() > deadlineMs) {
-        throw { spent: 'time' } satisfies BudgetSpent
+        throw { spent: 'time' } satisfies BudgetExhausted
       }
     },
     get left() {
@@ -49,7 +49,7 @@ export function budget({ stepsMax, nowMs, timeoutMs }: BudgetOptions): Budget {
 }
 
 /** Returns the limit that ran out, or `undefined` if the error did not come from a budget. */
-export function budgetSpent(error: unknown): BudgetSpent['spent'] | undefined {
+export function exhaustedLimit(error: unknown): BudgetExhausted['spent'] | undefined {
   if (typeof error !== 'object' || error === null || !('spent' in error)) return undefined
   return error.spent === 'steps' || error.spent === 'time' ? error.spent : undefined
 }

@@ -8,11 +8,11 @@
  * `ok` means that no anomaly can be inferred from the observations, not that none occurred. Neither model has predicate reads,
  * so phantoms (G2) are not detected.
  */
-import { type Budget, budget as budgetOf, budgetSpent } from './budget.ts'
-import { nameCycles } from './classify-cycles.ts'
-import { type Anomaly, type Findings, findings as findingsOf } from './findings.ts'
+import { type Budget, createBudget as budgetOf, exhaustedLimit } from './budget.ts'
+import { classifyCycles } from './classify-cycles.ts'
+import { type Anomaly, type Findings, createFindings as findingsOf } from './findings.ts'
 import { nameText } from './formatting.ts'
-import { type GraphBuilder, graphBuilder, processOrder, realtimeOrder } from './graph.ts'
+import { createGraphBuilder, type GraphBuilder, processOrder, realtimeOrder } from './graph.ts'
 import {
   type AnomalyName,
   type CycleName,
@@ -22,15 +22,15 @@ import {
 } from './levels.ts'
 import { findListAnomalies } from './list-append/list-anomalies.ts'
 import { explainLists, linkLists } from './list-append/list-append.ts'
-import { listIndex } from './list-append/list-index.ts'
+import { buildListIndex } from './list-append/list-index.ts'
 import { findListTransactionAnomalies } from './list-append/list-transactions.ts'
 import { linkProcessOrder, linkRealtimeOrder } from './real-time-order.ts'
 import { findRegisterAnomalies } from './rw-register/register-anomalies.ts'
-import { type RegisterAssumptions, registerIndex } from './rw-register/register-index.ts'
+import { buildRegisterIndex, type RegisterAssumptions } from './rw-register/register-index.ts'
 import { orderVersions } from './rw-register/register-versions.ts'
 import { explainRegisters, linkRegisters } from './rw-register/rw-register.ts'
 import type { ListTransaction, RegisterTransaction, Transaction } from './transaction.ts'
-import { type IsolationModel, problemOf } from './validate.ts'
+import { type IsolationModel, validateHistory } from './validate.ts'
 
 export interface IsolationOptions {
   readonly model: IsolationModel
@@ -85,7 +85,7 @@ export interface IsolationReport {
 /** Steps to look for the worst and shortest cycle of one class: well under a second. */
 const effortMax = 4_000_000
 
-interface Judged {
+interface Analysis {
   readonly problem?: IsolationProblem
   readonly edges: number
 }
@@ -101,53 +101,58 @@ export function checkIsolation(
   const { model, level = 'strict-serializable', stepsMax = 1_000_000_000 } = options
   const { nowMs, timeoutMs } = options
   const budget = budgetOf({ stepsMax, nowMs, timeoutMs })
-  const found = findingsOf(options.anomaliesMax ?? 8)
-  let judged: Judged
+  const findings = findingsOf(options.anomaliesMax ?? 8)
+  let analysis: Analysis
   try {
-    judged = judge(history, options, found, budget)
+    analysis = analyze(history, options, findings, budget)
   } catch (error) {
-    const code = budgetSpent(error)
+    const code = exhaustedLimit(error)
     if (code === undefined) throw error
-    judged = { edges: 0, problem: { code, words: `the ${code} allowed were spent` } }
+    analysis = { edges: 0, problem: { code, words: `the ${code} allowed were spent` } }
   }
-  const undecided = new Set(judged.problem === undefined ? notJudged(options) : isolationLevels)
-  const verdictOf = (one: IsolationLevel): IsolationVerdict =>
-    found.broken(one) ? 'violation' : undecided.has(one) ? 'unknown' : 'ok'
-  const levels = Object.fromEntries(isolationLevels.map((one) => [one, verdictOf(one)]))
+  const undecided = new Set(
+    analysis.problem === undefined ? uncheckedLevels(options) : isolationLevels,
+  )
+  const verdictOf = (each: IsolationLevel): IsolationVerdict =>
+    findings.isViolated(each) ? 'violation' : undecided.has(each) ? 'unknown' : 'ok'
+  const levels = Object.fromEntries(isolationLevels.map((each) => [each, verdictOf(each)]))
   return {
     model,
     level,
     verdict: verdictOf(level),
     levels: levels as Record<IsolationLevel, IsolationVerdict>,
-    anomalies: found.anomalies(),
-    counts: found.counts(),
+    anomalies: findings.anomalies(),
+    counts: findings.counts(),
     transactions: Array.isArray(history) ? history.length : 0,
-    ...judged,
+    ...analysis,
   }
 }
 
 /** Returns the levels that depend on an order which the options exclude. */
-function notJudged({ realtime, process }: IsolationOptions): readonly IsolationLevel[] {
+function uncheckedLevels({ realtime, process }: IsolationOptions): readonly IsolationLevel[] {
   if (process === false) return levelsFrom(['strong-session-snapshot-isolation'])
   return realtime === false ? levelsFrom(['strong-snapshot-isolation']) : []
 }
 
-function judge(
+function analyze(
   history: readonly Transaction[],
   options: IsolationOptions,
-  found: Findings,
+  findings: Findings,
   budget: Budget,
-): Judged {
-  const badInput = (words: string): Judged => ({ edges: 0, problem: { code: 'bad-input', words } })
+): Analysis {
+  const badInput = (words: string): Analysis => ({
+    edges: 0,
+    problem: { code: 'bad-input', words },
+  })
   if (options.model !== 'list-append' && options.model !== 'rw-register') {
     return badInput(`there is no model ${String(options.model)}`)
   }
   if (!isolationLevels.includes(options.level ?? 'serializable')) {
     return badInput(`there is no level ${String(options.level)}`)
   }
-  const wrong = problemOf(history, options.model, budget)
-  if (wrong !== undefined) return badInput(wrong)
-  const builder = graphBuilder(history.length, budget)
+  const problem = validateHistory(history, options.model, budget)
+  if (problem !== undefined) return badInput(problem)
+  const builder = createGraphBuilder(history.length, budget)
   const orders: number[] = []
   if (options.process !== false) {
     const overlap = linkProcessOrder(history, builder)
@@ -158,11 +163,11 @@ function judge(
     linkRealtimeOrder(history, builder)
     orders.push(realtimeOrder)
   }
-  const inference = infer(history, options, builder, found, budget)
+  const inference = infer(history, options, builder, findings, budget)
   const { explain, weakest, ambiguous } = inference
   if (explain !== undefined) {
-    const naming = { orders, explain: withOrders(history, explain), weakest, effortMax }
-    nameCycles(builder.graph(), naming, found, budget)
+    const settings = { orders, explain: withOrders(history, explain), weakest, effortMax }
+    classifyCycles(builder.graph(), settings, findings, budget)
   }
   const edges = builder.edges
   if (ambiguous !== undefined) return { edges, problem: { code: 'ambiguous', words: ambiguous } }
@@ -183,28 +188,28 @@ function infer(
   history: readonly Transaction[],
   { model, assumptions = {} }: IsolationOptions,
   builder: GraphBuilder,
-  found: Findings,
+  findings: Findings,
   budget: Budget,
 ): Inference {
   if (model === 'list-append') {
     const lists = history as readonly ListTransaction[]
-    const index = listIndex(lists, budget)
+    const index = buildListIndex(lists, budget)
     const weakest = (): undefined => undefined
     if (index.ambiguous !== undefined) return { weakest, ambiguous: index.ambiguous }
-    findListAnomalies(index, lists, found, budget)
-    findListTransactionAnomalies(index, lists, found, budget)
+    findListAnomalies(index, lists, findings, budget)
+    findListTransactionAnomalies(index, lists, findings, budget)
     linkLists(index, lists, builder, budget)
     const explain: Explain = (source, target, kind) =>
       explainLists(index, lists, source, target, kind)
     return { explain, weakest, ambiguous: undefined }
   }
   const registers = history as readonly RegisterTransaction[]
-  const index = registerIndex(registers, assumptions, budget)
+  const index = buildRegisterIndex(registers, assumptions, budget)
   // An order inferred from "writes follow reads" proves nothing against read uncommitted.
   const committed: readonly IsolationLevel[] | undefined =
     assumptions.linearizableKeys === true ? undefined : ['read-committed']
-  findRegisterAnomalies(index, registers, found, budget)
-  orderVersions(index, registers, found, committed, budget)
+  findRegisterAnomalies(index, registers, findings, budget)
+  orderVersions(index, registers, findings, committed, budget)
   linkRegisters(index, builder)
   return {
     explain: (source, target, kind) => explainRegisters(index, registers, source, target, kind),

@@ -3,23 +3,23 @@
  * class has a cycle, and always yield one. Finding the shortest cycle of the most severe class takes a search with limited
  * effort. A complex history may therefore get a longer example than necessary, but never a wrong verdict.
  */
-import { type Budget, type BudgetSpent, budgetSpent } from './budget.ts'
+import { type Budget, type BudgetExhausted, exhaustedLimit } from './budget.ts'
 import {
   type CycleSearch,
   type CycleShape,
-  classOf,
-  cycleSearch,
+  classifyCycle,
+  createCycleSearch,
   cycleShapes,
   type Hop,
-  type Inside,
+  type NodeFilter,
 } from './cycles.ts'
 import type { CycleEdge, Findings } from './findings.ts'
 import { nameText } from './formatting.ts'
-import { type Graph, partWithin, processOrder, realtimeOrder, rw, wr, ww } from './graph.ts'
+import { cyclicSubgraph, type Graph, processOrder, realtimeOrder, rw, wr, ww } from './graph.ts'
 import { type CycleName, type IsolationLevel, levelsBrokenBy } from './levels.ts'
-import { type Components, components } from './strongly-connected-components.ts'
+import { type Components, findComponents } from './strongly-connected-components.ts'
 
-export interface NamingOptions {
+export interface ClassifyOptions {
   /** Order edges to consider besides those of data: `processOrder`, `realtimeOrder`. */
   readonly orders: readonly number[]
   /** Why one came before the other, if an edge of this kind joins them. */
@@ -39,26 +39,26 @@ const suffixes: ReadonlyMap<number, '' | '-process' | '-realtime'> = new Map([
   [realtimeOrder, '-realtime'],
 ])
 
-export function nameCycles(
-  whole: Graph,
-  options: NamingOptions,
+export function classifyCycles(
+  fullGraph: Graph,
+  options: ClassifyOptions,
   findings: Findings,
   budget: Budget,
 ): void {
-  const everything = options.orders.reduce((mask, order) => mask | order, ww | wr | rw)
-  const circles = components(whole, { mask: everything, rwAdjacent: true }, budget)
-  if (circles.sizes.length === 0) return
-  const { graph, origin } = partWithin(whole, circles.component, budget)
+  const allKinds = options.orders.reduce((mask, order) => mask | order, ww | wr | rw)
+  const cyclic = findComponents(fullGraph, { mask: allKinds, rwAdjacent: true }, budget)
+  if (cyclic.sizes.length === 0) return
+  const { graph, origin } = cyclicSubgraph(fullGraph, cyclic.component, budget)
   const effort = limitedEffort(budget, options.effortMax)
-  const certain = cycleSearch(graph, budget)
-  const thorough = cycleSearch(graph, effort)
+  const certain = createCycleSearch(graph, budget)
+  const thorough = createCycleSearch(graph, effort)
   for (const order of [0, ...options.orders]) {
     for (const shape of cycleShapes) {
       const name: CycleName = `${shape.name}${suffixes.get(order) ?? ''}`
-      const broken = (options.weakest(name) ?? levelsBrokenBy(name)).every(findings.broken)
+      const broken = (options.weakest(name) ?? levelsBrokenBy(name)).every(findings.isViolated)
       if (order !== 0 && broken) continue
       const walk = { mask: shape.within | order, rwAdjacent: shape.rwAdjacent }
-      const found = components(graph, walk, budget)
+      const found = findComponents(graph, walk, budget)
       if (found.sizes.length === 0) continue
       const report = (hops: readonly Hop[]): void => {
         for (const cycle of simpleCycles(hops)) addCycle(cycle, origin, options, findings)
@@ -85,23 +85,23 @@ interface ClassSearch {
 function searchComponents(search: ClassSearch): void {
   const { graph, shape, found, effort } = search
   const width = shape.rwAdjacent ? 1 : 2
-  for (const { component, nodes } of smallest(graph, found, width)) {
+  for (const { component, nodes } of smallestComponents(graph, found, width)) {
     const inside = (node: number, cameByRw: boolean): boolean =>
       found.component[width === 1 ? node : node * 2 + (cameByRw ? 1 : 0)] === component
-    const any = anyCycle(search, nodes, inside)
-    if (any !== undefined) search.report(any)
+    const first = findAnyCycle(search, nodes, inside)
+    if (first !== undefined) search.report(first)
     if (effort.left < 0) continue
     try {
-      const best = shortest(search, nodes, inside)
+      const best = findShortest(search, nodes, inside)
       if (best !== undefined) search.report(best)
     } catch (error) {
-      if (budgetSpent(error) === undefined || effort.left >= 0) throw error
+      if (exhaustedLimit(error) === undefined || effort.left >= 0) throw error
     }
   }
 }
 
 /** The transactions of each of the smallest components. */
-function smallest(
+function smallestComponents(
   graph: Graph,
   found: Components,
   width: number,
@@ -117,10 +117,10 @@ function smallest(
 }
 
 /** Some cycle through the component, of whatever class it turns out to be: one search is enough. */
-function anyCycle(
+function findAnyCycle(
   { certain, shape, order }: ClassSearch,
   nodes: readonly number[],
-  inside: Inside,
+  inside: NodeFilter,
 ): readonly Hop[] | undefined {
   const loose = { ...shape, mask: shape.within | order, lastRw: false, rwTwice: false }
   for (const start of nodes) {
@@ -130,10 +130,10 @@ function anyCycle(
   return undefined
 }
 
-function shortest(
+function findShortest(
   { thorough, shape, order }: ClassSearch,
   nodes: readonly number[],
-  inside: Inside,
+  inside: NodeFilter,
 ): readonly Hop[] | undefined {
   let best: readonly Hop[] | undefined
   for (const start of nodes) {
@@ -155,7 +155,7 @@ function limitedEffort(budget: Budget, stepsMax: number): Effort {
     spend(steps) {
       budget.spend(steps)
       left -= steps
-      if (left < 0) throw { spent: 'steps' } satisfies BudgetSpent
+      if (left < 0) throw { spent: 'steps' } satisfies BudgetExhausted
     },
     get left() {
       return left
@@ -170,14 +170,14 @@ function limitedEffort(budget: Budget, stepsMax: number): Effort {
 function simpleCycles(hops: readonly Hop[]): readonly (readonly Hop[])[] {
   const cycles: (readonly Hop[])[] = []
   const open: Hop[] = []
-  const places = new Map<number, number>()
+  const indexes = new Map<number, number>()
   for (const hop of hops) {
-    places.set(hop.source, open.length)
+    indexes.set(hop.source, open.length)
     open.push(hop)
-    const start = places.get(hop.target)
+    const start = indexes.get(hop.target)
     if (start === undefined) continue
     const cycle = open.splice(start)
-    for (const { source } of cycle) places.delete(source)
+    for (const { source } of cycle) indexes.delete(source)
     cycles.push(cycle)
   }
   return cycles
@@ -195,7 +195,7 @@ const kindNames: ReadonlyMap<number, CycleEdge['kind']> = new Map([
 function addCycle(
   cycle: readonly Hop[],
   origin: Int32Array,
-  { explain, weakest }: NamingOptions,
+  { explain, weakest }: ClassifyOptions,
   findings: Findings,
 ): void {
   const kinds: number[] = []
@@ -210,19 +210,19 @@ function addCycle(
     kinds.push(hop.kind)
     return { source, target, kind: kindNames.get(hop.kind) ?? 'ww', words: '' }
   })
-  const name = classOf(kinds)
+  const name = classifyCycle(kinds)
   const transactions = edges.map(({ source }) => source)
   findings.add({ name, transactions, cycle: edges, words: cycleText(edges) }, weakest(name))
 }
 
 /** A longer cycle is described by its first edges and its last. */
-const edgesTold = 12
+const edgesShownMax = 12
 
 function cycleText(edges: readonly CycleEdge[]): string {
   const facts = edges.map(({ source, target, words }) => {
     return `${words}, so ${nameText(source)} came before ${nameText(target)}`
   })
-  const left = facts.length - edgesTold
-  if (left > 0) facts.splice(edgesTold - 1, left, `(and so on, for ${left} more)`)
+  const left = facts.length - edgesShownMax
+  if (left > 0) facts.splice(edgesShownMax - 1, left, `(and so on, for ${left} more)`)
   return `${facts.join('; ')}: a contradiction.`
 }

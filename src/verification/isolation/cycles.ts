@@ -56,7 +56,7 @@ const hadOrder = 4
 const flagsCount = 8
 
 /** May the walk use this node, reached by an rw edge or otherwise? */
-export type Inside = (node: number, cameByRw: boolean) => boolean
+export type NodeFilter = (node: number, cameByRw: boolean) => boolean
 
 export interface CycleSearch {
   /**
@@ -67,15 +67,15 @@ export interface CycleSearch {
     start: number,
     shape: CycleShape,
     order: number,
-    inside: Inside,
+    inside: NodeFilter,
     hopsMax: number,
   ): readonly Hop[] | undefined
 }
 
 /** Scratch space is made once and shared by all searches over the graph. */
-export function cycleSearch(graph: Graph, budget: Budget): CycleSearch {
+export function createCycleSearch(graph: Graph, budget: Budget): CycleSearch {
   const states = graph.nodes * flagsCount
-  const metIn = new Int32Array(states)
+  const visitedIn = new Int32Array(states)
   const parent = new Int32Array(states)
   const parentKind = new Uint8Array(states)
   let round = 0
@@ -123,19 +123,19 @@ export function cycleSearch(graph: Graph, budget: Budget): CycleSearch {
     start: number,
     shape: CycleShape,
     order: number,
-    inside: Inside,
+    inside: NodeFilter,
     hopsMax: number,
   ): number {
     let level: number[] = []
     let next: number[] = []
-    let found = -1
+    let endState = -1
 
     function enter(state: number, from: number, kind: number): void {
-      if (metIn[state] === round || found >= 0) return
-      metIn[state] = round
+      if (visitedIn[state] === round || endState >= 0) return
+      visitedIn[state] = round
       parent[state] = from
       parentKind[state] = kind
-      if (Math.floor(state / flagsCount) === start) found = state
+      if (Math.floor(state / flagsCount) === start) endState = state
       // An edge out of a hub has length 0.
       else (kind === through ? level : next).push(state)
     }
@@ -153,22 +153,22 @@ export function cycleSearch(graph: Graph, budget: Budget): CycleSearch {
     }
 
     expand(start, 0, -1)
-    for (let hops = 1; next.length > 0 && hops < hopsMax && found < 0; hops++) {
+    for (let hops = 1; next.length > 0 && hops < hopsMax && endState < 0; hops++) {
       level = next
       next = []
-      for (let index = 0; index < level.length && found < 0; index++) {
+      for (let index = 0; index < level.length && endState < 0; index++) {
         const state = level[index] ?? 0
         expand(Math.floor(state / flagsCount), state % flagsCount, state)
       }
     }
-    return found
+    return endState
   }
 
   return {
     from(start, shape, order, inside, hopsMax) {
       round += 1
-      const found = search(start, shape, order, inside, hopsMax)
-      return found < 0 ? undefined : pathTo(found, start)
+      const endState = search(start, shape, order, inside, hopsMax)
+      return endState < 0 ? undefined : pathTo(endState, start)
     },
   }
 }
@@ -176,14 +176,24 @@ export function cycleSearch(graph: Graph, budget: Budget): CycleSearch {
 const severity = ['G0', 'G1c', 'G-single', 'G-nonadjacent', 'G2-item'] as const
 
 /** The class of a cycle by the kinds of its edges, and what orders it needs. */
-export function classOf(kinds: readonly number[]): `${CycleClass}${'' | '-process' | '-realtime'}` {
+export function classifyCycle(
+  kinds: readonly number[],
+): `${CycleClass}${'' | '-process' | '-realtime'}` {
   const rws = kinds.filter((kind) => kind === rw).length
   const adjacent = kinds.some(
     (kind, index) => kind === rw && kinds[(index + 1) % kinds.length] === rw,
   )
-  const [none, flowing, one, apart, many] = severity
+  const [g0, g1c, gSingle, gNonadjacent, g2Item] = severity
   const data =
-    rws === 0 ? (kinds.includes(wr) ? flowing : none) : rws === 1 ? one : adjacent ? many : apart
+    rws === 0
+      ? kinds.includes(wr)
+        ? g1c
+        : g0
+      : rws === 1
+        ? gSingle
+        : adjacent
+          ? g2Item
+          : gNonadjacent
   if (kinds.includes(realtimeOrder)) return `${data}-realtime`
   return kinds.includes(processOrder) ? `${data}-process` : data
 }

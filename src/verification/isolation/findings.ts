@@ -31,8 +31,8 @@ export interface Anomaly {
 
 export interface Findings {
   /** `weakest` replaces the levels that usually forbid it, when an assumption weakens the claim. */
-  add(found: Omit<Anomaly, 'breaks'>, weakest?: readonly IsolationLevel[] | undefined): void
-  broken(level: IsolationLevel): boolean
+  add(anomaly: Omit<Anomaly, 'breaks'>, weakest?: readonly IsolationLevel[] | undefined): void
+  isViolated(level: IsolationLevel): boolean
   /** Worst first. */
   anomalies(): readonly Anomaly[]
   /** How often each anomaly was found, including those that were not kept. */
@@ -40,24 +40,24 @@ export interface Findings {
 }
 
 /** Keeps at most `anomaliesMax` of each name. */
-export function findings(anomaliesMax: number): Findings {
+export function createFindings(anomaliesMax: number): Findings {
   const kept = new Map<AnomalyName, Anomaly[]>()
   const counted = new Map<AnomalyName, number>()
   const brokenLevels = new Set<IsolationLevel>()
   const seen = new Set<string>()
   return {
-    add(found, weakest) {
-      const identity = [found.name, ...found.transactions.toSorted((a, b) => a - b)].join(' ')
-      if (found.cycle !== undefined && seen.has(identity)) return
-      if (found.cycle !== undefined) seen.add(identity)
-      const breaks = weakest === undefined ? levelsBrokenBy(found.name) : levelsFrom(weakest)
+    add(anomaly, weakest) {
+      const identity = [anomaly.name, ...anomaly.transactions.toSorted((a, b) => a - b)].join(' ')
+      if (anomaly.cycle !== undefined && seen.has(identity)) return
+      if (anomaly.cycle !== undefined) seen.add(identity)
+      const breaks = weakest === undefined ? levelsBrokenBy(anomaly.name) : levelsFrom(weakest)
       for (const level of breaks) brokenLevels.add(level)
-      const same = kept.get(found.name) ?? []
-      kept.set(found.name, same)
-      counted.set(found.name, (counted.get(found.name) ?? 0) + 1)
-      if (same.length < anomaliesMax) same.push({ ...found, breaks })
+      const examples = kept.get(anomaly.name) ?? []
+      kept.set(anomaly.name, examples)
+      counted.set(anomaly.name, (counted.get(anomaly.name) ?? 0) + 1)
+      if (examples.length < anomaliesMax) examples.push({ ...anomaly, breaks })
     },
-    broken: (level) => brokenLevels.has(level),
+    isViolated: (level) => brokenLevels.has(level),
     anomalies: () => anomalyNames.flatMap((name) => kept.get(name) ?? []),
     counts: () => Object.fromEntries(counted),
   }

@@ -30,88 +30,88 @@ export function transactionsOf(
   for (const event of events) {
     now += 1
     const { line, process, type } = event
-    const place = open.get(process)
+    const index = open.get(process)
     const isNameless = process === ''
     if (history.length > transactionsMax) {
       throw new HistoryFormatError(line, `more than ${transactionsMax} transactions`)
     }
     if (type === 'invoke') {
-      if (place !== undefined) {
+      if (index !== undefined) {
         throw new HistoryFormatError(line, `process ${process} calls twice at once`)
       }
       open.set(process, history.length)
-      const steps = stepsOf(event, model)
+      const steps = parseSteps(event, model)
       history.push({ process, status: 'unknown', steps, calledAt: now, returnedAt: Infinity })
       continue
     }
-    const called = place === undefined ? undefined : history[place]
+    const called = index === undefined ? undefined : history[index]
     const calledAt = called?.calledAt ?? lastEnd.get(process) ?? 0
-    const asked = called?.steps ?? stepsOf(event, model)
+    const requested = called?.steps ?? parseSteps(event, model)
     open.delete(process)
     lastEnd.set(process, now)
-    const at = place ?? history.length
-    const transaction = ended(event, model, asked, calledAt, now)
-    history[at] = isNameless ? anyTime(transaction, at) : transaction
+    const at = index ?? history.length
+    const transaction = endTransaction(event, model, requested, calledAt, now)
+    history[at] = isNameless ? withoutOrder(transaction, at) : transaction
   }
   return history
 }
 
-function anyTime(transaction: Transaction, at: number): Transaction {
+function withoutOrder(transaction: Transaction, at: number): Transaction {
   const open = transaction.returnedAt === Infinity
   const returnedAt = open ? Infinity : Number.MAX_SAFE_INTEGER
   return { ...transaction, process: `nameless ${at}`, calledAt: 0, returnedAt }
 }
 
-function ended(
+function endTransaction(
   event: RecordedEvent,
   model: IsolationModel,
-  asked: Transaction['steps'],
+  requested: Transaction['steps'],
   calledAt: number,
   now: number,
 ): Transaction {
   const { process, type } = event
   if (type === 'ok') {
-    const steps = stepsOf(event, model)
+    const steps = parseSteps(event, model)
     return { process, status: 'committed', steps, calledAt, returnedAt: now }
   }
   if (type === 'fail') {
-    return { process, status: 'aborted', steps: asked, calledAt, returnedAt: now }
+    return { process, status: 'aborted', steps: requested, calledAt, returnedAt: now }
   }
-  return { process, status: 'unknown', steps: asked, calledAt, returnedAt: Infinity }
+  return { process, status: 'unknown', steps: requested, calledAt, returnedAt: Infinity }
 }
 
-function stepsOf({ line, value }: RecordedEvent, model: IsolationModel): Transaction['steps'] {
+function parseSteps({ line, value }: RecordedEvent, model: IsolationModel): Transaction['steps'] {
   if (!Array.isArray(value)) throw new HistoryFormatError(line, 'a transaction is a list of steps')
   if (value.length > stepsMax) throw new HistoryFormatError(line, `more than ${stepsMax} steps`)
-  return value.map((step: EdnValue) => stepOf(step, model, line))
+  return value.map((step: EdnValue) => parseStep(step, model, line))
 }
 
-function stepOf(step: EdnValue, model: IsolationModel, line: number): ListStep | RegisterStep {
+function parseStep(step: EdnValue, model: IsolationModel, line: number): ListStep | RegisterStep {
   if (!Array.isArray(step) || step.length < 2 || step.length > 3) {
     throw new HistoryFormatError(line, 'a step is [f key value]')
   }
   const [f, name, value = null]: readonly EdnValue[] = step
   const kind = typeof f === 'symbol' ? Symbol.keyFor(f) : f
-  const key = scalarOf(name ?? null, line)
+  const key = toScalar(name ?? null, line)
   if (kind === 'r' || kind === 'read') {
     if (model === 'rw-register') {
-      return { kind: 'read', key, value: value === null ? null : scalarOf(value, line) }
+      return { kind: 'read', key, value: value === null ? null : toScalar(value, line) }
     }
     if (value === null) return { kind: 'read', key, value: null }
     if (!Array.isArray(value)) throw new HistoryFormatError(line, 'what was read is not a list')
-    return { kind: 'read', key, value: value.map((element: EdnValue) => scalarOf(element, line)) }
+    return { kind: 'read', key, value: value.map((element: EdnValue) => toScalar(element, line)) }
   }
   if (model === 'list-append' && kind === 'append') {
-    return { kind: 'append', key, value: scalarOf(value, line) }
+    return { kind: 'append', key, value: toScalar(value, line) }
   }
   if (model === 'rw-register' && (kind === 'w' || kind === 'write')) {
-    return { kind: 'write', key, value: scalarOf(value, line) }
+    return { kind: 'write', key, value: toScalar(value, line) }
   }
   throw new HistoryFormatError(line, `${String(kind).slice(0, 40)} is no step of ${model}`)
 }
 
 /** Structured keys and values are compared by their canonical text. */
-function scalarOf(value: EdnValue, line: number): Scalar {
+function toScalar(value: EdnValue, line: number): Scalar {
   if (value === null)
     throw new HistoryFormatError(line, 'nil is no key and no value that is written')
   if (typeof value === 'symbol') return Symbol.keyFor(value) ?? ''

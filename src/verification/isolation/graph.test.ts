@@ -1,12 +1,12 @@
 import { array, assert, integer, nat, property, tuple } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { budget } from './budget.ts'
-import { type Graph, graphBuilder, realtimeOrder, rw, through, wr, ww } from './graph.ts'
+import { createBudget } from './budget.ts'
+import { createGraphBuilder, type Graph, realtimeOrder, rw, through, wr, ww } from './graph.ts'
 import { linkRealtimeOrder } from './real-time-order.ts'
-import { components } from './strongly-connected-components.ts'
+import { findComponents } from './strongly-connected-components.ts'
 import type { Transaction } from './transaction.ts'
 
-const plenty = budget({ stepsMax: 1e9 })
+const plenty = createBudget({ stepsMax: 1e9 })
 
 /** All transactions that follow one by a single edge, through however many hubs. */
 function followers(graph: Graph, source: number): readonly number[] {
@@ -29,7 +29,7 @@ describe('hubs', () => {
   it('join every source with every target but itself, and nothing else', () => {
     assert(
       property(members, members, (sources, targets) => {
-        const builder = graphBuilder(40, plenty)
+        const builder = createGraphBuilder(40, plenty)
         builder.linkAll(sources, targets, rw)
         const graph = builder.graph()
         for (let node = 0; node < 40; node++) {
@@ -51,7 +51,7 @@ describe('hubs', () => {
           const returnedAt = fate === 0 ? Number.POSITIVE_INFINITY : calledAt + length
           return { process, status, calledAt, returnedAt, steps: [] }
         })
-        const builder = graphBuilder(history.length, plenty)
+        const builder = createGraphBuilder(history.length, plenty)
         linkRealtimeOrder(history, builder)
         const graph = builder.graph()
         history.forEach((first, index) => {
@@ -76,10 +76,10 @@ describe('components, beside the closure of all paths', () => {
     let [circles, none] = [0, 0]
     assert(
       property(edges, (list) => {
-        const builder = graphBuilder(12, plenty)
+        const builder = createGraphBuilder(12, plenty)
         for (const [source, target, kind] of list) builder.link(source, target, kindOf[kind] ?? ww)
         const walk = { mask: ww | wr | rw, rwAdjacent }
-        const { component, sizes } = components(builder.graph(), walk, plenty)
+        const { component, sizes } = findComponents(builder.graph(), walk, plenty)
         const width = rwAdjacent ? 1 : 2
         const states = 12 * width
         const reaches = Array.from({ length: states }, () => new Set<number>())

@@ -38,7 +38,7 @@ export interface GraphBuilder {
 }
 
 /** An empty graph of so many transactions. Every edge costs a step of the budget. */
-export function graphBuilder(transactions: number, budget: Budget): GraphBuilder {
+export function createGraphBuilder(transactions: number, budget: Budget): GraphBuilder {
   let capacity = 1024
   let sources = new Int32Array(capacity)
   let targets = new Int32Array(capacity)
@@ -48,13 +48,13 @@ export function graphBuilder(transactions: number, budget: Budget): GraphBuilder
 
   function grow(): void {
     capacity *= 2
-    const wider = (old: Int32Array): Int32Array<ArrayBuffer> => {
+    const enlarge = (old: Int32Array): Int32Array<ArrayBuffer> => {
       const next = new Int32Array(capacity)
       next.set(old)
       return next
     }
-    sources = wider(sources)
-    targets = wider(targets)
+    sources = enlarge(sources)
+    targets = enlarge(targets)
     const nextKinds = new Uint8Array(capacity)
     nextKinds.set(kinds)
     kinds = nextKinds
@@ -84,22 +84,22 @@ export function graphBuilder(transactions: number, budget: Budget): GraphBuilder
   return {
     link,
     hub: () => nodes++,
-    linkAll(sourcesGiven, targetsGiven, kind) {
-      const from = [...new Set(sourcesGiven)]
-      const to = [...new Set(targetsGiven)]
+    linkAll(allSources, allTargets, kind) {
+      const from = [...new Set(allSources)]
+      const to = [...new Set(allTargets)]
       if (from.length * to.length <= 3 * (from.length + to.length) + 16) {
         for (const source of from) for (const target of to) link(source, target, kind)
         return
       }
       // A node that is both source and target must not reach itself. It enters the forward chain after its own position, and
       // the backward chain before it.
-      const place = new Map(to.map((target, index) => [target, index]))
-      const forth = chain(to)
-      const back = from.some((source) => place.has(source)) ? chain([...to].reverse()) : []
+      const positions = new Map(to.map((target, index) => [target, index]))
+      const forward = chain(to)
+      const backward = from.some((source) => positions.has(source)) ? chain([...to].reverse()) : []
       for (const source of from) {
-        const own = place.get(source)
-        const later = forth[own === undefined ? 0 : own + 1]
-        const earlier = own === undefined ? undefined : back[to.length - own]
+        const position = positions.get(source)
+        const later = forward[position === undefined ? 0 : position + 1]
+        const earlier = position === undefined ? undefined : backward[to.length - position]
         if (later !== undefined) link(source, later, kind)
         if (earlier !== undefined) link(source, earlier, kind)
       }
@@ -128,20 +128,20 @@ function compact(
   for (let node = 0; node < nodes; node++) {
     offsets[node + 1] = (offsets[node + 1] ?? 0) + (offsets[node] ?? 0)
   }
-  const place = offsets.slice()
+  const positions = offsets.slice()
   const sortedTargets = new Int32Array(edges)
   const sortedKinds = new Uint8Array(edges)
   for (let edge = 0; edge < edges; edge++) {
     const source = sources[edge] ?? 0
-    const at = place[source] ?? 0
-    place[source] = at + 1
+    const at = positions[source] ?? 0
+    positions[source] = at + 1
     sortedTargets[at] = targets[edge] ?? 0
     sortedKinds[at] = kinds[edge] ?? 0
   }
   return { transactions, nodes, edges, offsets, targets: sortedTargets, kinds: sortedKinds }
 }
 
-export interface Part {
+export interface Subgraph {
   readonly graph: Graph
   /** Maps each node of the subgraph to its node in the full graph. */
   readonly origin: Int32Array
@@ -151,7 +151,7 @@ export interface Part {
  * The part of a graph that lies within components: nodes with a component of at least 0, and the edges
  * that stay in one. Transactions keep coming before hubs.
  */
-export function partWithin(graph: Graph, component: Int32Array, budget: Budget): Part {
+export function cyclicSubgraph(graph: Graph, component: Int32Array, budget: Budget): Subgraph {
   const origin: number[] = []
   const renumbered = new Int32Array(graph.nodes).fill(-1)
   let transactions = 0

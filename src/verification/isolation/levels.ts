@@ -25,7 +25,7 @@ export const isolationLevels = [
 export type IsolationLevel = (typeof isolationLevels)[number]
 
 /** The next stronger levels of each level. */
-const above: Readonly<Record<IsolationLevel, readonly IsolationLevel[]>> = {
+const strongerLevels: Readonly<Record<IsolationLevel, readonly IsolationLevel[]>> = {
   'read-uncommitted': ['read-committed'],
   'read-committed': ['monotonic-atomic-view'],
   'monotonic-atomic-view': ['read-atomic', 'repeatable-read'],
@@ -94,7 +94,7 @@ export function levelsFrom(levels: readonly IsolationLevel[]): readonly Isolatio
   for (let level = open.pop(); level !== undefined; level = open.pop()) {
     if (reached.has(level)) continue
     reached.add(level)
-    open.push(...above[level])
+    open.push(...strongerLevels[level])
   }
   return isolationLevels.filter((level) => reached.has(level))
 }

@@ -9,7 +9,7 @@ import { type GraphBuilder, processOrder, realtimeOrder, through } from './graph
 import type { Transaction } from './transaction.ts'
 
 /** Transactions that may have taken effect. */
-function possible(history: readonly Transaction[]): readonly number[] {
+function notAborted(history: readonly Transaction[]): readonly number[] {
   return [...history.keys()].filter((index) => history[index]?.status !== 'aborted')
 }
 
@@ -24,7 +24,7 @@ export function linkProcessOrder(
   builder: GraphBuilder,
 ): string | undefined {
   const last = new Map<number | string, number>()
-  const byCall = possible(history).toSorted((left, right) => {
+  const byCall = notAborted(history).toSorted((left, right) => {
     return (history[left]?.calledAt ?? 0) - (history[right]?.calledAt ?? 0) || left - right
   })
   for (const index of byCall) {
@@ -44,7 +44,7 @@ export function linkProcessOrder(
 
 /** Links what had returned with what was called strictly later. */
 export function linkRealtimeOrder(history: readonly Transaction[], builder: GraphBuilder): void {
-  const indices = possible(history)
+  const indices = notAborted(history)
   const at = (index: number, side: 'calledAt' | 'returnedAt'): number => history[index]?.[side] ?? 0
   const calls = indices.toSorted((left, right) => at(left, 'calledAt') - at(right, 'calledAt'))
   const returns = indices

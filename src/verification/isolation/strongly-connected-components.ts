@@ -25,7 +25,7 @@ export interface Components {
 }
 
 /** The component of each state, among those with a cycle. Linear in nodes and edges. */
-export function components(graph: Graph, walk: Walk, budget: Budget): Components {
+export function findComponents(graph: Graph, walk: Walk, budget: Budget): Components {
   const width = walk.rwAdjacent ? 1 : 2
   const states = graph.nodes * width
   const component = new Int32Array(states).fill(-1)
@@ -37,12 +37,12 @@ export function components(graph: Graph, walk: Walk, budget: Budget): Components
   const onStack = new Uint8Array(states)
   const stack: number[] = []
   const path: number[] = []
-  let met = 0
+  let visitCount = 0
 
   function enter(state: number): void {
-    met += 1
-    order[state] = met
-    low[state] = met
+    visitCount += 1
+    order[state] = visitCount
+    low[state] = visitCount
     onStack[state] = 1
     nextEdge[state] = graph.offsets[Math.floor(state / width)] ?? 0
     stack.push(state)
@@ -65,7 +65,7 @@ export function components(graph: Graph, walk: Walk, budget: Budget): Components
     if (size > 1) sizes.push(size)
   }
 
-  function follow(root: number): void {
+  function visit(root: number): void {
     enter(root)
     for (let state = root; path.length > 0; state = path[path.length - 1] ?? 0) {
       const node = Math.floor(state / width)
@@ -85,7 +85,7 @@ export function components(graph: Graph, walk: Walk, budget: Budget): Components
   }
 
   budget.spend(graph.nodes + graph.edges)
-  for (let root = 0; root < states; root++) if (order[root] === 0) follow(root)
+  for (let root = 0; root < states; root++) if (order[root] === 0) visit(root)
   return { component, sizes }
 }
 

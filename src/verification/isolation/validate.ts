@@ -19,7 +19,7 @@ const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null
 
 /** Returns a description of the first problem, or `undefined` if the history is well formed. */
-export function problemOf(
+export function validateHistory(
   history: readonly Transaction[],
   model: IsolationModel,
   budget: Budget,
@@ -29,15 +29,15 @@ export function problemOf(
     return `the history has ${history.length} transactions; at most ${transactionsMax}`
   }
   for (const [index, transaction] of history.entries()) {
-    const wrong = isRecord(transaction)
-      ? problemOfTransaction(transaction, model, budget)
+    const problem = isRecord(transaction)
+      ? validateTransaction(transaction, model, budget)
       : 'is not a transaction'
-    if (wrong !== undefined) return `T${index} ${wrong}`
+    if (problem !== undefined) return `T${index} ${problem}`
   }
   return undefined
 }
 
-function problemOfTransaction(
+function validateTransaction(
   transaction: Readonly<Record<string, unknown>>,
   model: IsolationModel,
   budget: Budget,
@@ -53,15 +53,15 @@ function problemOfTransaction(
     return 'committed, but never returned'
   }
   if (!Array.isArray(steps)) return 'has no steps'
-  for (const [place, step] of steps.entries()) {
+  for (const [index, step] of steps.entries()) {
     budget.spend(1)
-    const wrong = isRecord(step) ? problemOfStep(step, model, budget) : 'is not a step'
-    if (wrong !== undefined) return `step ${place} ${wrong}`
+    const problem = isRecord(step) ? validateStep(step, model, budget) : 'is not a step'
+    if (problem !== undefined) return `step ${index} ${problem}`
   }
   return undefined
 }
 
-function problemOfStep(
+function validateStep(
   { kind, key, value }: Readonly<Record<string, unknown>>,
   model: IsolationModel,
   budget: Budget,

@@ -4,28 +4,28 @@
  */
 export interface BestOrder {
   /** The stack shrinks to this depth. */
-  shrunkTo(depth: number): void
+  onBacktrack(depth: number): void
   /** @returns whether this order is longer than any before */
-  note(completedDone: number, stack: Int32Array, depth: number): boolean
+  offer(completedDone: number, stack: Int32Array, depth: number): boolean
   order(): Int32Array
 }
 
-export function bestOrder(count: number): BestOrder {
+export function createBestOrder(count: number): BestOrder {
   const kept = new Int32Array(count)
   let keptDepth = 0
   let completed = -1
   /** The length of the common prefix of `kept` and the stack. */
-  let agreed = 0
+  let commonDepth = 0
   return {
-    shrunkTo(depth) {
-      if (depth < agreed) agreed = depth
+    onBacktrack(depth) {
+      if (depth < commonDepth) commonDepth = depth
     },
-    note(completedDone, stack, depth) {
+    offer(completedDone, stack, depth) {
       if (completedDone <= completed) return false
       completed = completedDone
-      kept.set(stack.subarray(agreed, depth), agreed)
+      kept.set(stack.subarray(commonDepth, depth), commonDepth)
       keptDepth = depth
-      agreed = depth
+      commonDepth = depth
       return true
     },
     order: () => kept.subarray(0, keptDepth),

@@ -5,7 +5,7 @@
  */
 import type { History, Verdict } from '../history.ts'
 import type { Model } from './model.ts'
-import { type Search, search } from './search.ts'
+import { createSearch, type Search } from './search.ts'
 import type { MemoPool } from './visited-states.ts'
 
 export interface CheckOptions {
@@ -47,7 +47,7 @@ export interface LinearizabilityReport {
   readonly undecided?: readonly string[]
 }
 
-interface Part {
+interface Partition {
   readonly key: string
   readonly places: readonly number[]
   state: 'waiting' | 'ok' | 'given up'
@@ -58,7 +58,7 @@ const firstSlice = 1_000
 /** A slice takes tens of milliseconds. The timeout is checked between slices. */
 const sliceMax = 50_000
 const undecidedMax = 10
-const shownSteps = 100_000
+const evidenceSteps = 100_000
 
 /** Checks whether a history is linearizable with respect to a model. */
 export function checkLinearizability<State, Input, Output>(
@@ -70,11 +70,14 @@ export function checkLinearizability<State, Input, Output>(
   const startedMs = nowMs?.() ?? 0
   const parts = partition(history, model)
   const pool: MemoPool = { left: memoryMax }
-  const facts = { operations: history.length, partitions: parts.length }
+  const totals = { operations: history.length, partitions: parts.length }
   let steps = 0
 
-  function end(verdict: Verdict, more: Partial<LinearizabilityReport> = {}): LinearizabilityReport {
-    return { verdict, ...facts, steps, ...more }
+  function report(
+    verdict: Verdict,
+    details: Partial<LinearizabilityReport> = {},
+  ): LinearizabilityReport {
+    return { verdict, ...totals, steps, ...details }
   }
 
   function unknown(spent: Spent): LinearizabilityReport {
@@ -82,11 +85,11 @@ export function checkLinearizability<State, Input, Output>(
     for (const { key, state } of parts) {
       if (state !== 'ok' && undecided.push(key) === undecidedMax) break
     }
-    return end('unknown', { spent, undecided })
+    return report('unknown', { spent, undecided })
   }
 
-  function advance(part: Part, slice: number): ReturnType<Search['advance']> {
-    part.search ??= search(model, history, part.places, pool)
+  function advance(part: Partition, slice: number): ReturnType<Search['advance']> {
+    part.search ??= createSearch(model, history, part.places, pool)
     const before = part.search.stepsTaken
     const verdict = part.search.advance(Math.min(slice, stepsMax - steps))
     steps += part.search.stepsTaken - before
@@ -95,13 +98,13 @@ export function checkLinearizability<State, Input, Output>(
 
   for (const part of model.conflict === undefined ? [] : parts) {
     steps += part.places.length
-    const reason = conflictOf(part, history, model)
+    const reason = findConflict(part, history, model)
     if (reason?.length === 0) part.state = 'ok'
     else if (reason !== undefined) {
       // The verdict is known. This short search only produces the evidence.
-      part.search = search(model, history, reason, { left: memoryMax })
-      part.search.advance(shownSteps)
-      return end('violation', { evidence: { ...evidenceOf(part, model), reason } })
+      part.search = createSearch(model, history, reason, { left: memoryMax })
+      part.search.advance(evidenceSteps)
+      return report('violation', { evidence: { ...buildEvidence(part, model), reason } })
     }
     if (nowMs !== undefined && timeoutMs !== undefined && nowMs() - startedMs > timeoutMs) {
       return unknown('time')
@@ -112,7 +115,7 @@ export function checkLinearizability<State, Input, Output>(
     for (const part of waiting) {
       if (part.state === 'given up') continue
       const verdict = advance(part, slice)
-      if (verdict === 'violation') return end(verdict, { evidence: evidenceOf(part, model) })
+      if (verdict === 'violation') return report(verdict, { evidence: buildEvidence(part, model) })
       if (verdict === 'ok') {
         part.state = 'ok'
         part.search?.close()
@@ -125,30 +128,30 @@ export function checkLinearizability<State, Input, Output>(
     }
     waiting = waiting.filter(({ state }) => state === 'waiting')
   }
-  return parts.every(({ state }) => state === 'ok') ? end('ok') : unknown('memory')
+  return parts.every(({ state }) => state === 'ok') ? report('ok') : unknown('memory')
 }
 
 /** Runs the model's own check, if it has one, and maps the result to indexes of the full history. */
-function conflictOf<State, Input, Output>(
-  part: Part,
+function findConflict<State, Input, Output>(
+  part: Partition,
   history: History<Input, Output>,
   model: Model<State, Input, Output>,
 ): readonly number[] | undefined {
-  const operations = part.places.flatMap((place) => history[place] ?? [])
-  return model.conflict?.(operations)?.map((place) => part.places[place] ?? 0)
+  const operations = part.places.flatMap((index) => history[index] ?? [])
+  return model.conflict?.(operations)?.map((index) => part.places[index] ?? 0)
 }
 
 /** Abandons the partition that uses the most memory, so that the others can continue. */
-function giveUpLargest(waiting: readonly Part[]): void {
-  const size = (part: Part): number => part.search?.memorySize ?? 0
+function giveUpLargest(waiting: readonly Partition[]): void {
+  const size = (part: Partition): number => part.search?.memorySize ?? 0
   const largest = waiting.reduce((a, b) => (size(b) > size(a) ? b : a))
   largest.state = 'given up'
   largest.search?.close()
   delete largest.search
 }
 
-function evidenceOf<State, Input, Output>(
-  part: Part,
+function buildEvidence<State, Input, Output>(
+  part: Partition,
   model: Model<State, Input, Output>,
 ): Evidence {
   const { prefix, stuck } = part.search?.best() ?? { prefix: [], stuck: [] }
@@ -158,13 +161,13 @@ function evidenceOf<State, Input, Output>(
 function partition<State, Input, Output>(
   history: History<Input, Output>,
   model: Model<State, Input, Output>,
-): Part[] {
+): Partition[] {
   const places = new Map<string, number[]>()
-  history.forEach(({ input }, place) => {
+  history.forEach(({ input }, index) => {
     const key = model.partition?.(input) ?? ''
     const part = places.get(key)
-    if (part === undefined) places.set(key, [place])
-    else part.push(place)
+    if (part === undefined) places.set(key, [index])
+    else part.push(index)
   })
-  return Array.from(places, ([key, chosen]) => ({ key, places: chosen, state: 'waiting' }))
+  return Array.from(places, ([key, indexes]) => ({ key, places: indexes, state: 'waiting' }))
 }

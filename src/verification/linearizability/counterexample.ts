@@ -24,7 +24,7 @@ export function counterexample<State, Input, Output>(
   { stepsMax = 2e6 }: CounterexampleOptions = {},
 ): readonly number[] {
   let stepsLeft = stepsMax
-  const wrong = (candidate: History<Input, Output>): boolean => {
+  const violates = (candidate: History<Input, Output>): boolean => {
     if (stepsLeft <= 0) return false
     // Each attempt gets a tenth of the budget, because slow attempts usually end undecided.
     const options = { stepsMax: Math.min(stepsLeft, stepsMax / 10), memoryMax: 2e5 }
@@ -32,27 +32,30 @@ export function counterexample<State, Input, Output>(
     stepsLeft -= report.steps + 1
     return report.verdict === 'violation'
   }
-  const cutAt = earliestWrong(history, wrong)
+  const cutAt = firstViolationTime(history, violates)
   if (cutAt === undefined) return []
-  const early = cut(history, cutAt)
-  const excusing = (kept: ReadonlySet<number>): History<Input, Output> =>
-    early.flatMap(({ place, operation }) => {
+  const prefix = truncate(history, cutAt)
+  const relaxOthers = (kept: ReadonlySet<number>): History<Input, Output> =>
+    prefix.flatMap(({ place, operation }) => {
       if (kept.has(place)) return [operation]
-      return model.reads?.(operation.input, operation.output) === true ? [] : [excused(operation)]
+      return model.reads?.(operation.input, operation.output) === true ? [] : [relax(operation)]
     })
-  return smallest(
-    early.map(({ place }) => place),
-    (kept) => wrong(excusing(new Set(kept))),
+  return deltaDebug(
+    prefix.map(({ place }) => place),
+    (kept) => violates(relaxOthers(new Set(kept))),
   )
 }
 
-interface Placed<Input, Output> {
+interface IndexedOperation<Input, Output> {
   readonly place: number
   readonly operation: Operation<Input, Output>
 }
 
 /** The history as it was known at that instant: what had not returned was open. */
-function cut<Input, Output>(history: History<Input, Output>, at: number): Placed<Input, Output>[] {
+function truncate<Input, Output>(
+  history: History<Input, Output>,
+  at: number,
+): IndexedOperation<Input, Output>[] {
   return history.flatMap((operation, place) => {
     if (operation.calledAt > at) return []
     if (operation.returnedAt <= at) return [{ place, operation }]
@@ -61,33 +64,36 @@ function cut<Input, Output>(history: History<Input, Output>, at: number): Placed
   })
 }
 
-function excused<Input, Output>(operation: Operation<Input, Output>): Operation<Input, Output> {
+function relax<Input, Output>(operation: Operation<Input, Output>): Operation<Input, Output> {
   const { process, input, calledAt } = operation
   return { process, input, calledAt, returnedAt: Number.POSITIVE_INFINITY }
 }
 
 /** Finds the first return at which the history is invalid. It then stays invalid, so bisection works. */
-function earliestWrong<Input, Output>(
+function firstViolationTime<Input, Output>(
   history: History<Input, Output>,
-  wrong: (candidate: History<Input, Output>) => boolean,
+  violates: (candidate: History<Input, Output>) => boolean,
 ): number | undefined {
   const times = history.map(({ returnedAt }) => returnedAt).filter(Number.isFinite)
   times.sort((a, b) => a - b)
-  const wrongAt = (index: number): boolean =>
-    wrong(cut(history, times[index] ?? 0).map(({ operation }) => operation))
+  const violatesAt = (index: number): boolean =>
+    violates(truncate(history, times[index] ?? 0).map(({ operation }) => operation))
   let low = 0
   let high = times.length - 1
-  if (high < 0 || !wrongAt(high)) return undefined
+  if (high < 0 || !violatesAt(high)) return undefined
   while (low < high) {
     const middle = (low + high) >> 1
-    if (wrongAt(middle)) high = middle
+    if (violatesAt(middle)) high = middle
     else low = middle + 1
   }
   return times[low]
 }
 
 /** Delta debugging: leaves out ever smaller pieces, as long as what remains is still wrong. */
-function smallest(all: readonly number[], wrong: (kept: readonly number[]) => boolean): number[] {
+function deltaDebug(
+  all: readonly number[],
+  violates: (kept: readonly number[]) => boolean,
+): number[] {
   let kept = [...all]
   let pieces = 2
   while (kept.length > 1) {
@@ -95,7 +101,7 @@ function smallest(all: readonly number[], wrong: (kept: readonly number[]) => bo
     let shrunk = false
     for (let at = 0; at < kept.length; at += size) {
       const without = [...kept.slice(0, at), ...kept.slice(at + size)]
-      if (without.length === 0 || !wrong(without)) continue
+      if (without.length === 0 || !violates(without)) continue
       kept = without
       pieces = Math.max(2, pieces - 1)
       shrunk = true

@@ -22,25 +22,25 @@ export interface Entries<Input, Output> {
 }
 
 /** @throws RangeError an operation returns before it is called, or a time is not a number. */
-export function entries<Input, Output>(
+export function buildEntries<Input, Output>(
   history: readonly Operation<Input, Output>[],
-  chosen: readonly number[],
+  indexes: readonly number[],
 ): Entries<Input, Output> {
-  const placed: [place: number, operation: Operation<Input, Output>][] = []
-  for (const place of chosen) {
-    const operation = history[place]
-    if (operation !== undefined) placed.push([place, timed(operation, place)])
+  const indexed: [place: number, operation: Operation<Input, Output>][] = []
+  for (const index of indexes) {
+    const operation = history[index]
+    if (operation !== undefined) indexed.push([index, checkTimes(operation, index)])
   }
-  const open = ([, operation]: (typeof placed)[number]): number =>
+  const open = ([, operation]: (typeof indexed)[number]): number =>
     operation.returnedAt === Number.POSITIVE_INFINITY ? 1 : 0
-  placed.sort(
+  indexed.sort(
     (a, b) => open(a) - open(b) || compareTimes(a[1].calledAt, b[1].calledAt) || a[0] - b[0],
   )
-  const operations = placed.map(([, operation]) => operation)
-  const completed = placed.reduce((count, one) => count + 1 - open(one), 0)
-  return { operations, places: Int32Array.from(placed, ([place]) => place), ...list() }
+  const operations = indexed.map(([, operation]) => operation)
+  const completed = indexed.reduce((count, pair) => count + 1 - open(pair), 0)
+  return { operations, places: Int32Array.from(indexed, ([index]) => index), ...buildList() }
 
-  function list(): Omit<Entries<Input, Output>, 'operations' | 'places'> {
+  function buildList(): Omit<Entries<Input, Output>, 'operations' | 'places'> {
     const count = 2 * completed
     const times = Float64Array.from({ length: count }, (_, event) => {
       const operation = operations[event >> 1]
@@ -76,11 +76,11 @@ function compareTimes(a: number, b: number): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-function timed<Input, Output>(
+function checkTimes<Input, Output>(
   operation: Operation<Input, Output>,
-  place: number,
+  index: number,
 ): Operation<Input, Output> {
   const { calledAt, returnedAt } = operation
   if (calledAt <= returnedAt) return operation
-  throw new RangeError(`operation ${place} is called at ${calledAt}, returns at ${returnedAt}`)
+  throw new RangeError(`operation ${index} is called at ${calledAt}, returns at ${returnedAt}`)
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { twins } from './equivalent-operations.ts'
+import { findEquivalents } from './equivalent-operations.ts'
 
 it('twins are inputs that are the same in every part, and plain data only', () => {
   const inputs = [
@@ -25,7 +25,7 @@ it('twins are inputs that are the same in every part, and plain data only', () =
     { a: 'b', 'c,1 d': 'e' },
   ]
   const none = -1
-  expect([...twins(inputs)]).toEqual([
+  expect([...findEquivalents(inputs)]).toEqual([
     ...[
       none,
       none,

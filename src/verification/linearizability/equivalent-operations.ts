@@ -4,19 +4,19 @@
  */
 
 /** Returns, for each input, the index of the previous equal input, or -1. */
-export function twins(inputs: readonly unknown[]): Int32Array {
+export function findEquivalents(inputs: readonly unknown[]): Int32Array {
   const last = new Map<string, number>()
-  return Int32Array.from(inputs, (input, place) => {
-    const name = nameOf(input)
+  return Int32Array.from(inputs, (input, index) => {
+    const name = inputKey(input)
     if (name === undefined) return -1
     const before = last.get(name) ?? -1
-    last.set(name, place)
+    last.set(name, index)
     return before
   })
 }
 
 /** Returns a key that only equal inputs share, or `undefined` if the input is not plain data. */
-function nameOf(input: unknown): string | undefined {
+function inputKey(input: unknown): string | undefined {
   if (typeof input === 'function' || typeof input === 'symbol') return undefined
   if (typeof input !== 'object' || input === null) {
     const text = Object.is(input, -0) ? '-0' : String(input)
@@ -25,7 +25,7 @@ function nameOf(input: unknown): string | undefined {
   if (Object.getPrototypeOf(input) !== Object.prototype) return undefined
   let name = '{'
   for (const [key, value] of Object.entries(input)) {
-    const part = nameOf(value)
+    const part = inputKey(value)
     if (part === undefined) return undefined
     name += `${key.length} ${key} ${part},`
   }

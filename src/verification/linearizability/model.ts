@@ -14,7 +14,7 @@ export interface Model<State, Input, Output> {
    * An absent output is unknown: any that the state allows is right.
    */
   step(state: State, input: Input, output: Output | undefined): State | undefined
-  equal(one: State, other: State): boolean
+  equal(a: State, b: State): boolean
   /** 32 bits. Equal states have equal hashes. */
   hash(state: State): number
   /**
@@ -60,7 +60,7 @@ export function stateSets<State, Input, Output>(
   model: NondeterministicModel<State, Input, Output>,
 ): Model<readonly State[], Input, Output> {
   const has = (states: readonly State[], state: State): boolean =>
-    states.some((other) => model.equal(other, state))
+    states.some((b) => model.equal(b, state))
   const distinct = (states: readonly State[]): State[] => {
     const kept: State[] = []
     for (const state of states) if (!has(kept, state)) kept.push(state)
@@ -73,16 +73,16 @@ export function stateSets<State, Input, Output>(
       const after = distinct(states.flatMap((state) => model.step(state, input, output)))
       return after.length === 0 ? undefined : after
     },
-    equal: (one, other) => one.length === other.length && one.every((state) => has(other, state)),
+    equal: (a, b) => a.length === b.length && a.every((state) => has(b, state)),
     // A sum, because the set has no order.
-    hash: (states) => states.reduce((sum, state) => (sum + mixed(model.hash(state))) | 0, 0),
+    hash: (states) => states.reduce((sum, state) => (sum + mixBits(model.hash(state))) | 0, 0),
     ...(model.partition === undefined ? {} : { partition: model.partition }),
     ...(model.describe === undefined ? {} : { describe: model.describe }),
   }
 }
 
 /** Scrambles a 32-bit value with the finalizer of MurmurHash3. */
-export function mixed(value: number): number {
+export function mixBits(value: number): number {
   let bits = value | 0
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)

@@ -24,7 +24,7 @@ export function perKey<State, Input, Output>(
       ? {}
       : {
           conflict: (operations) =>
-            conflict(operations.map((one) => ({ ...one, input: one.input.input }))),
+            conflict(operations.map((op) => ({ ...op, input: op.input.input }))),
         }),
     ...(describe === undefined
       ? {}

@@ -4,11 +4,11 @@
  * dancing links).
  */
 import type { Operation } from '../history.ts'
-import { type Entries, entries } from './entries.ts'
-import { mixed } from './model.ts'
+import { buildEntries, type Entries } from './entries.ts'
+import { mixBits } from './model.ts'
 import type { DoneSet } from './visited-states.ts'
 
-export interface Board<Input, Output> extends Entries<Input, Output> {
+export interface RemainingOperations<Input, Output> extends Entries<Input, Output> {
   /** The number of operations, excluding open reads, which constrain nothing. */
   readonly count: number
   /** A circular list of open operations, indexed by number minus `completed`. The last index is its head. */
@@ -23,15 +23,15 @@ export interface Board<Input, Output> extends Entries<Input, Output> {
   firstReturn(): number
 }
 
-export function board<Input, Output>(
+export function createRemaining<Input, Output>(
   history: readonly Operation<Input, Output>[],
-  chosen: readonly number[],
+  indexes: readonly number[],
   reads: (input: Input, output: Output | undefined) => boolean,
-): Board<Input, Output> {
-  const list = entries(
+): RemainingOperations<Input, Output> {
+  const list = buildEntries(
     history,
-    chosen.filter((place) => {
-      const operation = history[place]
+    indexes.filter((index) => {
+      const operation = history[index]
       if (operation === undefined) return false
       const open = operation.returnedAt === Number.POSITIVE_INFINITY
       return !open || !reads(operation.input, undefined)
@@ -68,7 +68,7 @@ export function board<Input, Output>(
     const at = operation < completed ? operation : operation - completed
     const words = operation < completed ? done.words : done.openWords
     words[at >> 5] = (words[at >> 5] ?? 0) ^ (1 << (at & 31))
-    done.hash ^= mixed(operation + 0x5bd1e995)
+    done.hash ^= mixBits(operation + 0x5bd1e995)
   }
 
   return {

@@ -11,11 +11,11 @@
  * - The search ends once all completed operations are placed.
  */
 import type { Operation } from '../history.ts'
-import { bestOrder } from './best-order.ts'
-import { twins } from './equivalent-operations.ts'
+import { createBestOrder } from './best-order.ts'
+import { findEquivalents } from './equivalent-operations.ts'
 import type { Model } from './model.ts'
-import { board } from './remaining-operations.ts'
-import { type MemoPool, memo } from './visited-states.ts'
+import { createRemaining } from './remaining-operations.ts'
+import { createMemo, type MemoPool } from './visited-states.ts'
 
 export interface Search {
   /** Runs about this many steps. Returns `undefined` if undecided, and `full` if out of memory. */
@@ -28,52 +28,56 @@ export interface Search {
   close(): void
 }
 
-export function search<State, Input, Output>(
+export function createSearch<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: readonly Operation<Input, Output>[],
-  chosen: readonly number[],
+  indexes: readonly number[],
   pool: MemoPool,
 ): Search {
-  const todo = board(history, chosen, (input, output) => model.reads?.(input, output) ?? false)
-  const { operations, completed, next, previous, operationOf, isReturn, time, callOf } = todo
-  const { isRead, openNext, openHead, done } = todo
+  const remaining = createRemaining(
+    history,
+    indexes,
+    (input, output) => model.reads?.(input, output) ?? false,
+  )
+  const { operations, completed, next, previous, operationOf, isReturn, time, callOf } = remaining
+  const { isRead, openNext, openHead, done } = remaining
   const overwrites = Uint8Array.from(operations, ({ input }) =>
     model.overwrites?.(input) === true ? 1 : 0,
   )
-  const twin = twins(operations.slice(completed).map(({ input }) => input))
-  const places = memo(model.equal, pool)
-  const best = bestOrder(todo.count)
+  const equivalent = findEquivalents(operations.slice(completed).map(({ input }) => input))
+  const visited = createMemo(model.equal, pool)
+  const best = createBestOrder(remaining.count)
   let bestStuck: number[] = []
 
-  const stackOperation = new Int32Array(todo.count)
-  const stackForGood = new Uint8Array(todo.count)
+  const stackOperation = new Int32Array(remaining.count)
+  const stackIsFixed = new Uint8Array(remaining.count)
   /** The largest completed operation placed, at each depth. */
-  const stackHighest = new Int32Array(todo.count + 1).fill(-1)
+  const stackHighest = new Int32Array(remaining.count + 1).fill(-1)
   const stackState: State[] = []
   let depth = 0
   let state = model.initial
   /** An entry or, past the first return, `-1 - n` for open operation n. */
   let cursor = next[0] ?? 0
-  let arrived = true
+  let isNewState = true
   let stepsTaken = 0
 
-  function place(operation: number, after: State, forGood: boolean): void {
+  function place(operation: number, after: State, isFixed: boolean): void {
     const highest = stackHighest[depth] ?? -1
     stackOperation[depth] = operation
-    stackForGood[depth] = forGood ? 1 : 0
+    stackIsFixed[depth] = isFixed ? 1 : 0
     stackState[depth] = state
     depth += 1
     stackHighest[depth] = operation < completed ? Math.max(highest, operation) : highest
     state = after
-    todo.take(operation)
+    remaining.take(operation)
   }
 
-  function takeBack(): number {
+  function undo(): number {
     depth -= 1
-    best.shrunkTo(depth)
+    best.onBacktrack(depth)
     const operation = stackOperation[depth] ?? 0
     state = stackState[depth] as State
-    todo.putBack(operation)
+    remaining.putBack(operation)
     return operation
   }
 
@@ -100,8 +104,8 @@ export function search<State, Input, Output>(
   }
 
   /** Records the current prefix before backtracking, if it is the longest so far. */
-  function noteBest(): void {
-    if (!best.note(todo.completedDone, stackOperation, depth)) return
+  function recordBest(): void {
+    if (!best.offer(remaining.completedDone, stackOperation, depth)) return
     bestStuck = []
     for (let entry = next[0] ?? 0; entry !== 0 && isReturn[entry] === 0; entry = next[entry] ?? 0) {
       bestStuck.push(operationOf[entry] ?? 0)
@@ -109,12 +113,12 @@ export function search<State, Input, Output>(
   }
 
   /** @returns false if there is nothing left to undo. */
-  function goBack(): boolean {
-    noteBest()
+  function backtrack(): boolean {
+    recordBest()
     while (depth > 0) {
-      const forGood = stackForGood[depth - 1] === 1
-      const operation = takeBack()
-      if (forGood) continue
+      const isFixed = stackIsFixed[depth - 1] === 1
+      const operation = undo()
+      if (isFixed) continue
       cursor =
         operation < completed
           ? (next[callOf[operation] ?? 0] ?? 0)
@@ -125,16 +129,16 @@ export function search<State, Input, Output>(
   }
 
   /** Adds the current configuration to the visited set. */
-  function known(): 'new' | 'known' | 'full' {
+  function visit(): 'new' | 'known' | 'full' {
     const first = operationOf[next[0] ?? 0] ?? 0
     done.firstWord = first >> 5
     done.lastWord = Math.max(done.firstWord, (stackHighest[depth] ?? -1) >> 5)
     done.afterOpen = afterOpen()
-    return places.add(done, state, model.hash(state))
+    return visited.add(done, state, model.hash(state))
   }
 
   /** The next operation that may come now; undefined if there is none left to try. */
-  function candidate(): number | undefined {
+  function nextCandidate(): number | undefined {
     while (cursor > 0 && isReturn[cursor] === 0) {
       const number = operationOf[cursor] ?? 0
       cursor = next[cursor] ?? 0
@@ -144,11 +148,11 @@ export function search<State, Input, Output>(
     const open = -1 - cursor
     if (open === openHead) return undefined
     const called = operations[completed + open]?.calledAt ?? 0
-    if (called > (time[todo.firstReturn()] ?? 0)) return undefined
+    if (called > (time[remaining.firstReturn()] ?? 0)) return undefined
     cursor = -1 - (openNext[open] ?? 0)
-    const earlier = twin[open] ?? -1
+    const earlier = equivalent[open] ?? -1
     const earlierDone = earlier < 0 || ((done.openWords[earlier >> 5] ?? 0) >> (earlier & 31)) & 1
-    return earlierDone ? completed + open : candidate()
+    return earlierDone ? completed + open : nextCandidate()
   }
 
   function afterOpen(): boolean {
@@ -156,8 +160,8 @@ export function search<State, Input, Output>(
   }
 
   function tryNext(): 'violation' | undefined {
-    const number = candidate()
-    if (number === undefined) return goBack() ? undefined : 'violation'
+    const number = nextCandidate()
+    if (number === undefined) return backtrack() ? undefined : 'violation'
     const operation = operations[number]
     if (operation === undefined) return undefined
     if (overwrites[number] === 1 && afterOpen()) return undefined
@@ -165,7 +169,7 @@ export function search<State, Input, Output>(
     if (after === undefined) return undefined
     if (number >= completed && model.equal(after, state)) return undefined
     place(number, after, false)
-    arrived = true
+    isNewState = true
     return undefined
   }
 
@@ -174,14 +178,14 @@ export function search<State, Input, Output>(
       const until = stepsTaken + steps
       while (stepsTaken < until) {
         stepsTaken += 1
-        if (arrived) {
+        if (isNewState) {
           stepsTaken += placeReads()
-          if (todo.completedDone === completed) return 'ok'
-          const place = known()
-          if (place === 'full') return 'full'
-          arrived = false
+          if (remaining.completedDone === completed) return 'ok'
+          const status = visit()
+          if (status === 'full') return 'full'
+          isNewState = false
           cursor = next[0] ?? 0
-          if (place === 'known' && !goBack()) return 'violation'
+          if (status === 'known' && !backtrack()) return 'violation'
           continue
         }
         if (tryNext() !== undefined) return 'violation'
@@ -192,15 +196,15 @@ export function search<State, Input, Output>(
       return stepsTaken
     },
     best() {
-      noteBest()
-      const toPlace = (operation: number): number => todo.places[operation] ?? 0
-      return { prefix: Array.from(best.order(), toPlace), stuck: bestStuck.map(toPlace) }
+      recordBest()
+      const toIndex = (operation: number): number => remaining.places[operation] ?? 0
+      return { prefix: Array.from(best.order(), toIndex), stuck: bestStuck.map(toIndex) }
     },
     get memorySize() {
-      return places.size
+      return visited.size
     },
     close() {
-      places.clear()
+      visited.clear()
     },
   }
 }

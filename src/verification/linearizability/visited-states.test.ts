@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type DoneSet, memo } from './visited-states.ts'
+import { createMemo, type DoneSet } from './visited-states.ts'
 
 const done = (more: Partial<DoneSet> = {}): DoneSet => ({
   words: Int32Array.of(-1, 5, 0),
@@ -14,7 +14,7 @@ const done = (more: Partial<DoneSet> = {}): DoneSet => ({
 describe('places with the same hash', () => {
   it('are told apart by every part of them', () => {
     const pool = { left: 100 }
-    const places = memo<string>((one, other) => one === other, pool)
+    const places = createMemo<string>((one, other) => one === other, pool)
     const different: [DoneSet, string][] = [
       [done(), 'a'],
       [done(), 'b'],
@@ -33,7 +33,7 @@ describe('places with the same hash', () => {
 
   it('are found again among thousands, until the pool is used up', () => {
     const pool = { left: 5_000 }
-    const places = memo<number>(Object.is, pool)
+    const places = createMemo<number>(Object.is, pool)
     for (let state = 0; state < 5_000; state++) {
       expect(places.add(done({ hash: state % 700 }), state, 0)).toBe('new')
     }

@@ -32,8 +32,8 @@ export interface Memo<State> {
   clear(): void
 }
 
-export function memo<State>(
-  equal: (one: State, other: State) => boolean,
+export function createMemo<State>(
+  equal: (a: State, b: State) => boolean,
   pool: MemoPool,
 ): Memo<State> {
   let size = 0
@@ -44,11 +44,11 @@ export function memo<State>(
   let words = new Int32Array(128)
   let states: State[] = []
 
-  function same(place: number, done: DoneSet): boolean {
-    let at = offsets[place] ?? 0
+  function matches(entry: number, done: DoneSet): boolean {
+    let at = offsets[entry] ?? 0
     const length = done.lastWord - done.firstWord + 1
-    if ((offsets[place + 1] ?? 0) - at !== 1 + length + done.openWords.length) return false
-    if (words[at++] !== heading(done)) return false
+    if ((offsets[entry + 1] ?? 0) - at !== 1 + length + done.openWords.length) return false
+    if (words[at++] !== header(done)) return false
     for (let word = done.firstWord; word <= done.lastWord; word++) {
       if (words[at++] !== done.words[word]) return false
     }
@@ -58,11 +58,11 @@ export function memo<State>(
     return true
   }
 
-  function keep(done: DoneSet): void {
+  function store(done: DoneSet): void {
     let at = offsets[size] ?? 0
     const needed = at + 2 + done.lastWord - done.firstWord + done.openWords.length
-    if (needed > words.length) words = grown(words, Math.max(needed, words.length * 2))
-    words[at++] = heading(done)
+    if (needed > words.length) words = resize(words, Math.max(needed, words.length * 2))
+    words[at++] = header(done)
     for (let word = done.firstWord; word <= done.lastWord; word++)
       words[at++] = done.words[word] ?? 0
     words.set(done.openWords, at)
@@ -71,15 +71,15 @@ export function memo<State>(
 
   function makeRoom(): void {
     if (size + 1 < hashes.length) return
-    hashes = grown(hashes, hashes.length * 2)
-    const more = new Float64Array(hashes.length + 1)
-    more.set(offsets)
-    offsets = more
+    hashes = resize(hashes, hashes.length * 2)
+    const larger = new Float64Array(hashes.length + 1)
+    larger.set(offsets)
+    offsets = larger
     table = new Int32Array(hashes.length * 2)
-    for (let place = 0; place < size; place++) {
-      let slot = (hashes[place] ?? 0) & (table.length - 1)
+    for (let entry = 0; entry < size; entry++) {
+      let slot = (hashes[entry] ?? 0) & (table.length - 1)
       while (table[slot] !== 0) slot = (slot + 1) & (table.length - 1)
-      table[slot] = place + 1
+      table[slot] = entry + 1
     }
   }
 
@@ -87,16 +87,20 @@ export function memo<State>(
     add(done, state, stateHash) {
       const hash = done.hash ^ Math.imul(stateHash, 0x9e3779b1) ^ (stateHash >>> 15)
       let slot = hash & (table.length - 1)
-      for (let found = table[slot] ?? 0; found !== 0; found = table[slot] ?? 0) {
-        const place = found - 1
-        if (hashes[place] === hash && same(place, done) && equal(states[place] as State, state)) {
+      for (let stored = table[slot] ?? 0; stored !== 0; stored = table[slot] ?? 0) {
+        const entry = stored - 1
+        if (
+          hashes[entry] === hash &&
+          matches(entry, done) &&
+          equal(states[entry] as State, state)
+        ) {
           return 'known'
         }
         slot = (slot + 1) & (table.length - 1)
       }
       if (pool.left <= 0) return 'full'
       pool.left -= 1
-      keep(done)
+      store(done)
       hashes[size] = hash
       table[slot] = size + 1
       states.push(state)
@@ -119,12 +123,12 @@ export function memo<State>(
   }
 }
 
-function heading(done: DoneSet): number {
+function header(done: DoneSet): number {
   return done.firstWord * 2 + (done.afterOpen ? 1 : 0)
 }
 
-function grown(array: Int32Array<ArrayBuffer>, length: number): Int32Array<ArrayBuffer> {
-  const more = new Int32Array(length)
-  more.set(array)
-  return more
+function resize(array: Int32Array<ArrayBuffer>, length: number): Int32Array<ArrayBuffer> {
+  const larger = new Int32Array(length)
+  larger.set(array)
+  return larger
 }

@@ -1,6 +1,6 @@
 /** A counter. An addition may return the new value. */
 import type { Model } from '../linearizability/model.ts'
-import { hashValue, shown } from './value.ts'
+import { formatValue, hashValue } from './value.ts'
 
 export type CounterInput =
   | { readonly type: 'add'; readonly amount: bigint }
@@ -19,14 +19,14 @@ export function counter(initial = 0n): Model<bigint, CounterInput, CounterOutput
       return output === undefined || output === null || output === after ? after : undefined
     },
     reads: (input) => input.type === 'read' || input.amount === 0n,
-    equal: (one, other) => one === other,
+    equal: (a, b) => a === b,
     hash: (state) =>
       state > -2_147_483_648n && state < 2_147_483_648n
         ? hashValue(Number(state))
         : hashValue(state),
     describe: (input, output) =>
       input.type === 'read'
-        ? `read → ${shown(output)}`
+        ? `read → ${formatValue(output)}`
         : `add ${input.amount}${typeof output === 'bigint' ? ` → ${output}` : ''}`,
   }
 }

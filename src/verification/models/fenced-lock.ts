@@ -2,8 +2,8 @@
  * A lock that issues increasing fencing tokens, and a resource that rejects any token below the largest that it has seen. A
  * lease can expire unobserved at any time, and then only the tokens enforce order.
  */
-import { type Model, mixed } from '../linearizability/model.ts'
-import { shown } from './value.ts'
+import { type Model, mixBits } from '../linearizability/model.ts'
+import { formatValue } from './value.ts'
 
 export type FencedLockInput =
   | { readonly type: 'acquire' }
@@ -32,7 +32,7 @@ export interface FencedLockOptions {
 export function fencedLock({
   expires = true,
 }: FencedLockOptions = {}): Model<FencedLockState, FencedLockInput, FencedLockOutput> {
-  function acquired(
+  function applyAcquire(
     state: FencedLockState,
     output: FencedLockOutput | undefined,
   ): FencedLockState | undefined {
@@ -43,7 +43,7 @@ export function fencedLock({
     return output > state.given ? { ...state, holder: output, given: output } : undefined
   }
 
-  function released(
+  function applyRelease(
     state: FencedLockState,
     token: bigint,
     output: FencedLockOutput | undefined,
@@ -59,21 +59,20 @@ export function fencedLock({
     name: 'fenced-lock',
     initial: { holder: 'nobody', given: 0n, seen: 0n },
     step(state, input, output) {
-      if (input.type === 'acquire') return acquired(state, output)
-      if (input.type === 'release') return released(state, input.token, output)
+      if (input.type === 'acquire') return applyAcquire(state, output)
+      if (input.type === 'release') return applyRelease(state, input.token, output)
       const accepted = input.token >= state.seen
       if (output !== undefined && output !== null && output !== accepted) return undefined
       return accepted ? { ...state, seen: input.token } : state
     },
     reads: (input, output) => output === false || (input.type === 'acquire' && output === null),
-    equal: (one, other) =>
-      one.holder === other.holder && one.given === other.given && one.seen === other.seen,
+    equal: (a, b) => a.holder === b.holder && a.given === b.given && a.seen === b.seen,
     hash: ({ holder, given, seen }) =>
-      mixed(Number(BigInt.asIntN(32, given)) ^ Math.imul(Number(BigInt.asIntN(32, seen)), 31)) ^
+      mixBits(Number(BigInt.asIntN(32, given)) ^ Math.imul(Number(BigInt.asIntN(32, seen)), 31)) ^
       (typeof holder === 'bigint' ? 1 : holder === 'someone' ? 2 : 3),
     describe(input, output) {
-      if (input.type === 'acquire') return `acquire → ${shown(output)}`
-      return `${input.type} with ${input.token} → ${shown(output)}`
+      if (input.type === 'acquire') return `acquire → ${formatValue(output)}`
+      return `${input.type} with ${input.token} → ${formatValue(output)}`
     },
   }
 }

@@ -2,7 +2,7 @@
  * A key-value store of strings. The state includes its hash, so an append hashes only the new text.
  */
 import type { Model } from '../linearizability/model.ts'
-import { hashText, shown } from './value.ts'
+import { formatValue, hashText } from './value.ts'
 
 export type KeyValueInput =
   | { readonly type: 'get'; readonly key: string }
@@ -41,13 +41,13 @@ export function keyValue(
     },
     reads: (input) => input.type === 'get',
     overwrites: (input) => input.type === 'put' || input.type === 'delete',
-    equal: (one, other) => one.hash === other.hash && one.value === other.value,
+    equal: (a, b) => a.hash === b.hash && a.value === b.value,
     hash: (state) => state.hash,
     partition: (input) => input.key,
     describe(input, output) {
-      if (input.type === 'get') return `get → ${shown(output)}`
+      if (input.type === 'get') return `get → ${formatValue(output)}`
       if (input.type === 'delete') return 'delete'
-      return `${input.type} ${shown(input.value)}`
+      return `${input.type} ${formatValue(input.value)}`
     },
   }
 }

@@ -3,8 +3,8 @@
  * keys. For long histories, use `checkIsolation`.
  */
 import type { Value } from '../history.ts'
-import { type Model, mixed } from '../linearizability/model.ts'
-import { hashText, hashValue, shown } from './value.ts'
+import { type Model, mixBits } from '../linearizability/model.ts'
+import { formatValue, hashText, hashValue } from './value.ts'
 
 export type MultiRegisterStep =
   | { readonly type: 'read'; readonly key: string }
@@ -29,15 +29,16 @@ export interface MultiRegisterState {
 export function multiRegister(
   initial: Value | ReadonlyMap<string, Value> = null,
 ): Model<MultiRegisterState, MultiRegisterInput, MultiRegisterOutput> {
-  const unwritten = (key: string): Value =>
+  const initialValue = (key: string): Value =>
     initial instanceof Map
       ? ((initial as ReadonlyMap<string, Value>).get(key) ?? null)
       : (initial as Value)
-  const part = (key: string, value: Value): number => mixed(hashText(key) ^ hashValue(value))
+  const hashEntry = (key: string, value: Value): number => mixBits(hashText(key) ^ hashValue(value))
 
-  function written(state: MultiRegisterState, key: string, value: Value): MultiRegisterState {
+  function applyWrite(state: MultiRegisterState, key: string, value: Value): MultiRegisterState {
     const before = state.values.get(key)
-    const hash = state.hash + part(key, value) - (before === undefined ? 0 : part(key, before))
+    const hash =
+      state.hash + hashEntry(key, value) - (before === undefined ? 0 : hashEntry(key, before))
     return { values: new Map(state.values).set(key, value), hash: hash | 0 }
   }
 
@@ -48,11 +49,11 @@ export function multiRegister(
       let after = state
       let reads = 0
       for (const step of steps) {
-        if (step.type === 'write') after = written(after, step.key, step.value)
+        if (step.type === 'write') after = applyWrite(after, step.key, step.value)
         else {
           const seen = output?.[reads++]
           const { key } = step
-          if (seen !== undefined && !Object.is(seen, after.values.get(key) ?? unwritten(key))) {
+          if (seen !== undefined && !Object.is(seen, after.values.get(key) ?? initialValue(key))) {
             return undefined
           }
         }
@@ -60,18 +61,18 @@ export function multiRegister(
       return after
     },
     reads: (steps) => steps.every(({ type }) => type === 'read'),
-    equal: (one, other) =>
-      one.hash === other.hash &&
-      one.values.size === other.values.size &&
-      [...one.values].every(([key, value]) => Object.is(other.values.get(key), value)),
+    equal: (a, b) =>
+      a.hash === b.hash &&
+      a.values.size === b.values.size &&
+      [...a.values].every(([key, value]) => Object.is(b.values.get(key), value)),
     hash: ({ hash }) => hash,
     describe(steps, output) {
       let reads = 0
       return steps
         .map((step) =>
           step.type === 'write'
-            ? `write ${step.key} ${shown(step.value)}`
-            : `read ${step.key} → ${shown(output?.[reads++])}`,
+            ? `write ${step.key} ${formatValue(step.value)}`
+            : `read ${step.key} → ${formatValue(output?.[reads++])}`,
         )
         .join(', ')
     },

@@ -30,83 +30,84 @@ function node(value: Value, priority: number, left?: SetNode, right?: SetNode): 
 }
 
 /** A total order of values, of whatever kind. */
-function before(one: Value, other: Value): boolean {
-  if (typeof one !== typeof other) return typeof one < typeof other
-  if (one === null || other === null) return false
-  return one < other
+function isLess(a: Value, b: Value): boolean {
+  if (typeof a !== typeof b) return typeof a < typeof b
+  if (a === null || b === null) return false
+  return a < b
 }
 
 export function setHas(set: PersistentSet, value: Value): boolean {
-  let at: SetNode | undefined = set ?? undefined
-  while (at !== undefined && at.value !== value) at = before(value, at.value) ? at.left : at.right
-  return at !== undefined
+  let tree: SetNode | undefined = set ?? undefined
+  while (tree !== undefined && tree.value !== value)
+    tree = isLess(value, tree.value) ? tree.left : tree.right
+  return tree !== undefined
 }
 
 export function setWith(set: PersistentSet, value: Value): PersistentSet {
-  return setHas(set, value) ? set : inserted(set ?? undefined, value, hashValue(value))
+  return setHas(set, value) ? set : insert(set ?? undefined, value, hashValue(value))
 }
 
 export function setWithout(set: PersistentSet, value: Value): PersistentSet {
-  return set !== null && setHas(set, value) ? (removed(set, value) ?? null) : set
+  return set !== null && setHas(set, value) ? (remove(set, value) ?? null) : set
 }
 
-export function sameSet(one: PersistentSet, other: PersistentSet): boolean {
-  return same(one ?? undefined, other ?? undefined)
+export function sameSet(a: PersistentSet, b: PersistentSet): boolean {
+  return isSameTree(a ?? undefined, b ?? undefined)
 }
 
-function same(one: SetNode | undefined, other: SetNode | undefined): boolean {
-  if (one === other) return true
-  if (one === undefined || other === undefined) return false
+function isSameTree(a: SetNode | undefined, b: SetNode | undefined): boolean {
+  if (a === b) return true
+  if (a === undefined || b === undefined) return false
   return (
-    one.hash === other.hash &&
-    one.size === other.size &&
-    one.value === other.value &&
-    same(one.left, other.left) &&
-    same(one.right, other.right)
+    a.hash === b.hash &&
+    a.size === b.size &&
+    a.value === b.value &&
+    isSameTree(a.left, b.left) &&
+    isSameTree(a.right, b.right)
   )
 }
 
 /** Does this node stand above that value? Ties in priority are settled by the values' order. */
-function above(at: SetNode, value: Value, priority: number): boolean {
-  return at.priority > priority || (at.priority === priority && before(at.value, value))
+function isAbove(tree: SetNode, value: Value, priority: number): boolean {
+  return tree.priority > priority || (tree.priority === priority && isLess(tree.value, value))
 }
 
-function inserted(at: SetNode | undefined, value: Value, priority: number): SetNode {
-  if (at === undefined) return node(value, priority)
-  if (!above(at, value, priority)) {
-    const [left, right] = split(at, value)
+function insert(tree: SetNode | undefined, value: Value, priority: number): SetNode {
+  if (tree === undefined) return node(value, priority)
+  if (!isAbove(tree, value, priority)) {
+    const [left, right] = split(tree, value)
     return node(value, priority, left, right)
   }
-  return before(value, at.value)
-    ? node(at.value, at.priority, inserted(at.left, value, priority), at.right)
-    : node(at.value, at.priority, at.left, inserted(at.right, value, priority))
+  return isLess(value, tree.value)
+    ? node(tree.value, tree.priority, insert(tree.left, value, priority), tree.right)
+    : node(tree.value, tree.priority, tree.left, insert(tree.right, value, priority))
 }
 
 function split(
-  at: SetNode | undefined,
+  tree: SetNode | undefined,
   value: Value,
 ): [left: SetNode | undefined, right: SetNode | undefined] {
-  if (at === undefined) return [undefined, undefined]
-  if (before(value, at.value)) {
-    const [left, right] = split(at.left, value)
-    return [left, node(at.value, at.priority, right, at.right)]
+  if (tree === undefined) return [undefined, undefined]
+  if (isLess(value, tree.value)) {
+    const [left, right] = split(tree.left, value)
+    return [left, node(tree.value, tree.priority, right, tree.right)]
   }
-  const [left, right] = split(at.right, value)
-  return [node(at.value, at.priority, at.left, left), right]
+  const [left, right] = split(tree.right, value)
+  return [node(tree.value, tree.priority, tree.left, left), right]
 }
 
-function removed(at: SetNode | undefined, value: Value): SetNode | undefined {
-  if (at === undefined) return undefined
-  if (at.value === value) return merged(at.left, at.right)
-  return before(value, at.value)
-    ? node(at.value, at.priority, removed(at.left, value), at.right)
-    : node(at.value, at.priority, at.left, removed(at.right, value))
+function remove(tree: SetNode | undefined, value: Value): SetNode | undefined {
+  if (tree === undefined) return undefined
+  if (tree.value === value) return merge(tree.left, tree.right)
+  return isLess(value, tree.value)
+    ? node(tree.value, tree.priority, remove(tree.left, value), tree.right)
+    : node(tree.value, tree.priority, tree.left, remove(tree.right, value))
 }
 
-function merged(left: SetNode | undefined, right: SetNode | undefined): SetNode | undefined {
+function merge(left: SetNode | undefined, right: SetNode | undefined): SetNode | undefined {
   if (left === undefined) return right
   if (right === undefined) return left
-  return above(left, right.value, right.priority)
-    ? node(left.value, left.priority, left.left, merged(left.right, right))
-    : node(right.value, right.priority, merged(left, right.left), right.right)
+  return isAbove(left, right.value, right.priority)
+    ? node(left.value, left.priority, left.left, merge(left.right, right))
+    : node(right.value, right.priority, merge(left, right.left), right.right)
 }

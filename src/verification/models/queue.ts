@@ -2,10 +2,10 @@
  * A FIFO queue. The state is two persistent linked lists, the front in order and the back reversed, so states share structure.
  * Its hash is updated incrementally.
  */
-import { queueConflict } from '../containers/queue-conflict.ts'
+import { findQueueConflict } from '../containers/queue-conflict.ts'
 import type { History, Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
-import { hashValue, shown } from './value.ts'
+import { formatValue, hashValue } from './value.ts'
 
 export type QueueInput =
   | { readonly type: 'enqueue'; readonly value: Value }
@@ -41,10 +41,10 @@ export function queue(): Model<QueueState, QueueInput, QueueOutput> {
     name: 'queue',
     initial: { front: undefined, back: undefined, size: 0, hash: 0 },
     step(state, input, output) {
-      if (input.type === 'enqueue') return enqueued(state, input.value)
+      if (input.type === 'enqueue') return enqueue(state, input.value)
       if (state.size === 0) return output === undefined || output === null ? state : undefined
       const { front, back } =
-        state.front === undefined ? { front: reversed(state.back), back: undefined } : state
+        state.front === undefined ? { front: reverse(state.back), back: undefined } : state
       if (front === undefined) return undefined
       if (output !== undefined && !Object.is(output, front.value)) return undefined
       const size = state.size - 1
@@ -53,17 +53,19 @@ export function queue(): Model<QueueState, QueueInput, QueueOutput> {
     },
     reads: (input, output) => input.type === 'dequeue' && output === null,
     conflict: (operations: History<QueueInput, QueueOutput>) =>
-      queueConflict(operations, (input) =>
+      findQueueConflict(operations, (input) =>
         input.type === 'enqueue' ? { put: input.value } : 'take',
       ),
     equal: sameQueue,
     hash: (state) => state.hash ^ state.size,
     describe: (input, output) =>
-      input.type === 'enqueue' ? `enqueue ${shown(input.value)}` : `dequeue → ${shown(output)}`,
+      input.type === 'enqueue'
+        ? `enqueue ${formatValue(input.value)}`
+        : `dequeue → ${formatValue(output)}`,
   }
 }
 
-function enqueued(state: QueueState, value: Value): QueueState {
+function enqueue(state: QueueState, value: Value): QueueState {
   return {
     front: state.front,
     back: { value, next: state.back },
@@ -72,7 +74,7 @@ function enqueued(state: QueueState, value: Value): QueueState {
   }
 }
 
-function reversed(list: Link | undefined): Link | undefined {
+function reverse(list: Link | undefined): Link | undefined {
   let result: Link | undefined
   for (let link = list; link !== undefined; link = link.next) {
     result = { value: link.value, next: result }
@@ -80,15 +82,15 @@ function reversed(list: Link | undefined): Link | undefined {
   return result
 }
 
-function sameQueue(one: QueueState, other: QueueState): boolean {
-  if (one.size !== other.size || one.hash !== other.hash) return false
-  if (one.front === other.front && one.back === other.back) return true
-  const others = values(other)
-  for (const value of values(one)) if (!Object.is(value, others.next().value)) return false
+function sameQueue(a: QueueState, b: QueueState): boolean {
+  if (a.size !== b.size || a.hash !== b.hash) return false
+  if (a.front === b.front && a.back === b.back) return true
+  const others = values(b)
+  for (const value of values(a)) if (!Object.is(value, others.next().value)) return false
   return true
 }
 
 function* values(state: QueueState): Generator<Value, void, undefined> {
   for (let link = state.front; link !== undefined; link = link.next) yield link.value
-  for (let link = reversed(state.back); link !== undefined; link = link.next) yield link.value
+  for (let link = reverse(state.back); link !== undefined; link = link.next) yield link.value
 }

@@ -3,7 +3,7 @@
  */
 import type { Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
-import { hashValue, shown } from './value.ts'
+import { formatValue, hashValue } from './value.ts'
 
 export type RegisterInput =
   | { readonly type: 'read' }
@@ -46,9 +46,9 @@ export function casRegister(
     equal: Object.is,
     hash: hashValue,
     describe(input, output) {
-      if (input.type === 'write') return `write ${shown(input.value)}`
-      if (input.type === 'read') return `read → ${shown(output)}`
-      return `cas ${shown(input.from)} to ${shown(input.to)} → ${shown(output)}`
+      if (input.type === 'write') return `write ${formatValue(input.value)}`
+      if (input.type === 'read') return `read → ${formatValue(output)}`
+      return `cas ${formatValue(input.from)} to ${formatValue(input.to)} → ${formatValue(output)}`
     },
   }
 }

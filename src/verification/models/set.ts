@@ -2,7 +2,7 @@
 import type { Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
 import { type PersistentSet, sameSet, setHas, setWith, setWithout } from './persistent-set.ts'
-import { shown } from './value.ts'
+import { formatValue } from './value.ts'
 
 export type ElementInput = {
   readonly type: 'add' | 'remove' | 'contains'
@@ -41,10 +41,10 @@ export function set(): Model<PersistentSet, SetInput, SetOutput> {
     hash: (state) => state?.hash ?? 0,
     describe(input, output) {
       if (input.type === 'read') {
-        return `read → ${Array.isArray(output) ? `{${output.map(shown).join(' ')}}` : '?'}`
+        return `read → ${Array.isArray(output) ? `{${output.map(formatValue).join(' ')}}` : '?'}`
       }
-      const answer = typeof output === 'boolean' ? ` → ${output}` : ''
-      return `${input.type} ${shown(input.value)}${answer}`
+      const result = typeof output === 'boolean' ? ` → ${output}` : ''
+      return `${input.type} ${formatValue(input.value)}${result}`
     },
   }
 }

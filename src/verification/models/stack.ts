@@ -1,8 +1,8 @@
 /** A LIFO stack. Each state links to the one below it, and holds the hash of the whole stack. */
-import { stackConflict } from '../containers/stack-conflict.ts'
+import { findStackConflict } from '../containers/stack-conflict.ts'
 import type { History, Value } from '../history.ts'
 import type { Model } from '../linearizability/model.ts'
-import { hashValue, shown } from './value.ts'
+import { formatValue, hashValue } from './value.ts'
 
 export type StackInput = { readonly type: 'push'; readonly value: Value } | { readonly type: 'pop' }
 
@@ -32,17 +32,19 @@ export function stack(): Model<StackState, StackInput, StackOutput> {
     },
     reads: (input, output) => input.type === 'pop' && output === null,
     conflict: (operations: History<StackInput, StackOutput>) =>
-      stackConflict(operations, (input) => (input.type === 'push' ? { put: input.value } : 'take')),
+      findStackConflict(operations, (input) =>
+        input.type === 'push' ? { put: input.value } : 'take',
+      ),
     equal: sameStack,
     hash: (state) => state.hash ^ state.size,
     describe: (input, output) =>
-      input.type === 'push' ? `push ${shown(input.value)}` : `pop → ${shown(output)}`,
+      input.type === 'push' ? `push ${formatValue(input.value)}` : `pop → ${formatValue(output)}`,
   }
 }
 
-function sameStack(one: StackState, other: StackState): boolean {
-  let left: StackState | undefined = one
-  let right: StackState | undefined = other
+function sameStack(a: StackState, b: StackState): boolean {
+  let left: StackState | undefined = a
+  let right: StackState | undefined = b
   while (left !== right) {
     if (left === undefined || right === undefined) return false
     if (left.size !== right.size || left.hash !== right.hash) return false

@@ -1,11 +1,11 @@
 /** Hashing of the values that simple models hold. */
 import type { Value } from '../history.ts'
-import { mixed } from '../linearizability/model.ts'
+import { mixBits } from '../linearizability/model.ts'
 
 /** 32 bits. `Object.is` equal values have equal hashes. */
 export function hashValue(value: Value): number {
   if (typeof value === 'number' && Number.isInteger(value) && Math.abs(value) < 2 ** 31) {
-    return mixed(value | 0)
+    return mixBits(value | 0)
   }
   return hashText(`${typeof value}:${value}`)
 }
@@ -18,7 +18,7 @@ export function hashText(text: string, hash = 0x811c9dc5): number {
 }
 
 /** Formats a value for reports: strings are quoted, null is `nil`, and an unknown value is `?`. */
-export function shown(value: Value | undefined): string {
+export function formatValue(value: Value | undefined): string {
   if (value === undefined) return '?'
   if (value === null) return 'nil'
   return typeof value === 'string' ? JSON.stringify(value) : String(value)

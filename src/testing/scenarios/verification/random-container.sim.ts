@@ -3,7 +3,7 @@
  * some are drawn blindly, some calls never hear an answer. Used to set the judge without a search beside the search.
  */
 import type { Operation, Value } from '../../../verification/history.ts'
-import { mixed } from '../../../verification/linearizability/model.ts'
+import { mixBits } from '../../../verification/linearizability/model.ts'
 
 export interface ContainerShape {
   readonly seed: number
@@ -23,7 +23,7 @@ export function drawing(seed: number): (below: number) => number {
   let count = 0
   return (below) => {
     count += 1
-    return (mixed(Math.imul(seed, 0x9e3779b1) + count) >>> 0) % below
+    return (mixBits(Math.imul(seed, 0x9e3779b1) + count) >>> 0) % below
   }
 }
 

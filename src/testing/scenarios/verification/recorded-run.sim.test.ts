@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../../verification/history.ts'
 import { checkLinearizability } from '../../../verification/linearizability/checker.ts'
 import type { Model } from '../../../verification/linearizability/model.ts'
-import { mixed } from '../../../verification/linearizability/model.ts'
+import { mixBits } from '../../../verification/linearizability/model.ts'
 import { type CounterInput, counter } from '../../../verification/models/counter.ts'
 import { type FencedLockInput, fencedLock } from '../../../verification/models/fenced-lock.ts'
 import { type KeyValueInput, keyValue } from '../../../verification/models/key-value.ts'
@@ -34,7 +34,7 @@ function drawing(seed: number): (below: number) => number {
   let count = 0
   return (below) => {
     count += 1
-    return (mixed(Math.imul(seed, 0x9e3779b1) + count) >>> 0) % below
+    return (mixBits(Math.imul(seed, 0x9e3779b1) + count) >>> 0) % below
   }
 }
 

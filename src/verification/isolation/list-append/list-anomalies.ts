@@ -14,13 +14,13 @@ export function findListAnomalies(
   findings: Findings,
   budget: Budget,
 ): void {
-  const sound = new Map([...index.keys.values()].map((list) => [list, soundStart(list, history)]))
+  const valid = new Map([...index.keys.values()].map((list) => [list, validPrefix(list, history)]))
   for (const [reader, transaction] of history.entries()) {
     if (transaction.status !== 'committed') continue
     for (const step of transaction.steps) {
       const list = index.keys.get(step.key)
       if (step.kind === 'read' && step.value !== null && list !== undefined) {
-        if (isSound(list, step.value, sound.get(list) ?? 0, budget)) continue
+        if (isValidRead(list, step.value, valid.get(list) ?? 0, budget)) continue
         checkRead(list, reader, { ...step, value: step.value }, history, findings, budget)
       }
     }
@@ -29,25 +29,25 @@ export function findListAnomalies(
 }
 
 /** Counts the leading elements of the longest read whose writers may have committed. */
-function soundStart(list: ListKey, history: readonly ListTransaction[]): number {
-  const place = list.order.findIndex((element) => {
+function validPrefix(list: ListKey, history: readonly ListTransaction[]): number {
+  const at = list.order.findIndex((element) => {
     const writer = list.writers.get(element)
     return writer === undefined || history[writer]?.status === 'aborted'
   })
-  return place < 0 ? list.order.length : place
+  return at < 0 ? list.order.length : at
 }
 
 /** The fast path: most reads are a prefix of the longest read, which has already been checked. */
-function isSound(
+function isValidRead(
   list: ListKey,
   value: readonly Scalar[],
-  soundLength: number,
+  validLength: number,
   budget: Budget,
 ): boolean {
   budget.spend(value.length)
-  if (value.length > soundLength) return false
-  for (let place = 0; place < value.length; place++) {
-    if (value[place] !== list.order[place]) return false
+  if (value.length > validLength) return false
+  for (let at = 0; at < value.length; at++) {
+    if (value[at] !== list.order[at]) return false
   }
   const last = value.at(-1)
   return last === undefined || !list.intermediate.has(last)
@@ -95,11 +95,11 @@ function checkOrder(
   what: string,
   findings: Findings,
 ): void {
-  const stray = read.value.findIndex((element, place) => list.order[place] !== element)
-  if (stray < 0) return
+  const mismatch = read.value.findIndex((element, at) => list.order[at] !== element)
+  if (mismatch < 0) return
   list.consistent = false
-  const met = new Set<Scalar>()
-  const repeated = read.value.find((element) => met.size === met.add(element).size)
+  const seen = new Set<Scalar>()
+  const repeated = read.value.find((element) => seen.size === seen.add(element).size)
   if (repeated !== undefined) {
     const words = `${what}, in which ${scalarText(repeated)} is more than once`
     findings.add({ name: 'duplicate-elements', transactions: [reader], words })

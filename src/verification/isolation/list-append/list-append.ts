@@ -27,12 +27,12 @@ export function linkLists(
   for (const list of index.keys.values()) {
     budget.spend(list.order.length)
     let before: number | undefined
-    list.order.forEach((element, place) => {
+    list.order.forEach((element, position) => {
       const writer = writerOf(list, element, history)
       if (writer !== undefined) {
         if (before !== undefined) builder.link(before, writer, ww)
-        for (const reader of list.readers[place] ?? []) builder.link(reader, writer, rw)
-        for (const reader of list.readers[place + 1] ?? []) builder.link(writer, reader, wr)
+        for (const reader of list.readers[position] ?? []) builder.link(reader, writer, rw)
+        for (const reader of list.readers[position + 1] ?? []) builder.link(writer, reader, wr)
       }
       before = writer
     })
@@ -73,13 +73,13 @@ export function explainLists(
   for (const step of history[target]?.steps ?? []) {
     const list = index.keys.get(step.key)
     if (step.kind !== 'append' || list === undefined) continue
-    const place = list.places.get(step.value) ?? list.order.length
-    const previous = list.order[place - 1]
-    const words =
+    const position = list.places.get(step.value) ?? list.order.length
+    const previous = list.order[position - 1]
+    const text =
       kind === ww
         ? explainWrite(list, previous, source, target, step.value)
-        : explainMiss(list, history, source, target, step.value, previous)
-    if (words !== undefined) return words
+        : explainAntiDependency(list, history, source, target, step.value, previous)
+    if (text !== undefined) return text
   }
   return undefined
 }
@@ -116,7 +116,7 @@ function explainRead(
   return undefined
 }
 
-function explainMiss(
+function explainAntiDependency(
   list: ListKey,
   history: readonly ListTransaction[],
   source: number,

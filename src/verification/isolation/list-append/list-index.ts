@@ -42,16 +42,20 @@ function emptyKey(key: Scalar): ListKey {
   }
 }
 
-export function shows(list: ListKey, read: readonly Scalar[] | null, element: Scalar): boolean {
+export function readContains(
+  list: ListKey,
+  read: readonly Scalar[] | null,
+  element: Scalar,
+): boolean {
   if (!list.consistent) return read?.includes(element) === true
   return (list.places.get(element) ?? Number.POSITIVE_INFINITY) < (read?.length ?? 0)
 }
 
-export function listIndex(history: readonly ListTransaction[], budget: Budget): ListIndex {
+export function buildListIndex(history: readonly ListTransaction[], budget: Budget): ListIndex {
   const keys = new Map<Scalar, ListKey>()
-  const listOf = (key: Scalar): ListKey => {
-    const known = keys.get(key)
-    if (known !== undefined) return known
+  const getList = (key: Scalar): ListKey => {
+    const existing = keys.get(key)
+    if (existing !== undefined) return existing
     const created = emptyKey(key)
     keys.set(key, created)
     return created
@@ -60,10 +64,10 @@ export function listIndex(history: readonly ListTransaction[], budget: Budget): 
     const lastAppended = new Map<Scalar, Scalar>()
     for (const step of steps) {
       budget.spend(1)
-      const list = listOf(step.key)
+      const list = getList(step.key)
       if (step.kind === 'append') {
         const other = list.writers.get(step.value)
-        if (other !== undefined) return { keys, ambiguous: twice(step, other, index) }
+        if (other !== undefined) return { keys, ambiguous: duplicateText(step, other, index) }
         list.writers.set(step.value, index)
         const earlier = lastAppended.get(step.key)
         if (earlier !== undefined) list.intermediate.add(earlier)
@@ -73,17 +77,21 @@ export function listIndex(history: readonly ListTransaction[], budget: Budget): 
       }
     }
   }
-  for (const list of keys.values()) placeElements(list, history, budget)
+  for (const list of keys.values()) indexElements(list, history, budget)
   indexReaders(keys, history, budget)
   return { keys, ambiguous: undefined }
 }
 
-function twice(step: { key: Scalar; value: Scalar }, first: number, second: number): string {
+function duplicateText(
+  step: { key: Scalar; value: Scalar },
+  first: number,
+  second: number,
+): string {
   const what = `${String(step.value)} was appended to ${String(step.key)}`
   return `${what} by T${first} and by T${second}: elements must be unique for each key`
 }
 
-function placeElements(list: ListKey, history: readonly ListTransaction[], budget: Budget): void {
+function indexElements(list: ListKey, history: readonly ListTransaction[], budget: Budget): void {
   budget.spend(list.order.length + list.writers.size)
   for (const element of list.order) {
     if (!list.places.has(element)) list.places.set(element, list.places.size)

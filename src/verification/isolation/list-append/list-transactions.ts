@@ -7,10 +7,10 @@ import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
 import { listText, nameText, scalarText } from '../formatting.ts'
 import type { ListTransaction, ReadListStep, Scalar } from '../transaction.ts'
-import { type ListIndex, shows } from './list-index.ts'
+import { type ListIndex, readContains } from './list-index.ts'
 
 /** What a transaction expects to read: a full list, or only a suffix if `start` is unknown. */
-interface Expected {
+interface ExpectedList {
   readonly start: readonly Scalar[] | undefined
   readonly end: Scalar[]
 }
@@ -22,15 +22,15 @@ export function findListTransactionAnomalies(
   budget: Budget,
 ): void {
   const updates = new Map<Scalar, Map<string, number[]>>()
-  for (const [place, transaction] of history.entries()) {
+  for (const [txn, transaction] of history.entries()) {
     if (transaction.status !== 'committed') continue
     const { steps } = transaction
     budget.spend(steps.length)
-    collectUpdates(place, transaction, updates)
+    collectUpdates(txn, transaction, updates)
     if (steps.length < 2) continue
-    findInternal(place, transaction, findings, budget)
-    findFutureReads(place, transaction, index, findings, budget)
-    findVanished(place, transaction, index, history, findings, budget)
+    findInternal(txn, transaction, findings, budget)
+    findFutureReads(txn, transaction, index, findings, budget)
+    findVanished(txn, transaction, index, history, findings, budget)
   }
   for (const [key, versions] of updates) {
     for (const [version, transactions] of versions) {
@@ -45,7 +45,7 @@ export function findListTransactionAnomalies(
 }
 
 function collectUpdates(
-  place: number,
+  txn: number,
   { steps }: ListTransaction,
   updates: Map<Scalar, Map<string, number[]>>,
 ): void {
@@ -66,17 +66,17 @@ function collectUpdates(
     updates.set(step.key, versions)
     const transactions = versions.get(version) ?? []
     versions.set(version, transactions)
-    transactions.push(place)
+    transactions.push(txn)
   }
 }
 
 function findInternal(
-  place: number,
+  txn: number,
   { steps }: ListTransaction,
   findings: Findings,
   budget: Budget,
 ): void {
-  const expectations = new Map<Scalar, Expected>()
+  const expectations = new Map<Scalar, ExpectedList>()
   for (const step of steps) {
     const expected = expectations.get(step.key)
     if (step.kind === 'append') {
@@ -88,26 +88,26 @@ function findInternal(
     budget.spend(value.length)
     if (expected !== undefined && !fits(value, expected)) {
       const wanted = listText([...(expected.start ?? ['…']), ...expected.end])
-      const what = `${nameText(place)} read ${scalarText(step.key)} = ${listText(value)}`
+      const what = `${nameText(txn)} read ${scalarText(step.key)} = ${listText(value)}`
       const words = `${what}, but after its own earlier steps it should have been ${wanted}`
-      findings.add({ name: 'internal', transactions: [place], words })
+      findings.add({ name: 'internal', transactions: [txn], words })
       return
     }
     expectations.set(step.key, { start: value, end: [] })
   }
 }
 
-function fits(value: readonly Scalar[], { start, end }: Expected): boolean {
+function fits(value: readonly Scalar[], { start, end }: ExpectedList): boolean {
   const before = value.length - end.length
   if (before < 0 || (start !== undefined && before !== start.length)) return false
   return (
-    (start ?? []).every((element, place) => value[place] === element) &&
-    end.every((element, place) => value[before + place] === element)
+    (start ?? []).every((element, at) => value[at] === element) &&
+    end.every((element, at) => value[before + at] === element)
   )
 }
 
 function findFutureReads(
-  place: number,
+  txn: number,
   { steps }: ListTransaction,
   index: ListIndex,
   findings: Findings,
@@ -124,17 +124,17 @@ function findFutureReads(
     const list = index.keys.get(step.key)
     for (const read of earlier) {
       budget.spend(list?.consistent === false ? (read.value?.length ?? 0) : 1)
-      if (list === undefined || !shows(list, read.value, step.value)) continue
-      const what = `${nameText(place)} read ${scalarText(step.key)} = ${listText(read.value)}`
+      if (list === undefined || !readContains(list, read.value, step.value)) continue
+      const what = `${nameText(txn)} read ${scalarText(step.key)} = ${listText(read.value)}`
       const words = `${what} before it had itself appended ${scalarText(step.value)}`
-      findings.add({ name: 'future-read', transactions: [place], words })
+      findings.add({ name: 'future-read', transactions: [txn], words })
       return
     }
   }
 }
 
 function findVanished(
-  place: number,
+  txn: number,
   { steps }: ListTransaction,
   index: ListIndex,
   history: readonly ListTransaction[],
@@ -146,18 +146,18 @@ function findVanished(
     if (step.kind !== 'read') continue
     const list = index.keys.get(step.key)
     if (list === undefined) continue
-    for (const [writer, shown] of seen) {
+    for (const [writer, earlier] of seen) {
       const written = history[writer]?.steps ?? []
       budget.spend(written.length + (list.consistent ? 0 : (step.value?.length ?? 0)))
-      const own = written.findLast((other) => other.kind === 'append' && other.key === step.key)
-      if (own?.kind !== 'append' || shows(list, step.value, own.value)) continue
+      const append = written.findLast((other) => other.kind === 'append' && other.key === step.key)
+      if (append?.kind !== 'append' || readContains(list, step.value, append.value)) continue
       const words =
-        `${nameText(place)} saw ${nameText(writer)} in ${scalarText(shown.key)} = ` +
-        `${listText(shown.value)}, and later read ${scalarText(step.key)} = ` +
-        `${listText(step.value)}, without the ${scalarText(own.value)} that ${nameText(writer)} appended`
+        `${nameText(txn)} saw ${nameText(writer)} in ${scalarText(earlier.key)} = ` +
+        `${listText(earlier.value)}, and later read ${scalarText(step.key)} = ` +
+        `${listText(step.value)}, without the ${scalarText(append.value)} that ${nameText(writer)} appended`
       findings.add({
         name: 'observed-transaction-vanishes',
-        transactions: [place, writer],
+        transactions: [txn, writer],
         words,
       })
       return
@@ -165,6 +165,6 @@ function findVanished(
     const last = step.value?.at(-1)
     const writer = last === undefined ? undefined : list.writers.get(last)
     const status = writer === undefined ? undefined : history[writer]?.status
-    if (writer !== undefined && writer !== place && status !== 'aborted') seen.set(writer, step)
+    if (writer !== undefined && writer !== txn && status !== 'aborted') seen.set(writer, step)
   }
 }

@@ -15,20 +15,20 @@ export function findRegisterAnomalies(
   budget: Budget,
 ): void {
   const updates = new Map<Scalar, Map<Version, number[]>>()
-  for (const [place, transaction] of history.entries()) {
+  for (const [txn, transaction] of history.entries()) {
     if (transaction.status !== 'committed') continue
     budget.spend(transaction.steps.length)
     for (const step of transaction.steps) {
-      if (step.kind === 'read') checkRead(index, place, step, history, findings)
+      if (step.kind === 'read') checkRead(index, txn, step, history, findings)
     }
-    findInternal(place, transaction, findings)
-    findVanished(index, place, transaction, history, findings, budget)
+    findInternal(txn, transaction, findings)
+    findVanished(index, txn, transaction, history, findings, budget)
     for (const [key, { read, written }] of externals(transaction)) {
       if (read === undefined || written === undefined) continue
       const versions = updates.get(key) ?? new Map<Version, number[]>()
       updates.set(key, versions)
       const version = index.isInitial(read) ? null : read
-      versions.set(version, [...(versions.get(version) ?? []), place])
+      versions.set(version, [...(versions.get(version) ?? []), txn])
     }
   }
   for (const [key, versions] of updates) {
@@ -70,7 +70,7 @@ function checkRead(
   findings.add({ name: 'G1b', transactions: [reader, attempt], words })
 }
 
-function findInternal(place: number, { steps }: RegisterTransaction, findings: Findings): void {
+function findInternal(txn: number, { steps }: RegisterTransaction, findings: Findings): void {
   const expected = new Map<Scalar, Version>()
   const read = new Map<Scalar, Set<Version>>()
   for (const { kind, key, value } of steps) {
@@ -78,15 +78,15 @@ function findInternal(place: number, { steps }: RegisterTransaction, findings: F
     if (kind === 'write') {
       expected.set(key, value)
       if (!read.get(key)?.has(value)) continue
-      const words = `${nameText(place)} read ${name} = ${scalarText(value)} before it wrote that itself`
-      findings.add({ name: 'future-read', transactions: [place], words })
+      const words = `${nameText(txn)} read ${name} = ${scalarText(value)} before it wrote that itself`
+      findings.add({ name: 'future-read', transactions: [txn], words })
       return
     }
     const wanted = expected.get(key)
     if (wanted !== undefined && wanted !== value) {
-      const what = `${nameText(place)} read ${name} = ${scalarText(value)}`
+      const what = `${nameText(txn)} read ${name} = ${scalarText(value)}`
       const words = `${what}, but after its own earlier steps it should have been ${scalarText(wanted)}`
-      findings.add({ name: 'internal', transactions: [place], words })
+      findings.add({ name: 'internal', transactions: [txn], words })
       return
     }
     // A read of the transaction's own write is not a future read, even if it writes that value again.
@@ -98,7 +98,7 @@ function findInternal(place: number, { steps }: RegisterTransaction, findings: F
 /** Finds a read that misses a write of a transaction whose other write was already seen. */
 function findVanished(
   index: RegisterIndex,
-  place: number,
+  txn: number,
   transaction: RegisterTransaction,
   history: readonly RegisterTransaction[],
   findings: Findings,
@@ -106,27 +106,27 @@ function findVanished(
 ): void {
   const seen = new Map<number, ReadRegisterStep>()
   const externalReads = externals(transaction)
-  const met = new Set<Scalar>()
+  const touched = new Set<Scalar>()
   for (const step of transaction.steps) {
     const register = index.registers.get(step.key)
-    const isExternal = !met.has(step.key) && externalReads.get(step.key)?.read !== undefined
-    met.add(step.key)
+    const isExternal = !touched.has(step.key) && externalReads.get(step.key)?.read !== undefined
+    touched.add(step.key)
     if (step.kind !== 'read' || register === undefined || !isExternal) continue
-    for (const [writer, shown] of seen) {
+    for (const [writer, earlier] of seen) {
       budget.spend(1)
-      const own =
+      const access =
         history[writer] === undefined ? undefined : externals(history[writer]).get(step.key)
-      if (own?.written === undefined || !isBefore(index, register, step.value, own)) continue
-      const saw = `${nameText(place)} saw ${scalarText(shown.key)} = ${scalarText(shown.value)}`
+      if (access?.written === undefined || !isBefore(index, register, step.value, access)) continue
+      const saw = `${nameText(txn)} saw ${scalarText(earlier.key)} = ${scalarText(earlier.value)}`
       const words =
         `${saw} of ${nameText(writer)}, and later read ${scalarText(step.key)} = ` +
         `${scalarText(step.value)}, as it was before ${nameText(writer)} wrote it`
-      const transactions = [place, writer]
+      const transactions = [txn, writer]
       findings.add({ name: 'observed-transaction-vanishes', transactions, words })
       return
     }
     const writer = step.value === null ? undefined : register.writers.get(step.value)
-    if (writer !== undefined && writer !== place) seen.set(writer, step)
+    if (writer !== undefined && writer !== txn) seen.set(writer, step)
   }
 }
 
@@ -135,9 +135,9 @@ function isBefore(
   index: RegisterIndex,
   register: Register,
   version: Version,
-  own: { readonly read?: Version; readonly written?: Scalar },
+  access: { readonly read?: Version; readonly written?: Scalar },
 ): boolean {
   if (index.isInitial(version)) return index.assumptions.initialState !== false
-  if (index.assumptions.writesFollowReads === false || own.read === undefined) return false
-  return version !== null && own.read === version && !register.repeated.has(version)
+  if (index.assumptions.writesFollowReads === false || access.read === undefined) return false
+  return version !== null && access.read === version && !register.repeated.has(version)
 }

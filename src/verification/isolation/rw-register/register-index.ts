@@ -31,7 +31,7 @@ export interface RegisterAssumptions {
 export type Version = Scalar | null
 
 /** A version that came before another, and how that is known. */
-export interface Before {
+export interface Predecessor {
   readonly version: Version
   readonly because: 'writes follow reads' | 'linearizable keys'
 }
@@ -49,7 +49,7 @@ export interface Register {
   /** Committed transactions that read a version before they wrote the register themselves. */
   readonly readers: Map<Version, number[]>
   /** Versions known to come right before a version; the initial state is not listed. */
-  readonly before: Map<Version, Before[]>
+  readonly before: Map<Version, Predecessor[]>
 }
 
 export interface RegisterIndex {
@@ -61,23 +61,23 @@ export interface RegisterIndex {
 }
 
 /** A transaction's first read and last write of one register. */
-export interface External {
+export interface ExternalAccess {
   /** Absent unless the transaction read the register before writing it. */
   readonly read?: Version
   readonly written?: Scalar
 }
 
-export function externals({ steps }: RegisterTransaction): ReadonlyMap<Scalar, External> {
-  const seen = new Map<Scalar, External>()
+export function externals({ steps }: RegisterTransaction): ReadonlyMap<Scalar, ExternalAccess> {
+  const seen = new Map<Scalar, ExternalAccess>()
   for (const step of steps) {
-    const known = seen.get(step.key)
-    if (step.kind === 'write') seen.set(step.key, { ...known, written: step.value })
-    else if (known === undefined) seen.set(step.key, { read: step.value })
+    const existing = seen.get(step.key)
+    if (step.kind === 'write') seen.set(step.key, { ...existing, written: step.value })
+    else if (existing === undefined) seen.set(step.key, { read: step.value })
   }
   return seen
 }
 
-export function registerIndex(
+export function buildRegisterIndex(
   history: readonly RegisterTransaction[],
   assumptions: RegisterAssumptions,
   budget: Budget,
@@ -85,9 +85,9 @@ export function registerIndex(
   const registers = new Map<Scalar, Register>()
   const isInitial = (version: Version): boolean =>
     version === null || version === assumptions.initialValue
-  const registerOf = (key: Scalar): Register => {
-    const known = registers.get(key)
-    if (known !== undefined) return known
+  const getRegister = (key: Scalar): Register => {
+    const existing = registers.get(key)
+    if (existing !== undefined) return existing
     const created: Register = {
       key,
       writers: new Map(),
@@ -100,20 +100,20 @@ export function registerIndex(
     registers.set(key, created)
     return created
   }
-  for (const [place, transaction] of history.entries()) {
+  for (const [txn, transaction] of history.entries()) {
     budget.spend(transaction.steps.length)
-    indexWrites(place, transaction, registerOf)
+    indexWrites(txn, transaction, getRegister)
     for (const [key, { read, written }] of externals(transaction)) {
-      const register = registerOf(key)
+      const register = getRegister(key)
       if (written !== undefined && transaction.status !== 'aborted') {
-        register.writers.set(written, place)
+        register.writers.set(written, txn)
         register.intermediate.delete(written)
       }
       if (read === undefined || transaction.status !== 'committed') continue
       const version = isInitial(read) ? null : read
       const readers = register.readers.get(version) ?? []
       register.readers.set(version, readers)
-      readers.push(place)
+      readers.push(txn)
     }
   }
   let repeated: string | undefined
@@ -129,16 +129,16 @@ export function registerIndex(
 }
 
 function indexWrites(
-  place: number,
+  txn: number,
   { steps }: RegisterTransaction,
-  registerOf: (key: Scalar) => Register,
+  getRegister: (key: Scalar) => Register,
 ): void {
   for (const step of steps) {
-    const register = registerOf(step.key)
+    const register = getRegister(step.key)
     if (step.kind !== 'write') continue
     const other = register.attempts.get(step.value)
-    if (other === undefined) register.attempts.set(step.value, place)
-    else if (other !== place) register.repeated.add(step.value)
-    register.intermediate.set(step.value, place)
+    if (other === undefined) register.attempts.set(step.value, txn)
+    else if (other !== txn) register.repeated.add(step.value)
+    register.intermediate.set(step.value, txn)
   }
 }

@@ -5,13 +5,13 @@
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
 import { scalarText } from '../formatting.ts'
-import { graphBuilder, ww } from '../graph.ts'
+import { createGraphBuilder, ww } from '../graph.ts'
 import type { IsolationLevel } from '../levels.ts'
-import { components } from '../strongly-connected-components.ts'
+import { findComponents } from '../strongly-connected-components.ts'
 import type { RegisterTransaction, Scalar } from '../transaction.ts'
 import {
-  type Before,
   externals,
+  type Predecessor,
   type Register,
   type RegisterIndex,
   type Version,
@@ -37,11 +37,11 @@ export function orderVersions(
   if (index.assumptions.linearizableKeys === true) orderByTime(index, history, budget)
   for (const register of index.registers.values()) {
     budget.spend(register.before.size)
-    const circle = circleOf(register, budget)
-    if (circle === undefined) continue
-    const versions = circle.slice(0, 8).map(scalarText).join(', ')
+    const cycle = findVersionCycle(register, budget)
+    if (cycle === undefined) continue
+    const versions = cycle.slice(0, 8).map(scalarText).join(', ')
     const words = `the versions ${versions} of ${scalarText(register.key)} each came before the others`
-    const transactions = circle.flatMap((version) => {
+    const transactions = cycle.flatMap((version) => {
       return version === null ? [] : (register.writers.get(version) ?? [])
     })
     findings.add({ name: 'cyclic-versions', transactions, words }, weakest)
@@ -54,12 +54,12 @@ function addBefore(
   key: Scalar,
   earlier: Version,
   later: Version,
-  because: Before['because'],
+  because: Predecessor['because'],
 ): void {
   const register = index.registers.get(key)
-  const known = (version: Version): boolean =>
+  const isUnique = (version: Version): boolean =>
     index.isInitial(version) || (version !== null && !register?.repeated.has(version))
-  if (register === undefined || earlier === later || !known(earlier) || !known(later)) return
+  if (register === undefined || earlier === later || !isUnique(earlier) || !isUnique(later)) return
   const version = index.isInitial(earlier) ? null : earlier
   const next = index.isInitial(later) ? null : later
   if (version === next) return
@@ -68,7 +68,7 @@ function addBefore(
   list.push({ version, because })
 }
 
-interface Touch {
+interface Access {
   readonly calledAt: number
   readonly returnedAt: number
   readonly first: Version
@@ -81,23 +81,23 @@ function orderByTime(
   history: readonly RegisterTransaction[],
   budget: Budget,
 ): void {
-  const touches = new Map<Scalar, Touch[]>()
+  const accesses = new Map<Scalar, Access[]>()
   for (const transaction of history) {
     if (transaction.status !== 'committed') continue
     for (const [key, { read, written }] of externals(transaction)) {
       const first = read === undefined ? (written ?? null) : read
-      const list = touches.get(key) ?? []
-      touches.set(key, list)
+      const list = accesses.get(key) ?? []
+      accesses.set(key, list)
       const { calledAt, returnedAt } = transaction
       list.push({ calledAt, returnedAt, first, last: written ?? first })
     }
   }
-  for (const [key, list] of touches) {
-    let latest: Touch[] = []
+  for (const [key, list] of accesses) {
+    let latest: Access[] = []
     const returns = list.toSorted((left, right) => left.returnedAt - right.returnedAt)
     let next = 0
-    for (const touch of list.toSorted((left, right) => left.calledAt - right.calledAt)) {
-      for (; (returns[next]?.returnedAt ?? Infinity) < touch.calledAt; next++) {
+    for (const access of list.toSorted((left, right) => left.calledAt - right.calledAt)) {
+      for (; (returns[next]?.returnedAt ?? Infinity) < access.calledAt; next++) {
         const done = returns[next]
         if (done === undefined) break
         // Accesses that returned before `done` was called are ordered transitively through it.
@@ -106,27 +106,31 @@ function orderByTime(
         latest.push(done)
       }
       budget.spend(latest.length)
-      for (const done of latest) addBefore(index, key, done.last, touch.first, 'linearizable keys')
+      for (const done of latest) addBefore(index, key, done.last, access.first, 'linearizable keys')
     }
   }
 }
 
-function circleOf(register: Register, budget: Budget): readonly Version[] | undefined {
+function findVersionCycle(register: Register, budget: Budget): readonly Version[] | undefined {
   if (register.before.size === 0) return undefined
   if (register.before.has(null)) return [null, register.before.get(null)?.[0]?.version ?? null]
   const numbers = new Map<Version, number>()
   const numberOf = (version: Version): number => {
-    const known = numbers.get(version)
-    if (known !== undefined) return known
+    const existing = numbers.get(version)
+    if (existing !== undefined) return existing
     numbers.set(version, numbers.size)
     return numbers.size - 1
   }
   const edges = [...register.before].flatMap(([later, list]) =>
     list.map(({ version }) => [numberOf(version), numberOf(later)] as const),
   )
-  const builder = graphBuilder(numbers.size, budget)
+  const builder = createGraphBuilder(numbers.size, budget)
   for (const [earlier, later] of edges) builder.link(earlier, later, ww)
-  const { component, sizes } = components(builder.graph(), { mask: ww, rwAdjacent: true }, budget)
+  const { component, sizes } = findComponents(
+    builder.graph(),
+    { mask: ww, rwAdjacent: true },
+    budget,
+  )
   if (sizes.length === 0) return undefined
   return [...numbers].flatMap(([version, number]) => (component[number] === 0 ? [version] : []))
 }

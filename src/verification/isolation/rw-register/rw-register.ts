@@ -57,13 +57,13 @@ export function explainRegisters(
       return `${nameText(target)} read ${scalarText(key)} = ${value}, which ${nameText(source)} wrote`
     }
     if (written === undefined || register.writers.get(written) !== target) continue
-    const words =
+    const text =
       kind === ww
         ? explainWrite(register, written, source, target)
         : kind === rw
-          ? explainMiss(index, register, written, source, target)
+          ? explainAntiDependency(index, register, written, source, target)
           : undefined
-    if (words !== undefined) return words
+    if (text !== undefined) return text
   }
   return undefined
 }
@@ -83,7 +83,7 @@ function explainWrite(
   return `${how}, which ${nameText(source)} wrote (${before.because})`
 }
 
-function explainMiss(
+function explainAntiDependency(
   index: RegisterIndex,
   register: Register,
   written: Scalar,
