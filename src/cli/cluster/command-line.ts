@@ -182,7 +182,7 @@ export const clusterCommands: readonly Command[] = [
 async function execute(
   name: OperatorCommand,
   values: OptionValues<typeof connectOptions>,
-  overrides: Pick<OperatorRequest, 'words'> & Partial<OperatorRequest>,
+  overrides: Pick<OperatorRequest, 'operands'> & Partial<OperatorRequest>,
 ): Promise<number> {
   const { runOperatorCommand } = await import('./cluster.ts')
   const { members } = values

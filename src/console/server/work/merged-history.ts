@@ -7,7 +7,7 @@ import type { WorkKind } from '../../work/types.ts'
 import { type Provider, queryAll, type StoreDirectory } from './store-directory.ts'
 
 export async function readMergedHistory(
-  { distinct, locate }: Pick<StoreDirectory, 'distinct' | 'of'>,
+  { distinct, locate }: Pick<StoreDirectory, 'distinct' | 'locate'>,
   kind: WorkKind,
   query: HistoryQuery,
 ): Promise<WorkHistory[]> {
