@@ -1,5 +1,5 @@
 /**
- * The controls: what can be done to the chosen member, and the player's deck. A button names its own key.
+ * The actions for the selected member, and the playback controls. Each button declares its shortcut.
  */
 import type { JSX } from 'preact'
 import { Icon, type IconName } from '../../console/page/parts/icon.tsx'

@@ -1,5 +1,5 @@
 /**
- * The diagram of one moment: links, messages on their way, and members. The stage and the shelf both draw it.
+ * The diagram of one moment: links, messages in transit, and members. Both the experiment page and the gallery draw it.
  */
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'

@@ -1,5 +1,5 @@
 /**
- * The entry point of the Lab's page: the frame, and the route from the address to the shelf or to a run.
+ * The entry point of the Lab's page: the layout, and routing from the URL to the gallery or a run.
  */
 import { effect, signal } from '@preact/signals'
 import { type JSX, render } from 'preact'

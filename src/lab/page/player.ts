@@ -1,6 +1,6 @@
 /**
- * The player of a run: it moves the shown moment over the recorded scenes, and lets the world run on at their end. An
- * action in the past forks the world. Commands wait in one queue, since calls of a world must not overlap.
+ * Plays a run. It moves the playhead over the recorded scenes, and continues the simulation at their end. An action in the
+ * past forks the run. Commands are queued, because calls of a `World` must not overlap.
  */
 import { batch, computed, type Signal, signal } from '@preact/signals'
 import type { Text } from '../world/appearance.ts'
@@ -19,10 +19,10 @@ const full: Text = [
 
 export class Player {
   readonly experiment: Experiment
-  /** The moment shown. It has a fraction, so that messages move smoothly. */
+  /** The playhead. Its time is fractional, so that messages move smoothly. */
   readonly head: Signal<{ readonly world: World; readonly atMs: number }>
   readonly scene = computed(() => this.head.value.world.sceneAt(this.head.value.atMs))
-  /** `waiting`: stopped until the reader acts. `stopped`: by the reader, and actions leave it so. */
+  /** `waiting` resumes at the user's next action. `stopped` was chosen by the user, and does not. */
   readonly mode = signal<'playing' | 'waiting' | 'stopped'>('waiting')
   /** Real time for each unit of virtual time. */
   readonly slowdown: Signal<number>
@@ -75,7 +75,7 @@ export class Player {
     })
   }
 
-  /** Leaves the address alone: browsers limit how often it may change, and a drag seeks often. */
+  /** Does not update the URL, because browsers rate-limit that and dragging seeks often. */
   seek(atMs: number): void {
     this.#enqueue(() => {
       this.mode.value = 'stopped'
@@ -83,7 +83,7 @@ export class Player {
     })
   }
 
-  /** To the nearest moment at which something happens. */
+  /** Moves to the previous or next event. */
   step(direction: 'back' | 'on'): void {
     this.#enqueue(async () => {
       const [world, nowMs] = [this.world, this.#nowMs]
@@ -107,7 +107,7 @@ export class Player {
     })
   }
 
-  /** Meets the present goal. If the reader has made that impossible, it goes back to the tour's own run. */
+  /** Completes the current goal. If the user has made it unreachable, this returns to the tour's run. */
   help(): void {
     this.#command(async () => {
       if (this.isReplaying) {
@@ -168,7 +168,7 @@ export class Player {
     })
   }
 
-  /** A world whose present is the moment shown. */
+  /** Returns a world whose current time is the playhead, forking if that is in the past. */
   async #present(): Promise<World> {
     const [world, nowMs] = [this.world, this.#nowMs]
     if (world.actions.some(({ atMs }) => atMs > nowMs)) {
@@ -196,7 +196,7 @@ export class Player {
     return goal === undefined || goal.help !== undefined
   }
 
-  /** When the goal changes, the member that it is about becomes the chosen one. */
+  /** When the goal changes, this also selects the member that the goal concerns. */
   #show(world: World, atMs: number): void {
     const before = this.scene.value.progress
     batch(() => {
@@ -232,7 +232,7 @@ export class Player {
     })
   }
 
-  /** Stops where the tour needs the reader: some goals must be met within milliseconds. */
+  /** Stops when the tour needs the user, because some goals must be met within milliseconds. */
   async #pass(durationMs: number): Promise<void> {
     const { world, atMs } = this.head.value
     const { progress } = world.scene

@@ -1,5 +1,5 @@
 /**
- * The scene in words: the headline, the table of state, the invariants and the list of events.
+ * The text panels of a scene: the headline, the state table, the invariants and the event list.
  */
 import type { JSX } from 'preact'
 import { Icon } from '../../console/page/parts/icon.tsx'
@@ -9,7 +9,7 @@ import type { PlayerProps } from './player.ts'
 import { shownMs, t } from './settings.ts'
 import { hueClass } from './signs.tsx'
 
-/** Of both, the latest are shown. */
+/** Only the latest chips and notes are shown. */
 const chipsMax = 8
 const notesMax = 9
 

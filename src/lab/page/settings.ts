@@ -1,5 +1,5 @@
 /**
- * The reader's settings: language, theme and keys. They live in the query of the address, so the page stores nothing.
+ * The user's language, theme and shortcut settings. They are kept in the URL's query string, so the page stores nothing.
  */
 import { effect, type Signal, signal } from '@preact/signals'
 import type { Text } from '../world/appearance.ts'

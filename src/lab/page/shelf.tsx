@@ -1,5 +1,5 @@
 /**
- * The first page: a card for each experiment. Its picture is the run of its tour, in a loop.
+ * The gallery on the start page. Each experiment has a card that plays its tour in a loop.
  */
 import { type Signal, useSignal } from '@preact/signals'
 import type { JSX } from 'preact'

@@ -1,5 +1,5 @@
 /**
- * The signs that all parts of the page share: colours, messages, and the word for the state of a member.
+ * Shared visual elements: colours, message glyphs, and the label for a member's state.
  */
 import type { JSX } from 'preact'
 import type { Hue, Shape } from '../world/appearance.ts'

@@ -1,5 +1,5 @@
 /**
- * The stage: the diagram, on which the reader chooses a member, or draws a line that cuts the links it crosses.
+ * The interactive diagram, on which the user selects a member or draws a line to cut links.
  */
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'

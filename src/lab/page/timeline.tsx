@@ -1,6 +1,6 @@
 /**
- * The space-time diagram: time runs to the right, each member has a lane, and messages lean between the lanes. Only
- * the visible part is drawn, and a frame without a new event only shifts it.
+ * The space-time diagram. Time runs to the right, each member has a lane, and messages are lines between lanes. Only the
+ * visible part is drawn, and a frame without a new event only shifts it.
  */
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
@@ -43,7 +43,7 @@ export function Timeline({ player }: PlayerProps): JSX.Element {
     return () => observer.disconnect()
   }, [])
   if (width.value > 0) {
-    // The needle stays in sight, and room that a wider screen brings goes to the past.
+    // Keeps the playhead visible, and uses any extra width to show more of the past.
     const right = width.value * 0.9
     shift.current = Math.min(
       margin,

@@ -1,5 +1,5 @@
 /**
- * The panel of the tour: three steps, goals that tick themselves, and the lesson after it was seen.
+ * The tour panel: three steps, each with a checklist of goals and a lesson that appears once they are met.
  */
 import type { JSX } from 'preact'
 import { Icon } from '../../console/page/parts/icon.tsx'

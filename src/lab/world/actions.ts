@@ -1,5 +1,5 @@
 /**
- * The actions of the reader: which of them are possible in a scene, and their words.
+ * The user's actions: which are possible in a scene, and how they are described.
  */
 
 import type { Note, Text } from './appearance.ts'

@@ -13,7 +13,7 @@ export interface Note {
   readonly tone?: 'ok' | 'warn' | 'bad'
 }
 
-/** 0 is grey, and higher numbers take turns with five colours. Amber and red are for faults. */
+/** 0 is grey, and higher numbers cycle through five colours. Amber and red are for faults. */
 export type Hue = number | 'warn' | 'bad'
 
 export type Fill = 'solid' | 'dashed' | 'plain'
@@ -27,7 +27,7 @@ export interface Look {
 }
 
 export interface Shape {
-  /** `beat` and `echo` are the dots of routine traffic, `yes` and `no` are drawn, anything else is written. */
+  /** `beat` and `echo` are drawn as dots, `yes` and `no` as icons, and anything else as text. */
   readonly sign: string
   readonly hue: Hue
 }

@@ -12,7 +12,7 @@ import { type Action, linkOf, type Scene } from './scene.ts'
 export type Point = readonly [x: number, y: number]
 
 export interface Experiment<View = unknown, Message = unknown, Disk = unknown> {
-  /** Its name in links. */
+  /** Its name in URLs. */
   readonly id: string
   readonly name: Text
   readonly about: Text
@@ -20,7 +20,7 @@ export interface Experiment<View = unknown, Message = unknown, Disk = unknown> {
   readonly source: string
   /** What the Lab adds to that code, and which settings it chooses. */
   readonly setup: Text
-  /** By member. A member's name is one lower-case letter. */
+  /** The position of each member, whose name is one lower-case letter. */
   readonly places: Readonly<Record<string, Point>>
   /** Pairs that exchange messages, as `linkOf` names them. Default: all. */
   readonly links?: readonly string[]
@@ -59,12 +59,12 @@ export interface MemberContext<Disk> {
 export interface Member<View, Message> extends Machine<Message, Note> {
   /** Its code uses promises: after each input the world waits until they have run. */
   readonly isAsync?: boolean
-  /** Nothing in it changes afterwards. */
+  /** Returns an immutable snapshot of the member's state. */
   view(): View
   request?(nowMs: number, verb: string, value: string): void
 }
 
-/** What the reader can ask of a member. */
+/** A request that the user can send to a member. */
 export interface RequestKind {
   /** Lower-case letters; it appears in links. */
   readonly verb: string
@@ -99,7 +99,10 @@ export interface DialMark {
 
 export interface Invariant<View> {
   readonly name: Text
-  /** Called after every event. @param memory its own, for the whole run. */
+  /**
+   * Called after every event.
+   * @param memory private state that lasts for the whole run.
+   */
   violation(scene: Scene<View>, memory: Map<string, string>): Text | undefined
 }
 
@@ -107,12 +110,12 @@ export interface Step<View> {
   readonly title: Text
   readonly story: Text
   readonly goals: readonly Goal<View>[]
-  /** Shown when all goals are met. That of the last step is the promise. */
+  /** Shown when all goals are met. The last step's lesson states the protocol's guarantee. */
   readonly lesson: Text
 }
 
 export interface Move<View> {
-  /** The actions that lead to it. Absent: time alone does. */
+  /** The actions that reach the goal. Absent if waiting is enough. */
   help?(scene: Scene<View>): readonly Action[]
   isMet(scene: Scene<View>): boolean
 }

@@ -1,5 +1,5 @@
 /**
- * Goals and questions that the tours share.
+ * Goals and predicates that the tours share.
  */
 
 import type { Text } from './appearance.ts'
@@ -53,7 +53,7 @@ export function cut(
   }
 }
 
-/** An action, and the kind of note with which the same member answers it. */
+/** A goal that is met when the action's target emits a note of this kind. */
 export function ask(action: Action, answer: string, text: Text): Goal<unknown> {
   return { text, help: () => [action], isMet: (scene) => happened(scene, answer, action[1]) }
 }

@@ -1,6 +1,6 @@
 /**
- * The format of links: `#raft&v=0.2.0&seed=7&do=420-write-a~560-kill-a&end=1300&at=835`. An action is time, verb and
- * target. Links come from strangers, so what does not fit the format is left out and numbers are bounded.
+ * The format of shared links: `#raft&v=0.2.0&seed=7&do=420-write-a~560-kill-a&end=1300&at=835`. An action is a time, a verb
+ * and a target. Links are untrusted, so malformed parts are dropped and numbers are bounded.
  */
 import type { TimedAction } from './scene.ts'
 import { tourSeed } from './tour.ts'
@@ -8,7 +8,7 @@ import { actionsMax, type Run, runMsMax } from './world.ts'
 
 export interface Link extends Run {
   readonly page: string
-  /** Of Holdfast. Another version may run differently. */
+  /** The Holdfast version that created the link. Another version may run differently. */
   readonly version: string | undefined
   /** Opens stopped at this moment. `undefined`: plays from the start. */
   readonly atMs: number | undefined

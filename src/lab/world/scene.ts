@@ -21,7 +21,7 @@ export interface MemberState<View> {
   readonly id: string
   readonly status: 'running' | 'paused' | 'down'
   readonly isSlow: boolean
-  /** Of a member that is down: its last. */
+  /** If the member is down, this is its last view. */
   readonly view: View
   readonly look: Look
   /** In the world's time. */
@@ -69,13 +69,13 @@ export function alive<View>(scene: Scene<View>): readonly MemberState<View>[] {
   return scene.members.filter(({ status }) => status !== 'down')
 }
 
-/** How many running members it has a link to, itself among them. */
+/** Counts the running members that this one has a link to, including itself. */
 export function reach({ members, cuts }: Scene, id: string): number {
   return members.filter((one) => one.status === 'running' && !cuts.includes(linkOf(id, one.id)))
     .length
 }
 
-/** How many items of a list in order of time are not later than `atMs`. */
+/** Counts the items at or before `atMs` in a list that is sorted by time. */
 export function countUntil<Item>(
   items: readonly Item[],
   atMs: number,

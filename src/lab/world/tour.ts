@@ -1,5 +1,5 @@
 /**
- * Plays tours by their own help: one goal for "Do it for me", or all from the start.
+ * Plays tours automatically from each goal's `help` actions: one goal for "Do it for me", or all of them.
  */
 import type { Experiment, Goal, Move } from './experiment.ts'
 import type { Scene } from './scene.ts'

@@ -9,7 +9,7 @@ import type { Experiment, Member } from './experiment.ts'
 import { Network, type Packet } from './network.ts'
 import { type Action, countUntil, type MemberState, type Scene, type TimedAction } from './scene.ts'
 
-/** At these limits time stands still and actions are refused. They bound what a link can cost. */
+/** At these limits, time stops and actions are ignored. They bound the cost of replaying a link. */
 export const runMsMax = 30_000
 export const actionsMax = 200
 const slowRate = 0.25

@@ -5,25 +5,22 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface ConformanceCase<Store> {
-  /** A sentence that is true of a correct driver. */
+  /** States what a correct driver does. */
   readonly name: string
-  /** The ids of the bullets in the definition of done that it shows: `LK-4`. */
+  /** The ids of the requirements that the case covers, such as `LK-4`. */
   readonly shows: readonly string[]
   /** Why the case does not apply to this driver, or `undefined` if it does. */
   skip?(store: Store): string | undefined
   run(bench: ConformanceBench<Store>): Promise<void>
 }
 
-/** What a case may use. Nothing in a case sleeps by itself. */
+/** The environment that a case runs in. Cases wait through `passMs`, never with real timers. */
 export interface ConformanceBench<Store> {
   readonly store: Store
   readonly runtime: Runtime
   /** A second client of the same store, as another process would have. */
   another(): Promise<Store>
-  /**
-   * A client that can die without a goodbye: from `die` on nothing of it happens any more. Absent where
-   * the bench cannot kill; a case that needs one then shows nothing.
-   */
+  /** Opens a client that `die` stops abruptly, with no cleanup. If absent, client crashes are not tested. */
   mortal?(): Promise<{ readonly store: Store; die(): void }>
   /** Lets time pass: virtual in the simulator, real against a live engine. */
   passMs(durationMs: number): Promise<void>
@@ -31,7 +28,7 @@ export interface ConformanceBench<Store> {
   unique(label: string): string
 }
 
-/** The name of a case in a test run, with what it shows. */
+/** Prefixes a case's name with its requirement ids. */
 export function titleOf({ shows, name }: Pick<ConformanceCase<never>, 'shows' | 'name'>): string {
   return shows.length === 0 ? name : `${shows.join(', ')}: ${name}`
 }

@@ -1,6 +1,6 @@
 /**
- * Fault injection between a store and its engine: a runtime whose connections and SQLite files can be cut, and whose
- * answers can be held back or lost. It lets a conformance case fail one client inside a process that lives on.
+ * A runtime that injects faults between a store and its engine. It can cut connections and SQLite files, and delay or drop
+ * replies. A conformance case can thus fail one client while the process keeps running.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { ByteStream, StreamReceiver } from '../../runtime/network.ts'
@@ -11,13 +11,12 @@ import type { FaultyNetwork } from './network-fixture.ts'
 export interface FaultyRuntime {
   readonly runtime: Runtime
   readonly network: FaultyNetwork
-  /** Does the store reach its engine through this runtime? Known once it was used. */
+  /** Whether the store has reached its engine through this runtime. */
   isUsed(): boolean
   /** Batches that were sent to SQLite files; absent if none was opened. */
   batches(): number | undefined
 }
 
-/** Something on its way back, which arrives or is lost. */
 interface Answer {
   arrive(): void
   lose(): void
@@ -31,7 +30,7 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
   let isUsed = false
   let batches: number | undefined
 
-  /** Now, or when the network is healed. */
+  /** Delivers a reply now or, if replies are held, when the network heals. */
   function deliver(answer: Answer): void {
     if (isHeld) held.add(answer)
     else answer.arrive()

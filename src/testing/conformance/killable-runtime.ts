@@ -1,6 +1,6 @@
 /**
- * A runtime that can die: after `die` its timers, tasks and pending batches never come back, as after
- * SIGKILL. It lets a conformance case kill one client inside a process that lives on.
+ * A runtime that can be killed. After `die`, its timers never fire and its pending batches never settle, as after SIGKILL. A
+ * conformance case can thus kill one client while the process keeps running.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
@@ -14,7 +14,7 @@ export function mortalRuntime(living: Runtime): MortalRuntime {
   let dead = false
   const never = new Promise<never>(() => {})
 
-  /** What is asked after death is never sent, and answers that come after it are not heard. */
+  /** After `die`, new calls are not sent and pending ones never settle. */
   async function whileAlive<Value>(work: () => Promise<Value>): Promise<Value> {
     if (dead) return never
     return work().then(

@@ -8,7 +8,7 @@ import type { ConformanceBench } from './conformance.ts'
 export interface FaultyNetwork {
   /** Resets all connections and refuses new ones, until `heal()`. */
   cut(): void
-  /** Resets the connections that there are; new ones pass. */
+  /** Resets the open connections, but accepts new ones. */
   reset(): void
   /** Connections stay up, but nothing arrives, until `heal()`. */
   hold(direction: 'replies'): void
@@ -21,8 +21,8 @@ export interface NetworkBench<Store> extends ConformanceBench<Store> {
 }
 
 /**
- * The engine did it, and its reply was lost. The caller hears that the outcome is unknown; or its driver has asked
- * again by itself, and the answer is the first one.
+ * Checks what a caller saw after its call took effect and the reply was lost: either an unknown outcome or, if the driver
+ * retried, the result of the first attempt.
  */
 export function checkDoubt<Answer>(
   heard: unknown,
@@ -34,7 +34,7 @@ export function checkDoubt<Answer>(
   if (heard !== 'unknown' && !isKnown) throw new CheckFailed(`${claim}: ${show(heard)}`)
 }
 
-/** Waits, in small steps, for what must become true. @returns what the probe found. */
+/** Polls until `probe` returns a truthy value, and returns that value. */
 export async function eventually<Found>(
   bench: Pick<ConformanceBench<unknown>, 'passMs'>,
   withinMs: number,

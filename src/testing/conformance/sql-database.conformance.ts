@@ -1,6 +1,6 @@
 /**
- * What every SqlDatabase must do, as cases: a batch is one transaction, decided by what its statements
- * meet. Each case makes a table of its own.
+ * Conformance of SqlDatabase. A batch is one transaction, which commits only if its statements' expectations are met. Each
+ * case creates its own table.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'

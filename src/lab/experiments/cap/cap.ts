@@ -1,5 +1,5 @@
 /**
- * CAP in the Lab: one keyspace with three copies and two clients, and what each consistency answers.
+ * CAP in the Lab: a keyspace with three replicas and two clients, read at each consistency level.
  */
 import type { Consistency, KeyspaceMessage, Stored } from '../../../protocols/keyspace/types.ts'
 import type { Text } from '../../world/appearance.ts'
@@ -115,7 +115,7 @@ function cellOf(answer: string | undefined): Cell {
   return { chips: [{ label: answer || '∅', hue: hueOf(answer), fill: 'solid' }] }
 }
 
-/** Was the value of the last read at this level replaced by a write that the reader had to see? */
+/** Reports whether the last read at this level missed a write that the reader was required to see. */
 export function staleRead({ notes }: Scene, level: Consistency): Text | undefined {
   const end = notes.findLastIndex(({ kind }) => kind === level)
   const { who, value } = notes[end] ?? {}

@@ -1,6 +1,6 @@
 /**
- * Hosts the production keyspace machine in the Lab: as a copy with a disk, or as a client without one. A read asks for
- * the key x at all four consistencies at once.
+ * Hosts the production keyspace machine in the Lab, as a replica with a disk or a client without one. A read requests the key
+ * x at all four consistency levels at once.
  */
 
 import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
@@ -18,7 +18,7 @@ import type { Member, MemberContext } from '../../world/experiment.ts'
 export interface CapView {
   readonly isCopy: boolean
   readonly value: string | undefined
-  /** Of its last read: a value, `''` for none, or one of the two signs below. */
+  /** The results of its last read: a value, `''` for none, or one of the two symbols below. */
   readonly answers: Readonly<Partial<Record<Consistency, string>>>
 }
 

@@ -1,5 +1,6 @@
 /**
- * The tour of CAP: four readers of one split keyspace, of which each gets one answer fewer than the one before.
+ * The tour of CAP: four readers of a partitioned keyspace, each with one consistency level fewer available than the previous
+ * one.
  */
 
 import type { Text } from '../../world/appearance.ts'

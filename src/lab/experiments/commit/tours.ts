@@ -1,5 +1,5 @@
 /**
- * The tours of two-phase and three-phase commit: the first blocks, and the second splits.
+ * The tours of two-phase commit, which blocks, and three-phase commit, which loses atomicity in a partition.
  */
 
 import type { Text } from '../../world/appearance.ts'
@@ -10,7 +10,7 @@ import type { CommitView, Stage } from './servers.ts'
 
 type Now = Scene<CommitView>
 
-/** Of the last transfer. */
+/** The stage of the last transfer at this member. */
 export const stageAt = (scene: Now, id: string): Stage | undefined =>
   viewOf(scene, id).stages[lastNote(scene, 'transfer')?.value ?? '']
 
@@ -107,7 +107,7 @@ export const twoPhaseTour: Experiment<CommitView>['tour'] = [
   },
 ]
 
-/** The log forgets a commit that only one database has heard. */
+/** The log loses a commit decision that only one database has received. */
 export const lostLog: readonly Move<CommitView>[] = [
   { help: () => [['transfer', 'p']], isMet: reached('l', 'committed') },
   cut(['bp']),

@@ -9,7 +9,7 @@ import type { Note } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'
 
 export interface MesiView {
-  /** `expired`: it has the line, and no lease to use it. */
+  /** `expired` means that the cache has the line, but its lease has ended. */
   readonly state: LineState | 'expired' | 'directory'
   readonly value: string | undefined
   readonly isAsking?: boolean
@@ -33,7 +33,7 @@ export function cacheMember({ id, incarnation, nowMs }: MemberContext<unknown>):
   const isLeased = () => tickedMs < machine.view().leasedUntilMs
   return {
     ...adapt(machine, (event) => noteOf(id, event)),
-    // An early tick does no harm, and lets the picture show the end of the lease.
+    // An early tick is harmless, and lets the diagram show when the lease ends.
     wakeAtMs: () =>
       Math.min(machine.wakeAtMs(), isLeased() ? machine.view().leasedUntilMs : Infinity),
     tick(atMs) {
@@ -56,7 +56,7 @@ export function cacheMember({ id, incarnation, nowMs }: MemberContext<unknown>):
 
 export function directoryMember({ incarnation, nowMs }: MemberContext<unknown>): MesiMember {
   const machine = new MesiDirectory<string>({ epoch: `d${incarnation}`, leaseMs, retryMs })
-  // The leases of the directory before it must be over. In production a lock sees to that.
+  // The previous directory's leases must expire first. In production, a lock ensures that.
   const openAtMs = incarnation === 1 ? 0 : nowMs + leaseMs
   return {
     ...adapt(machine, (event) =>

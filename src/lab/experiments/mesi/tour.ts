@@ -69,7 +69,7 @@ export const tour: Experiment<MesiView>['tour'] = [
   },
 ]
 
-/** A cache with a slow clock trusts a lease that the directory has waited out. */
+/** A cache with a slow clock uses a lease that has expired at the directory. */
 export const counterexample: readonly Move<MesiView>[] = [
   { help: () => [['write', 'a']], isMet: (scene) => viewOf(scene, 'a').state === 'M' },
   cut(['ad']),

@@ -74,7 +74,7 @@ export const tour: Experiment<PaxosView>['tour'] = [
   },
 ]
 
-/** The one acceptor that two majorities share forgets. */
+/** The only acceptor that two majorities share loses its disk. */
 export const counterexample: readonly Move<PaxosView>[] = [
   cut(['cp', 'aq']),
   { help: () => [['propose', 'p']], isMet: (scene) => viewOf(scene, 'p').learned !== undefined },

@@ -43,7 +43,7 @@ const refusals: Readonly<Record<string, Text>> = {
   'not-leader': ['the member that it asked no longer leads', '它询问的成员已不是领导者'],
 }
 
-/** All that believe they lead, the highest term first. */
+/** The members that consider themselves leader, the highest term first. */
 export function leaders(scene: Scene<RaftView>): readonly MemberState<RaftView>[] {
   return alive(scene)
     .filter(({ view }) => view.role === 'leader')

@@ -110,7 +110,7 @@ export const tour: Experiment<RaftView>['tour'] = [
   },
 ]
 
-/** Three commit an entry. Two of them die, and the third forgets it. */
+/** Three members commit an entry. Two of them die, and the third loses its disk. */
 export const counterexample: readonly Move<RaftView>[] = [
   { isMet: (scene) => hasLeader(scene) && allAgree(scene) },
   {

@@ -1,6 +1,6 @@
 /**
- * A router that places keys with the production hash ring. The ring itself sends nothing, so the Lab gives the servers
- * heartbeats, and the router builds its ring from those that it hears.
+ * A router that places keys with the production hash ring. The ring sends no messages, so the Lab adds heartbeats, and the
+ * router builds its ring from the servers whose heartbeats arrive.
  */
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import { hashRing } from '../../../services/hashing/hash-ring.ts'
@@ -28,7 +28,7 @@ export interface Message {
 export const servers: readonly string[] = [...'abcde']
 const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
 const hash = textHash(undefined)
-/** Of the keys, from 0 to 2^32 − 1. */
+/** The hash of each key, from 0 to 2^32 − 1. */
 export const positions: readonly number[] = keys.map((key) => hash(key).high)
 const heartbeatMs = 80
 const silenceMs = 200

@@ -180,7 +180,7 @@ export const cacheStoreCases: readonly CacheCase[] = [
       if (!restart) return
       const space = unique('space')
       const rights: FillRight[] = []
-      // Twice the same from a new server, so that what it counts comes out the same.
+      // Repeats the same steps after each restart, so that the server's counters have equal values.
       for (const _ of [1, 2]) {
         await restart()
         await eventually(fixture, patienceMs, 'it is back', () =>

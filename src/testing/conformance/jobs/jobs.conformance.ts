@@ -1,5 +1,5 @@
 /**
- * Conformance of a `JobStore`: taking jobs in a fair order, limits, reading and hints.
+ * Conformance of a `JobStore`: taking jobs in a fair order, limits, reads and notifications.
  */
 import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'

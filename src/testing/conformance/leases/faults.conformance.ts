@@ -1,4 +1,4 @@
-/** Lease cases about lost replies and killed engines: nothing is doubted that is known, and nothing stays taken. */
+/** Lease cases for lost replies and engine crashes: outcomes are reported accurately, and no lease is leaked. */
 import { outcomeOf } from '../../../errors.ts'
 import type { Lease, LeaseAnswer, Released } from '../../../ports/lease-store.ts'
 import { check, checkEqual } from '../assertions.ts'
@@ -13,7 +13,7 @@ import {
   withoutTokens,
 } from './lease-fixture.ts'
 
-/** The engine does it, and its reply never arrives. @returns what the caller heard. */
+/** Lets a call take effect but drops its reply. Returns the value or outcome that the caller saw. */
 async function withoutReply(
   { network }: LeaseBench,
   call: () => Promise<unknown>,
@@ -128,7 +128,7 @@ export const faultCases: readonly LeaseCase[] = [
       const before: Lease = await taken(store, requestFor(bench, name, { ttlMs: shortMs(store) }))
       await restart()
       if (store.capabilities.ttlScope === 'session') {
-        // There it would live as long as this process.
+        // A session lease would otherwise last as long as this process.
         const released = () => store.release(before).catch(() => undefined)
         await eventually(bench, 20_000, 'it is given back', released)
       }

@@ -1,4 +1,4 @@
-/** Lease cases about holders: one at a time, each with a larger token, and none who can harm the next. */
+/** Lease cases for mutual exclusion, increasing tokens, and stale holders. */
 import { LeaseLostError } from '../../../errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
@@ -37,7 +37,7 @@ export const holdingCases: readonly LeaseCase[] = [
       const again = await taken(store, asked)
       checkEqual(again.token, first.token, 'the token')
       const movedMs = again.validUntilMs - first.validUntilMs
-      // The second answer may know better by what the first one took on its way.
+      // The two estimates may differ by the latency of the first request.
       check(movedMs < 400, `the end moved by ${movedMs} ms`)
       await refused(await another(), requestFor(bench, asked.name))
     },

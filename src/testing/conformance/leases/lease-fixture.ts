@@ -1,6 +1,5 @@
 /**
- * The fixture of the lease cases: times to live that the driver can keep, the short way to ask, and a caller who waits
- * as the contract says.
+ * Helpers for the lease cases: TTLs that suit the driver, requests, and a waiter that follows the contract.
  */
 import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
@@ -9,7 +8,7 @@ import type { ConformanceCase } from '../conformance.ts'
 import type { NetworkBench } from '../network-fixture.ts'
 
 export interface LeaseBench extends NetworkBench<LeaseStore> {
-  /** What all clients have asked the engine so far. Absent: cases about the cost of waiting show nothing. */
+  /** Counts the engine requests of all clients. If absent, the cost of waiting is not tested. */
   requests?(): Promise<number>
   /** Kills the engine and starts it with the same data. Absent: not possible here. */
   restart?(): Promise<void>
@@ -32,7 +31,7 @@ export const withoutPermits = ({ capabilities }: LeaseStore): string | undefined
     ? `capabilities.capacityMax is ${capabilities.capacityMax}`
     : undefined
 
-/** The shortest time to live that a case can wait for without being at the mercy of a busy machine. */
+/** The shortest TTL that is reliable on a busy machine. */
 export function shortMs({ capabilities }: LeaseStore): number {
   const { ttlMinMs, ttlStepMs } = capabilities
   return Math.ceil(Math.max(ttlMinMs, 400) / ttlStepMs) * ttlStepMs
@@ -48,14 +47,14 @@ export function requestFor(
   return { name, ttlMs, attemptId: bench.runtime.random.id('conformance'), ...more }
 }
 
-/** Asks once, and must get it. */
+/** Tries once to acquire the lease, and checks that it is granted. */
 export async function taken(store: LeaseStore, request: LeaseRequest): Promise<Lease> {
   const { lease } = await store.acquire(request)
   check(lease !== undefined, `"${request.name}" is free`)
   return lease
 }
 
-/** Asks once, and must be refused. */
+/** Tries once to acquire the lease, and checks that it is refused. */
 export async function refused(store: LeaseStore, request: LeaseRequest): Promise<number> {
   const answer = await store.acquire(request)
   check(answer.lease === undefined, `"${request.name}" is not to be had`)
@@ -63,7 +62,7 @@ export async function refused(store: LeaseStore, request: LeaseRequest): Promise
   return answer.askAgainInMs
 }
 
-/** Waits in line until it has the name: woken, or at the latest when the store said to ask again. */
+/** Queues for the lease. It retries when woken, or after the delay that the store suggested. */
 export async function waited(
   bench: LeaseBench,
   store: LeaseStore,
@@ -80,7 +79,7 @@ export async function waited(
   }
 }
 
-/** Tokens of a name grow, where there are tokens. */
+/** Checks that fencing tokens increase, if the store has them. */
 export function checkGrowth(before: Lease, after: Lease): void {
   if (before.token === undefined || after.token === undefined) return
   check(before.token < after.token, `token ${after.token} follows ${before.token}`)

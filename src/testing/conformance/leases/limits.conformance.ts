@@ -1,4 +1,4 @@
-/** Lease cases about arguments, and about what operators may look at and take. */
+/** Lease cases for argument validation, inspection and eviction. */
 import { InvalidArgumentError, LeaseLostError } from '../../../errors.ts'
 import type { LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'

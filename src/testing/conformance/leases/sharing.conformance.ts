@@ -1,4 +1,4 @@
-/** Lease cases about names that several hold: semaphores, readers and writers. */
+/** Lease cases for shared leases: semaphores and read-write locks. */
 import { LeaseLostError, outcomeOf } from '../../../errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'

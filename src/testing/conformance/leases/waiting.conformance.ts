@@ -1,4 +1,4 @@
-/** Lease cases about the line: exclusion under contention, order, wakes, dead waiters, and what waiting costs. */
+/** Lease cases for the wait queue: exclusion under contention, order, wake-ups, dead waiters, and the cost of waiting. */
 import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { check, checkEqual } from '../assertions.ts'
@@ -35,7 +35,7 @@ export const waitingCases: readonly LeaseCase[] = [
         if (turns % 7 === 0) await passMs(1)
         inside -= 1
       }
-      // One place for each process: a task hands the name to the next one, and the last gives it back.
+      // Each process queues once. A task hands the lease to the next one, and the last releases it.
       const process = async (one: LeaseStore) => {
         for (let round = 0; round < 5; round += 1) {
           let lease = await waited(bench, one, requestFor(bench, name))
@@ -161,14 +161,14 @@ async function fairLine(bench: LeaseBench): Promise<void> {
   const held = await taken(store, requestFor(bench, name))
   if (line === 'leased') {
     const dead = requestFor(bench, name, { line: { fair: true, wake() {} } })
-    await refused(await another(), dead) // and never asks again
+    await refused(await another(), dead) // and never retries
   }
   const order: number[] = []
   const waits: Promise<void>[] = []
   for (const index of [0, 1, 2]) {
     const one = await another()
     const asked = requestFor(bench, name)
-    await refused(one, { ...asked, line: { fair: true, wake() {} } }) // the order of the line
+    await refused(one, { ...asked, line: { fair: true, wake() {} } }) // fixes the queue order
     const turn = async () => {
       const lease = await waited(bench, one, asked, true)
       order.push(index)

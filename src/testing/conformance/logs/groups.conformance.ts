@@ -1,5 +1,5 @@
 /**
- * Who reads which partition? One member of a group at a time, and who takes over goes on from the last commit.
+ * Log cases for consumer groups. Each partition has one reader at a time, and its successor resumes from the last commit.
  */
 import type { Partition } from '../../../ports/log-store.ts'
 import { check, checkEqual } from '../assertions.ts'
@@ -210,7 +210,7 @@ export const lossCases: readonly LogCase[] = [
       await until('all are read', () => member.got.length >= 20)
       const before = await readAll()
       await restart()
-      // One whose answer was lost may be there twice: readers look at its id.
+      // A retry after a lost response may append twice, so the checks count distinct ids.
       for (const one of spread(20, 'new')) {
         await until('it is appended', () =>
           store.append(log, one).then(

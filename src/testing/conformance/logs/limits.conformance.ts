@@ -1,5 +1,5 @@
 /**
- * What a log refuses before anything is sent.
+ * Log cases for argument validation.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { LogStore } from '../../../ports/log-store.ts'

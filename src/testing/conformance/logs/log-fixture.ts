@@ -1,5 +1,5 @@
 /**
- * Fixture of the log cases: writers, readers and members of groups, so that a case reads as what it shows.
+ * Helpers for the log cases: writers, readers and group members.
  */
 import type {
   JoinOptions,
@@ -27,9 +27,9 @@ export interface LogCase extends Omit<ConformanceCase<LogStore>, 'run'> {
 export interface LogFixture {
   readonly log: string
   readonly store: LogStore
-  /** One after the other. @returns the position of the last. */
+  /** Appends the entries in sequence, and returns the position of the last. */
   append(...entries: readonly LogEntry[]): Promise<Position>
-  /** All that there is in all partitions now, each in its order. */
+  /** Reads the current entries of all partitions, each partition in order. */
   readAll(store?: LogStore): Promise<readonly StoredEntry[]>
   /** Joins a group and handles what comes, until it is revoked. */
   join(group: string, options?: MemberOptions): Member
@@ -61,7 +61,7 @@ export const entry = (id: string, key?: string): LogEntry => ({
 export const idsOf = (entries: readonly LogEntry[]): readonly string[] =>
   entries.map(({ id }) => id)
 
-/** Entries for all partitions: so many keys do not meet in fewer. */
+/** Creates entries with distinct keys, so that they spread over the partitions. */
 export const spread = (count: number, label = 'e'): readonly LogEntry[] =>
   Array.from({ length: count }, (_, index) => entry(`${label}${index}`, `${label}-key-${index}`))
 
@@ -119,7 +119,7 @@ async function readPartition(
   const found: StoredEntry[] = []
   let after: Position | 'oldest' = 'oldest'
   for (;;) {
-    // Behind a transaction of another case, entries come a moment later.
+    // An open transaction of another case can briefly delay entries.
     const page = await store.read(log, partition, after, { limit: 3, waitMs: 100 })
     check(after === 'oldest' || page.next >= after, 'a page never goes back')
     if (page.entries.length === 0) return found

@@ -1,5 +1,5 @@
 /**
- * What does a reader of a log meet? All that was appended, in order, from wherever it begins.
+ * Log cases for reads: a reader gets every entry in order, from any starting position.
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import { check, checkEqual } from '../assertions.ts'
@@ -81,7 +81,7 @@ export const readingCases: readonly LogCase[] = [
           seen.push(...idsOf(page.entries))
           after = page.next
         }
-        // What is passed over never comes: then the time runs out.
+        // A skipped entry would never arrive, so the loop has a deadline.
         const endMs = runtime.clock.monotonicMs() + 30_000
         while (seen.length < count && runtime.clock.monotonicMs() < endMs) await read(5)
         await writing

@@ -1,5 +1,5 @@
 /**
- * Who has the message now? Each is given to one consumer, within the room that it has, until it is settled.
+ * Queue cases for delivery. A message is leased to one consumer, within its in-flight limit, until it is settled.
  */
 import { check, checkEqual } from '../assertions.ts'
 import {
@@ -117,13 +117,13 @@ export const deliveryCases: readonly QueueCase[] = [
         inFlightMax: 1,
         answer() {
           longestMs = Math.max(longestMs, clock.monotonicMs() - sentAtMs)
-          send() // travels beside the settlement, after which the consumer finds nothing
+          send() // races with the settlement, after which the consumer goes idle
           return done
         },
       })
       send()
       await until('all delivered', () => consumer.got.length === count)
-      // A wake-up that was missed costs as long as a consumer rests, which is seconds.
+      // A missed wake-up would delay the message by a poll interval, which is seconds.
       check(longestMs < 2_500, `one was delivered after ${Math.round(longestMs)} ms`)
     }),
   },

@@ -1,5 +1,5 @@
 /**
- * What an operator sees and does: dead letters and their way back, figures, limits, and errors with a name.
+ * Queue cases for operators: dead letters, redrive, statistics, limits and argument validation.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { QueueMessage, QueueStats } from '../../../ports/queue-store.ts'
@@ -107,7 +107,7 @@ const letters: readonly QueueCase[] = [
   },
 ]
 
-/** A figure may be a second old. */
+/** Statistics may be a second old. */
 const figures: readonly QueueCase[] = [
   {
     name: 'stats tell what is ready and for how long, delayed, in flight, blocked and dead',

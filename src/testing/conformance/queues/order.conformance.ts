@@ -1,5 +1,6 @@
 /**
- * Messages of one key go one at a time, in the order published: through retries, deaths and crashes.
+ * Queue cases for ordering. Messages with one key are delivered one at a time in publish order, despite retries,
+ * dead-lettering and crashes.
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import { check, checkEqual } from '../assertions.ts'

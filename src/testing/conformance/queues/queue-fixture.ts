@@ -1,5 +1,5 @@
 /**
- * Fixture of the queue cases: the few moves that they are made of, so that a case reads as what it shows.
+ * Helpers for the queue cases: publishing, consuming and settling.
  */
 import type {
   Delivery,
@@ -19,7 +19,7 @@ export type QueueCase = ConformanceCase<QueueStore>
 export interface QueueFixture {
   readonly queue: string
   readonly store: QueueStore
-  /** One after the other; each must be stored. */
+  /** Publishes the messages in sequence, and checks that each is stored. */
   publish(...messages: readonly QueueMessage[]): Promise<void>
   consume(options?: ConsumeOptions): Consumer
   /** Waits until it holds, for as long as a busy machine may need. */
@@ -63,7 +63,7 @@ export const message = (id: string, more: Partial<QueueMessage> = {}): QueueMess
 export const idsOf = (deliveries: readonly Delivery[]): readonly string[] =>
   deliveries.map((delivery) => delivery.message.id)
 
-/** For cases that need what some engines refuse. */
+/** Skips a case if the driver lacks one of these capabilities. */
 export const needs =
   (...names: readonly (keyof QueueCapabilities)[]) =>
   ({ capabilities }: QueueStore): string | undefined => {
@@ -73,7 +73,7 @@ export const needs =
 export const needsInspection = ({ inspection }: QueueStore): string | undefined =>
   inspection ? undefined : 'the driver has no inspection'
 
-/** What a store must be told so that it can take the message back. */
+/** The message options that this store needs in order to cancel a message. */
 export const cancellable = ({ capabilities }: QueueStore): Partial<QueueMessage> =>
   capabilities.cancel === 'composed' ? { once: 'remembered' } : {}
 

@@ -1,5 +1,5 @@
 /**
- * When may a message go, and does it go at all? Delays, urgency, ids that are stored once, and the way back.
+ * Queue cases for delays, priority, deduplication and cancellation.
  */
 import type { QueueStore } from '../../../ports/queue-store.ts'
 import { check, checkEqual } from '../assertions.ts'

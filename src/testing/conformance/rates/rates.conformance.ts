@@ -13,13 +13,13 @@ const bucket = (key: string, more: Partial<RateAsk> = {}): RateAsk => ({
   ...more,
 })
 
-/** Takes one after the other. @returns how many were allowed. */
+/** Makes `count` concurrent requests, and returns how many were allowed. */
 async function takeMany(store: RateStore, ask: RateAsk, count: number): Promise<number> {
   const answers = await Promise.all(Array.from({ length: count }, () => store.take([ask])))
   return answers.filter(({ allowed }) => allowed).length
 }
 
-/** Asks for a whole window until it is refused: a border may fall between any two questions. */
+/** Requests a whole window's quota until refused, because a window may end between any two requests. */
 async function windowLeftMs(store: RateStore, whole: RateAsk): Promise<number> {
   for (let asked = 1; ; asked++) {
     const { allowed, limits } = await store.take([whole])

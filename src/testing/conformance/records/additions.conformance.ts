@@ -1,5 +1,5 @@
 /**
- * Record cases about numbers: additions of many callers, bounds that hold under load, and an id that counts once.
+ * Record cases for counters: concurrent additions, bounds under load, and idempotency by id.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
@@ -16,7 +16,7 @@ export const additionCases: readonly RecordCase[] = [
       const space = unique('records')
       const clients = [store, await another(), await another(), await another()]
       const sums: bigint[] = []
-      // One after the other, so that the clients meet again and again and not only once.
+      // Each client adds sequentially, so that the clients contend repeatedly.
       const addMany = async (client: RecordStore) => {
         for (let count = 0; count < 50; count += 1) {
           sums.push((await client.add(space, 'n', { by: 1 })) ?? 0n)

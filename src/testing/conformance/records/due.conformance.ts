@@ -1,5 +1,5 @@
 /**
- * Record cases about due times: records are handed out, each to one taker, and come back if it is gone.
+ * Record cases for due times. A due record is leased to one taker, and becomes due again if that taker dies.
  */
 import { CapabilityMissingError } from '../../../errors.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'

@@ -1,6 +1,6 @@
 /**
- * Record cases about a network that fails: what was done but not heard of is unknown, never a conflict, and nothing
- * is done twice because a client library asks again.
+ * Record cases for network faults. A lost reply gives an unknown outcome, never a conflict, and a client library's retries
+ * apply nothing twice.
  */
 import { outcomeOf } from '../../../errors.ts'
 import type { RecordStore, Taken } from '../../../ports/record-store.ts'
@@ -18,7 +18,7 @@ async function prepared(call: (round: number) => Promise<unknown>): Promise<void
   for (let round = 0; round < 10; round += 1) await call(round)
 }
 
-/** The call is done by the engine, and its reply never arrives. @returns what the caller heard. */
+/** Lets a call take effect but drops its reply. Returns the value or outcome that the caller saw. */
 async function withoutReply(
   bench: NetworkBench<RecordStore>,
   network: FaultyNetwork,

@@ -1,5 +1,6 @@
 /**
- * Record cases about arguments: each limit is met exactly, and one more is refused by name before anything is sent.
+ * Record cases for argument validation. A value at each limit is accepted, and one beyond it is rejected before anything is
+ * sent.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'

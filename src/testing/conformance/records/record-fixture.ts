@@ -22,7 +22,7 @@ export const creation = (space: string, key: string, more: More = {}): RecordWri
   ...more,
 })
 
-/** Writes what must be accepted. */
+/** Writes a record, checks that the write was accepted, and returns the new version. */
 export async function written(store: RecordStore, write: RecordWrite): Promise<bigint> {
   const version = await store.put(write)
   check(version !== undefined, `"${write.key}" could be written`)

@@ -1,6 +1,5 @@
 /**
- * Record cases about one record: conflicts between writers who saw the same version, the end of a record and its
- * next life, and pages of many.
+ * Record cases for version conflicts, expiry and re-creation, paging, and watches.
  */
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
@@ -184,7 +183,7 @@ const many: readonly RecordCase[] = [
         writes += 1
         return written(store, creation(space, `k${writes}`, more))
       }
-      // The first ones may come before the watch stands.
+      // The first writes may happen before the watch is established.
       await eventually(bench, 5_000, 'a wake', async () => {
         await write({ wakes: true })
         await passMs(50)

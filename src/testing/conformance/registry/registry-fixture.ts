@@ -1,6 +1,6 @@
 /**
- * The fixture of the registry cases: a reader that follows a watch as a consumer does, replacing on a snapshot,
- * changing on changes, and keeping what it has in silence.
+ * Helpers for the registry cases. A follower mirrors a watch as a consumer does: it replaces its entries on a snapshot,
+ * applies changes, and otherwise keeps what it has.
  */
 import type { Registry, RegistryEntry, Session } from '../../../ports/registry.ts'
 import type { ConformanceCase } from '../conformance.ts'
@@ -15,7 +15,7 @@ export interface RegistryCase extends Omit<ConformanceCase<Registry>, 'run'> {
   run(bench: RegistryBench): Promise<void>
 }
 
-/** The shortest time to live that a busy machine keeps. */
+/** The shortest TTL that is reliable on a busy machine. */
 export const shortMs = ({ capabilities }: Registry): number => Math.max(600, capabilities.ttlMinMs)
 
 export const openSession = (registry: Registry, ttlMs = 60_000): Promise<Session> =>
@@ -23,9 +23,9 @@ export const openSession = (registry: Registry, ttlMs = 60_000): Promise<Session
 
 export interface Follower {
   readonly kinds: readonly string[]
-  /** What the reader believes, in short: `a=1 b=2`. */
+  /** Formats the follower's current entries, as in `a=1 b=2`. */
   shows(): string
-  /** Waits until the reader believes it. */
+  /** Waits until `shows()` returns the expected text. */
   untilShows(expected: string, withinMs: number): Promise<void>
   /** Aborts, and waits for the end; throws what the watch threw. */
   stop(): Promise<void>

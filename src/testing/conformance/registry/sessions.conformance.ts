@@ -1,5 +1,5 @@
 /**
- * Registry cases about sessions: an entry lives and dies with the session that made it, and only that one may touch it.
+ * Registry cases for sessions. An entry lasts as long as its session, and only that session may change it.
  */
 import { ClosedError, InvalidArgumentError, LeaseLostError } from '../../../errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'

@@ -1,5 +1,5 @@
 /**
- * Registry cases about watches: whatever happens, the reader ends up with what is there.
+ * Registry cases for watches. A watcher converges to the current state after any fault.
  */
 import type { RegistryNews } from '../../../ports/registry.ts'
 import { check, checkEqual } from '../assertions.ts'
