@@ -9,13 +9,13 @@ import { sleep } from '../runtime/index.ts'
 import { nodeRuntime } from '../runtime/nodejs/index.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { cacheStoreCases } from './conformance/cache/cache.conformance.ts'
-import { type ConformanceCase as ContractCase, titleOf } from './conformance/conformance.ts'
+import { type ConformanceCase as ContractCase, formatTitle } from './conformance/conformance.ts'
 import { databaseCases } from './conformance/database/database.conformance.ts'
 import { type FaultyRuntime, faultyRuntime } from './conformance/faulty-runtime.ts'
 import { jobStoreCases } from './conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from './conformance/leases/leases.conformance.ts'
 import { logStoreCases } from './conformance/logs/logs.conformance.ts'
-import type { NetworkBench } from './conformance/network-fixture.ts'
+import type { NetworkContext } from './conformance/network-fixture.ts'
 import { queueStoreCases } from './conformance/queues/queue-store.conformance.ts'
 import { rateStoreCases } from './conformance/rates/rates.conformance.ts'
 import { recordStoreCases } from './conformance/records/records.conformance.ts'
@@ -76,7 +76,7 @@ export function conformance<Name extends Port>(
   port: Name,
 ): readonly ConformanceCase[] {
   return contracts[port].map((contract) => ({
-    name: titleOf(contract),
+    name: formatTitle(contract),
     run: () => withDriver(driver, (...args) => runCase(contract, port, ...args)),
   }))
 }
@@ -123,7 +123,7 @@ async function runCase<Name extends Port>(
   const countBatches = (): number =>
     clients.reduce((sum, client) => sum + (client.faulty.batches() ?? 0), 0)
   let nameCount = 0
-  const bench: FaultyBench<Stores[Name]> = {
+  const bench: FaultContext<Stores[Name]> = {
     ...{ store, runtime },
     another: async () => (await open()).store,
     async mortal() {
@@ -151,7 +151,7 @@ async function runCase<Name extends Port>(
 }
 
 /** Adds the controls that only some cases need. */
-interface FaultyBench<Store> extends NetworkBench<Store> {
+interface FaultContext<Store> extends NetworkContext<Store> {
   requests?(): Promise<number>
   restart?(): Promise<void>
 }

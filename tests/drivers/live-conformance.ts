@@ -12,8 +12,8 @@ import type { RedisClient } from '../../src/drivers/redis/client.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import type { Runtime } from '../../src/runtime/runtime.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
-import { type ConformanceCase, titleOf } from '../../src/testing/conformance/conformance.ts'
-import type { NetworkBench } from '../../src/testing/conformance/network-fixture.ts'
+import { type ConformanceCase, formatTitle } from '../../src/testing/conformance/conformance.ts'
+import type { NetworkContext } from '../../src/testing/conformance/network-fixture.ts'
 import {
   type Cutter,
   cutter,
@@ -79,7 +79,7 @@ export interface LiveStores<Store, Client> {
   requests?(server: EngineServer): Promise<number>
 }
 
-interface LiveBench<Store> extends NetworkBench<Store> {
+interface LiveBench<Store> extends NetworkContext<Store> {
   restart?(): Promise<void>
   requests?(): Promise<number>
 }
@@ -157,7 +157,7 @@ export function conformsLive<Store, Client>(
       })
 
       for (const one of cases) {
-        it(titleOf(one), async ({ skip }) => {
+        it(formatTitle(one), async ({ skip }) => {
           const store = await open(network.url)
           const reason = one.skip?.(store) ?? stores.skip?.(one.name)
           if (reason !== undefined) skip(reason)

@@ -8,7 +8,7 @@ import { silentObserver } from '../../src/observability/index.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
 import { cacheStoreCases } from '../../src/testing/conformance/cache/cache.conformance.ts'
-import { titleOf } from '../../src/testing/conformance/conformance.ts'
+import { formatTitle } from '../../src/testing/conformance/conformance.ts'
 import { databaseCases } from '../../src/testing/conformance/database/database.conformance.ts'
 import { jobStoreCases } from '../../src/testing/conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from '../../src/testing/conformance/leases/leases.conformance.ts'
@@ -94,9 +94,9 @@ export function conformsOn(title: string, setUp: SetUp): void {
 
     for (const port of ports) {
       for (const one of casesByPort[port]) {
-        test(`${port}: ${titleOf(one)}`, async ({ skip, onTestFinished }) => {
+        test(`${port}: ${formatTitle(one)}`, async ({ skip, onTestFinished }) => {
           const isPolling = name === 'pooled' && !setUp.isDirect
-          if (isPolling && needsNotifications.test(titleOf(one))) skip('it polls')
+          if (isPolling && needsNotifications.test(formatTitle(one))) skip('it polls')
           if (name === 'least-privilege' && port === 'database') skip('its cases create tables')
           const ends: (() => Promise<void>)[] = []
           onTestFinished(async () => {

@@ -8,7 +8,7 @@ import { tellAll } from '../../src/observability/observer.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
 import { cacheStoreCases } from '../../src/testing/conformance/cache/cache.conformance.ts'
-import { titleOf } from '../../src/testing/conformance/conformance.ts'
+import { formatTitle } from '../../src/testing/conformance/conformance.ts'
 import { jobStoreCases } from '../../src/testing/conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from '../../src/testing/conformance/leases/leases.conformance.ts'
 import { logStoreCases } from '../../src/testing/conformance/logs/logs.conformance.ts'
@@ -119,8 +119,8 @@ export function conformsOn(title, run) {
     }
 
     for (const [port, cases] of Object.entries(casesByPort)) {
-      for (const one of cases.filter((each) => applies(port, titleOf(each)))) {
-        it(`${port}: ${titleOf(one)}`, ({ skip }) => runCase(port, one, skip))
+      for (const one of cases.filter((each) => applies(port, formatTitle(each)))) {
+        it(`${port}: ${formatTitle(one)}`, ({ skip }) => runCase(port, one, skip))
       }
     }
   })

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { brokerNodes, kafkaDrivers } from '../../../tests/drivers/live-brokers.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { logStoreCases } from '../../testing/conformance/logs/logs.conformance.ts'
 import {
   type Cutter,
@@ -31,7 +31,7 @@ engineSuiteWith(describe)('kafka', 'logs in Kafka', () => {
 
   describe.each(Object.entries(kafkaDrivers))('over %s', (_, driverAt) => {
     for (const one of logStoreCases) {
-      test(titleOf(one), async ({ skip }) => {
+      test(formatTitle(one), async ({ skip }) => {
         const node = nodeOn({ logs: driverAt([network.url]) })
         const { runtime } = node
         const store = await node.port('logs')

@@ -6,7 +6,7 @@ import type { LeaseStore } from '../../ports/lease-store.ts'
 import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { leaseStoreCases } from '../../testing/conformance/leases/leases.conformance.ts'
 import {
   type Cutter,
@@ -83,7 +83,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     }
 
     for (const one of leaseStoreCases) {
-      it(titleOf(one), async ({ skip }) => {
+      it(formatTitle(one), async ({ skip }) => {
         const store = open(network.url)
         const reason = one.skip?.(store)
         if (reason !== undefined) skip(reason)

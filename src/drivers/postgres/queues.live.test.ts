@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, test } from 'vitest'
 import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { queueStoreCases } from '../../testing/conformance/queues/queue-store.conformance.ts'
 import {
   cutter,
@@ -56,7 +56,7 @@ engineSuite('postgres', 'queues in Postgres', () => {
 
   describe.each(Object.entries(clients))('%s', (_, open) => {
     for (const one of queueStoreCases) {
-      test(titleOf(one), async ({ skip, onTestFinished }) => {
+      test(formatTitle(one), async ({ skip, onTestFinished }) => {
         const openStore = (url: string): ClosableQueueStore => {
           const { client, end } = open(url)
           const connection = createPostgresConnection(client, { timers: runtime.timers })

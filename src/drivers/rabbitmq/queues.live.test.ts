@@ -13,7 +13,7 @@ import type { QueueStore } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { queueStoreCases } from '../../testing/conformance/queues/queue-store.conformance.ts'
 import {
   cutter,
@@ -62,7 +62,7 @@ function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
     ['with notes in records', true],
   ])('%s', (_, isComposed) => {
     for (const one of queueStoreCases) {
-      test(titleOf(one), async ({ skip }) => {
+      test(formatTitle(one), async ({ skip }) => {
         const store = open(server.url, isComposed)
         const reason = one.skip?.(store)
         if (reason !== undefined) skip(reason)

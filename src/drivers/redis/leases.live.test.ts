@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { leaseStoreCases } from '../../testing/conformance/leases/leases.conformance.ts'
 import {
   type Cutter,
@@ -86,7 +86,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     })
 
     for (const one of leaseStoreCases) {
-      it(titleOf(one), async ({ skip }) => {
+      it(formatTitle(one), async ({ skip }) => {
         const store = open(network.url)
         const reason = one.skip?.(store)
         if (reason !== undefined) skip(reason)

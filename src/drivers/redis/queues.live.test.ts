@@ -6,7 +6,7 @@ import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { queueStoreCases } from '../../testing/conformance/queues/queue-store.conformance.ts'
 import {
   cutter,
@@ -69,7 +69,7 @@ engineSuite('redis', 'queues in Redis', () => {
 
   describe.each(Object.keys(clients))('%s', (client) => {
     for (const one of queueStoreCases) {
-      test(titleOf(one), async ({ skip }) => {
+      test(formatTitle(one), async ({ skip }) => {
         const store = open(server.url, client)
         const reason = one.skip?.(store)
         if (reason !== undefined) skip(reason)

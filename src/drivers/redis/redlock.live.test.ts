@@ -7,8 +7,8 @@ import { holdfast } from '../../node/index.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
-import { waited } from '../../testing/conformance/leases/lease-fixture.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
+import { waitFor } from '../../testing/conformance/leases/lease-fixture.ts'
 import { leaseStoreCases } from '../../testing/conformance/leases/leases.conformance.ts'
 import type { FaultyNetwork } from '../../testing/conformance/network-fixture.ts'
 import {
@@ -91,7 +91,7 @@ engineSuite('redis', 'Redlock on three masters', () => {
   })
 
   for (const one of leaseStoreCases) {
-    it(titleOf(one), async ({ skip }) => {
+    it(formatTitle(one), async ({ skip }) => {
       const store = open(proxies)
       const reason = one.skip?.(store)
       if (reason !== undefined) skip(reason)
@@ -156,7 +156,7 @@ engineSuite('redis', 'Redlock on three masters', () => {
     let inside = 0
     const clients = Array.from({ length: 50 }, async () => {
       const store = redlockLeases(masters, { namespace: 'test', runtime })
-      const lease = await waited(benchOf(store), store, requestFor(name, 10_000))
+      const lease = await waitFor(benchOf(store), store, requestFor(name, 10_000))
       inside += 1
       expect(inside).toBe(1)
       await passMs(1)

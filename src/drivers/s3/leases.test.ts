@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { titleOf } from '../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../testing/conformance/conformance.ts'
 import { leaseStoreCases } from '../../testing/conformance/leases/leases.conformance.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { type S3Client, s3Objects } from './client.ts'
@@ -43,7 +43,7 @@ function bucket({ timers, random }: Runtime): S3Client {
 
 describe('leases in S3', () => {
   for (const one of leaseStoreCases) {
-    it(titleOf(one), async ({ skip }) => {
+    it(formatTitle(one), async ({ skip }) => {
       let reason: string | undefined
       await inVirtualTime(async (_world, runtime) => {
         const client = bucket(runtime)

@@ -4,7 +4,7 @@ import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { CheckFailed } from '../../testing/conformance/assertions.ts'
-import { type ConformanceCase, titleOf } from '../../testing/conformance/conformance.ts'
+import { type ConformanceCase, formatTitle } from '../../testing/conformance/conformance.ts'
 import { sqlDatabaseConformance } from '../../testing/conformance/sql-database.conformance.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { withNode } from '../../testing/with-node.ts'
@@ -32,7 +32,7 @@ async function runCase(
 
 describe('the embedded database, in virtual time', () => {
   for (const testCase of sqlDatabaseConformance) {
-    it(titleOf(testCase), () => inVirtualTime((_world, runtime) => runCase(runtime, testCase)))
+    it(formatTitle(testCase), () => inVirtualTime((_world, runtime) => runCase(runtime, testCase)))
   }
 })
 

@@ -7,7 +7,7 @@ import { isBroken, lastNote } from '../world/goals.ts'
 import { formatLink, parseLink } from '../world/link.ts'
 import { newWorld, playCounterexample, playTour } from '../world/tour.ts'
 import { World } from '../world/world.ts'
-import { cap, staleRead } from './cap/cap.ts'
+import { cap, findStaleRead } from './cap/cap.ts'
 import { experiments } from './catalogue.ts'
 import { swim } from './swim/swim.ts'
 import { table } from './table/table.ts'
@@ -105,5 +105,5 @@ it('CAP: each weaker consistency answers one more reader of the split keyspace',
     )
   expect(answers).toEqual(['B ✕ ✕ ✕', 'B A ✕ ✕', 'B A A ✕', 'B A A A'])
   // The invariant would find it if a session read gave what the eventual one did.
-  expect(staleRead(scene, 'eventual')?.[0]).toBe('u did not see B.')
+  expect(findStaleRead(scene, 'eventual')?.[0]).toBe('u did not see B.')
 })

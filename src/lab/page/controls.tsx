@@ -8,8 +8,8 @@ import type { Text } from '../world/appearance.ts'
 import { linksOf } from '../world/experiment.ts'
 import { type Action, memberOf, type Scene } from '../world/scene.ts'
 import type { PlayerProps } from './player.ts'
-import { shownMs, t } from './settings.ts'
-import { wordOf } from './signs.tsx'
+import { formatMs, t } from './settings.ts'
+import { statusLabel } from './signs.tsx'
 
 /** Joins the links if all of them are cut, and else cuts them. */
 export function toggleLinks({ cuts }: Scene, links: readonly string[]): Action {
@@ -43,7 +43,7 @@ export function MemberControls({ player }: PlayerProps): JSX.Element {
     <div class="row controls">
       <p>
         <span>
-          <b>{id}</b> <span class="q">{wordOf(member)}</span>
+          <b>{id}</b> <span class="q">{statusLabel(member)}</span>
         </span>
         <span class="q">
           {t(['Draw a line across links to cut them.', '画一条线，即可切断它穿过的连接。'])}
@@ -71,7 +71,7 @@ export function MemberControls({ player }: PlayerProps): JSX.Element {
   )
 }
 
-export function Deck({ player }: PlayerProps): JSX.Element {
+export function PlaybackControls({ player }: PlayerProps): JSX.Element {
   const isPlaying = player.mode.value === 'playing'
   return (
     <div class="deck">
@@ -135,7 +135,7 @@ function Scrubber({ player }: PlayerProps): JSX.Element {
   const { world, atMs } = player.head.value
   return (
     <div class="scrubber">
-      <b role="timer">{shownMs(atMs)}</b>
+      <b role="timer">{formatMs(atMs)}</b>
       <input
         type="range"
         aria-label={t(['Moment', '时刻'])}

@@ -9,15 +9,15 @@ import { centre, onCircle } from '../world/layout.ts'
 import { latencyMsMax } from '../world/network.ts'
 import { countUntil, type Flight, type MemberState } from '../world/scene.ts'
 import type { World } from '../world/world.ts'
-import { crossAt, hueClass, isRoutine, MessageSign, wordOf } from './signs.tsx'
+import { crossAt, hueClass, isRoutine, MessageGlyph, statusLabel } from './signs.tsx'
 
 export const viewBox = '0 0 440 380'
 
 export function endsOf(
   { places }: Experiment,
-  [one = '', other = '']: Iterable<string>,
+  [from = '', to = '']: Iterable<string>,
 ): [Point, Point] {
-  return [places[one] ?? centre, places[other] ?? centre]
+  return [places[from] ?? centre, places[to] ?? centre]
 }
 
 /** Members are drawn smaller where there are many. */
@@ -33,7 +33,7 @@ export function flightsBetween(
   return flights.slice(until(fromMs - latencyMsMax - 1), until(toMs))
 }
 
-const along = ([[x, y], [toX, toY]]: [Point, Point], share: number): Point => [
+const interpolate = ([[x, y], [toX, toY]]: [Point, Point], share: number): Point => [
   x + (toX - x) * share,
   y + (toY - y) * share,
 ]
@@ -49,9 +49,9 @@ export function Diagram({
   const scene = world.sceneAt(atMs)
   // Routine messages lie below the others.
   const flights = flightsBetween(world, atMs, atMs).sort(
-    (one, other) => Number(isRoutine(other)) - Number(isRoutine(one)),
+    (a, b) => Number(isRoutine(b)) - Number(isRoutine(a)),
   )
-  const ground = useMemo(
+  const background = useMemo(
     () => (
       <g>
         {experiment.dial && <Dial marks={experiment.dial(scene)} />}
@@ -61,7 +61,7 @@ export function Diagram({
           return (
             <g key={link}>
               <path class={isCut ? 'link severed' : 'link'} d={`M${ends.join('L')}`} />
-              {isCut && <path class="cross hue-warn" d={crossAt(along(ends, 0.5), 3.5)} />}
+              {isCut && <path class="cross hue-warn" d={crossAt(interpolate(ends, 0.5), 3.5)} />}
             </g>
           )
         })}
@@ -71,24 +71,24 @@ export function Diagram({
   )
   return (
     <g class={scene.members.length > 8 ? 'diagram crowded' : 'diagram'}>
-      {ground}
+      {background}
       <g>
         {flights.map((flight, index) => {
           const { from, to, sentMs, dueMs, lostMs = Infinity } = flight
           if (atMs >= dueMs) return null
-          const at = along(
+          const at = interpolate(
             endsOf(experiment, [from, to]),
             (Math.min(atMs, lostMs) - sentMs) / (dueMs - sentMs),
           )
           return atMs >= lostMs ? (
             <path key={index} class="cross hue-bad" d={crossAt(at, 5)} />
           ) : (
-            <MessageSign key={index} shape={flight} at={at} scale={1.1} />
+            <MessageGlyph key={index} shape={flight} at={at} scale={1.1} />
           )
         })}
       </g>
       {scene.members.map((member) => (
-        <MemberSign key={member.id} experiment={experiment} member={member} atMs={atMs} />
+        <MemberGlyph key={member.id} experiment={experiment} member={member} atMs={atMs} />
       ))}
     </g>
   )
@@ -114,7 +114,7 @@ function Dial({ marks }: { readonly marks: readonly DialMark[] }): JSX.Element {
   )
 }
 
-function MemberSign({
+function MemberGlyph({
   experiment,
   member,
   atMs,
@@ -161,7 +161,7 @@ function MemberSign({
         )}
       </g>
       <text class="word" y={38 * scale + 13}>
-        {wordOf(member)}
+        {statusLabel(member)}
       </text>
     </g>
   )

@@ -3,12 +3,12 @@
  */
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { Deck, MemberControls } from './controls.tsx'
+import { MemberControls, PlaybackControls } from './controls.tsx'
 import { KeyList } from './keyboard.tsx'
 import type { PlayerProps } from './player.ts'
 import { Events, Headline, Invariants, StateTable } from './readouts.tsx'
 import { t } from './settings.ts'
-import { MessageSign } from './signs.tsx'
+import { MessageGlyph } from './signs.tsx'
 import { Stage } from './stage.tsx'
 import { Timeline } from './timeline.tsx'
 import { TourPanel } from './tour-panel.tsx'
@@ -40,7 +40,7 @@ export function ExperimentPage({ player }: PlayerProps): JSX.Element {
                 {player.experiment.legend.map(([sign, meaning]) => (
                   <span key={sign}>
                     <svg viewBox="-13 -11 26 22" aria-hidden="true">
-                      <MessageSign shape={{ sign, hue: 0 }} at={[0, 0]} />
+                      <MessageGlyph shape={{ sign, hue: 0 }} at={[0, 0]} />
                     </svg>
                     {t(meaning)}
                   </span>
@@ -50,7 +50,7 @@ export function ExperimentPage({ player }: PlayerProps): JSX.Element {
             <Timeline player={player} />
           </section>
         </div>
-        <Deck player={player} />
+        <PlaybackControls player={player} />
       </div>
       <div class="view">
         <Invariants player={player} />

@@ -5,7 +5,7 @@ import type { JSX } from 'preact'
 import type { Text } from '../world/appearance.ts'
 import { letterKeys, t } from './settings.ts'
 
-const meanings: readonly (readonly [string, Text])[] = [
+const shortcuts: readonly (readonly [string, Text])[] = [
   ['1…9', ['choose a member', '选择成员']],
   ['w r', ['its first and its second request', '它的第一个和第二个请求']],
   [
@@ -20,7 +20,7 @@ const meanings: readonly (readonly [string, Text])[] = [
   ['l', ['copy the link', '复制链接']],
 ]
 
-export function pressKey(event: KeyboardEvent): void {
+export function onKeyDown(event: KeyboardEvent): void {
   const key = event.key === ' ' ? 'Space' : event.key
   const owners = key === 'Space' ? 'input, select, button, summary' : 'input, select'
   if (event.ctrlKey || event.metaKey || event.altKey || (event.target as Element).closest(owners))
@@ -39,11 +39,11 @@ export function KeyList(): JSX.Element {
     <details class="shortcuts w">
       <summary>{t(['Keys', '快捷键'])}</summary>
       <dl>
-        {meanings.map(([keys, meaning]) => [
+        {shortcuts.map(([keys, description]) => [
           <dt key="keys">
             <kbd>{keys}</kbd>
           </dt>,
-          <dd key="meaning">{t(meaning)}</dd>,
+          <dd key="meaning">{t(description)}</dd>,
         ])}
       </dl>
       <label class="row">

@@ -8,7 +8,7 @@ import { experiments } from '../experiments/catalogue.ts'
 import { parseLink } from '../world/link.ts'
 import { World } from '../world/world.ts'
 import { ExperimentPage } from './experiment-page.tsx'
-import { pressKey } from './keyboard.tsx'
+import { onKeyDown } from './keyboard.tsx'
 import { Player } from './player.ts'
 import { language, t, theme } from './settings.ts'
 import { Shelf } from './shelf.tsx'
@@ -31,7 +31,7 @@ async function route(): Promise<void> {
 }
 
 function Frame(): JSX.Element {
-  const shown = player.value
+  const current = player.value
   return (
     <>
       <header class="top">
@@ -68,7 +68,7 @@ function Frame(): JSX.Element {
         </button>
       </header>
       <nav class="side" aria-label={t(['Protocols', '协议'])}>
-        <a href="#all" aria-current={shown ? undefined : 'page'}>
+        <a href="#all" aria-current={current ? undefined : 'page'}>
           {t(['All protocols', '全部协议'])}
         </a>
         <hr class="w" />
@@ -76,13 +76,15 @@ function Frame(): JSX.Element {
           <a
             key={id}
             href={`#${id}`}
-            aria-current={shown?.experiment.id === id ? 'page' : undefined}
+            aria-current={current?.experiment.id === id ? 'page' : undefined}
           >
             {t(name)}
           </a>
         ))}
       </nav>
-      <main tabIndex={-1}>{shown ? <ExperimentPage key={shown} player={shown} /> : <Shelf />}</main>
+      <main tabIndex={-1}>
+        {current ? <ExperimentPage key={current} player={current} /> : <Shelf />}
+      </main>
     </>
   )
 }
@@ -92,6 +94,6 @@ effect(() => {
   document.documentElement.dataset.theme = theme.value
   document.title = `${t(player.value?.experiment.name ?? ['Lab', '实验室'])} · Holdfast`
 })
-addEventListener('keydown', pressKey)
+addEventListener('keydown', onKeyDown)
 addEventListener('hashchange', route)
 route().catch(reportError)

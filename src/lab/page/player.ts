@@ -7,12 +7,12 @@ import type { Text } from '../world/appearance.ts'
 import type { Experiment } from '../world/experiment.ts'
 import { formatLink, type Link } from '../world/link.ts'
 import type { Action } from '../world/scene.ts'
-import { advance, goalOf, newWorld, playCounterexample, playTour } from '../world/tour.ts'
+import { advance, currentGoal, newWorld, playCounterexample, playTour } from '../world/tour.ts'
 import { actionsMax, runMsMax, type World } from '../world/world.ts'
 import { reducesMotion } from './settings.ts'
 
 const { version } = document.documentElement.dataset
-const full: Text = [
+const limitText: Text = [
   'This run is at its limit. Go back, or begin a new one.',
   '本次运行已达上限。请后退，或重新运行。',
 ]
@@ -96,13 +96,13 @@ export class Player {
 
   act(action: Action): void {
     this.#command(async () => {
-      const world = await this.#present()
+      const world = await this.#forkAtHead()
       const { progress } = world.scene
-      if (world.actions.length === actionsMax) this.toast.value = { text: full }
+      if (world.actions.length === actionsMax) this.toast.value = { text: limitText }
       await world.act(action)
       this.#show(world, world.nowMs)
       if (this.mode.value === 'stopped') return
-      if (world.scene.progress !== progress && this.#needsReader()) this.mode.value = 'waiting'
+      if (world.scene.progress !== progress && this.#needsUser()) this.mode.value = 'waiting'
       else if (!reducesMotion || this.mode.value === 'playing') this.#play()
     })
   }
@@ -114,7 +114,7 @@ export class Player {
         this.mode.value = 'waiting'
         return this.#show(this.world, this.world.nowMs)
       }
-      let world = await this.#present()
+      let world = await this.#forkAtHead()
       let fromMs = world.nowMs
       const { progress } = world.scene
       if (!(await advance(world))) {
@@ -146,7 +146,7 @@ export class Player {
   }
 
   async copyLink(): Promise<void> {
-    this.#writeAddress()
+    this.#updateUrl()
     try {
       await navigator.clipboard.writeText(location.href)
       this.toast.value = {
@@ -169,7 +169,7 @@ export class Player {
   }
 
   /** Returns a world whose current time is the playhead, forking if that is in the past. */
-  async #present(): Promise<World> {
+  async #forkAtHead(): Promise<World> {
     const [world, nowMs] = [this.world, this.#nowMs]
     if (world.actions.some(({ atMs }) => atMs > nowMs)) {
       this.#offerUndo([
@@ -191,8 +191,8 @@ export class Player {
     this.toast.value = { text, undo }
   }
 
-  #needsReader(): boolean {
-    const goal = goalOf(this.experiment, this.scene.value)
+  #needsUser(): boolean {
+    const goal = currentGoal(this.experiment, this.scene.value)
     return goal === undefined || goal.help !== undefined
   }
 
@@ -203,7 +203,7 @@ export class Player {
       this.head.value = { world, atMs }
       const scene = this.scene.value
       if (scene.progress.step === before.step && scene.progress.goal === before.goal) return
-      const target = goalOf(this.experiment, scene)?.help?.(scene)[0]?.[1]
+      const target = currentGoal(this.experiment, scene)?.help?.(scene)[0]?.[1]
       if (target?.length === 1) this.chosen.value = target
     })
   }
@@ -226,14 +226,14 @@ export class Player {
       this.#enqueue(async () => {
         if (this.mode.value !== 'playing') return
         // A tab that was hidden does not catch up.
-        await this.#pass(Math.max(0, Math.min(100, realMs - lastMs)) / this.slowdown.value)
+        await this.#advanceBy(Math.max(0, Math.min(100, realMs - lastMs)) / this.slowdown.value)
         this.#requestFrame(realMs)
       })
     })
   }
 
   /** Stops when the tour needs the user, because some goals must be met within milliseconds. */
-  async #pass(durationMs: number): Promise<void> {
+  async #advanceBy(durationMs: number): Promise<void> {
     const { world, atMs } = this.head.value
     const { progress } = world.scene
     const endMs = this.#stopAtMs ?? runMsMax
@@ -241,13 +241,13 @@ export class Player {
     await world.runTo(Math.floor(nextMs), (scene) => scene.progress !== progress)
     const hasMetGoal = world.scene.progress !== progress
     this.#show(world, hasMetGoal ? world.nowMs : nextMs)
-    if (nextMs < endMs && !(hasMetGoal && this.#needsReader())) return
-    if (nextMs === runMsMax) this.toast.value = { text: full }
+    if (nextMs < endMs && !(hasMetGoal && this.#needsUser())) return
+    if (nextMs === runMsMax) this.toast.value = { text: limitText }
     this.mode.value = 'waiting'
-    this.#writeAddress()
+    this.#updateUrl()
   }
 
-  #writeAddress(): void {
+  #updateUrl(): void {
     if (this.#isClosed) return
     const { seed, actions, nowMs: endMs } = this.world
     const atMs = this.mode.value !== 'playing' && this.#nowMs < endMs ? this.#nowMs : undefined
@@ -263,7 +263,7 @@ export class Player {
     this.#enqueue(work)
     this.#enqueue(() => {
       this.isBusy.value = false
-      this.#writeAddress()
+      this.#updateUrl()
     })
   }
 

@@ -6,7 +6,7 @@ import { Icon } from '../../console/page/parts/icon.tsx'
 import type { Cell } from '../world/experiment.ts'
 import { lastNote } from '../world/goals.ts'
 import type { PlayerProps } from './player.ts'
-import { shownMs, t } from './settings.ts'
+import { formatMs, t } from './settings.ts'
 import { hueClass } from './signs.tsx'
 
 /** Only the latest chips and notes are shown. */
@@ -65,7 +65,7 @@ export function StateTable({ player: { experiment, scene } }: PlayerProps): JSX.
             <tr key={t(head)} class={isDown(head) ? 'faded' : ''}>
               <th scope="row">{t(head)}</th>
               {cells.map((cell, at) => (
-                <td key={at}>{contentOf(cell)}</td>
+                <td key={at}>{renderCell(cell)}</td>
               ))}
             </tr>
           ))}
@@ -75,7 +75,7 @@ export function StateTable({ player: { experiment, scene } }: PlayerProps): JSX.
   )
 }
 
-function contentOf(cell: Cell): JSX.Element | string {
+function renderCell(cell: Cell): JSX.Element | string {
   if (typeof cell === 'string' || !('chips' in cell)) return t(cell)
   return (
     <div class="chips">
@@ -128,7 +128,7 @@ export function Events({ player }: PlayerProps): JSX.Element {
           .map((note) => (
             <li key={note} class={note.tone}>
               <button type="button" class="moment" onClick={() => player.seek(note.atMs)}>
-                {shownMs(note.atMs)}
+                {formatMs(note.atMs)}
               </button>
               <Icon name={note.tone ?? (note.isAction ? 'send' : 'dot')} />
               <div>{t(note.text)}</div>

@@ -28,4 +28,4 @@ export function t(text: Text | string): string {
   return typeof text === 'string' ? text : text[language.value === 'zh' ? 1 : 0]
 }
 
-export const shownMs = (atMs: number): string => `${Math.floor(atMs)} ms`
+export const formatMs = (atMs: number): string => `${Math.floor(atMs)} ms`

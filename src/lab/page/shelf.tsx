@@ -16,12 +16,12 @@ const slowdown = 24
 
 export function Shelf(): JSX.Element {
   const isMoving = useSignal(!reducesMotion)
-  const passedMs = useSignal(0)
+  const elapsedMs = useSignal(0)
   useEffect(() => {
     if (!isMoving.value) return undefined
-    const originMs = performance.now() - passedMs.value * slowdown
+    const originMs = performance.now() - elapsedMs.value * slowdown
     let frame = requestAnimationFrame(function move() {
-      passedMs.value = (performance.now() - originMs) / slowdown
+      elapsedMs.value = (performance.now() - originMs) / slowdown
       frame = requestAnimationFrame(move)
     })
     return () => cancelAnimationFrame(frame)
@@ -51,7 +51,7 @@ export function Shelf(): JSX.Element {
       <ul class="shelf">
         {experiments.map((experiment) => (
           <li key={experiment.id} class="panel">
-            <Preview experiment={experiment} passedMs={passedMs} />
+            <Preview experiment={experiment} passedMs={elapsedMs} />
             <h2>
               <a href={`#${experiment.id}`}>{t(experiment.name)}</a>
             </h2>

@@ -2,7 +2,7 @@
  * Shared visual elements: colours, message glyphs, and the label for a member's state.
  */
 import type { JSX } from 'preact'
-import type { Hue, Shape } from '../world/appearance.ts'
+import type { Hue, MessageStyle } from '../world/appearance.ts'
 import type { Point } from '../world/experiment.ts'
 import type { MemberState } from '../world/scene.ts'
 import { t } from './settings.ts'
@@ -12,33 +12,33 @@ export function hueClass(hue: Hue): string {
   return `hue-${typeof hue === 'number' && hue > 0 ? ((hue - 1) % 5) + 1 : hue}`
 }
 
-export const isRoutine = ({ sign }: Shape): boolean => sign === 'beat' || sign === 'echo'
+export const isRoutine = ({ sign }: MessageStyle): boolean => sign === 'beat' || sign === 'echo'
 
 export const crossAt = ([x, y]: Point, size: number): string =>
   `M${x - size} ${y - size}l${2 * size} ${2 * size}m0 ${-2 * size}l${-2 * size} ${2 * size}`
 
-export function wordOf({ status, look, isSlow }: MemberState<unknown>): string {
+export function statusLabel({ status, look, isSlow }: MemberState<unknown>): string {
   if (status === 'down') return t(['down', '已停止'])
   if (status === 'paused') return t(['paused', '已暂停'])
   return t(look.word) + (isSlow ? t([', slow', '，时钟慢']) : '')
 }
 
-const drawn: Readonly<Record<string, string>> = {
+const iconPaths: Readonly<Record<string, string>> = {
   yes: 'M-3.5 .5l2.5 2.8 4.5-5.8',
   no: crossAt([0, 0], 3),
 }
 
-export function MessageSign({
+export function MessageGlyph({
   shape,
   at,
   scale = 1,
 }: {
-  readonly shape: Shape
+  readonly shape: MessageStyle
   readonly at: Point
   readonly scale?: number
 }): JSX.Element {
   const { sign, hue } = shape
-  const path = drawn[sign]
+  const path = iconPaths[sign]
   const half = path ? 9 : Math.max(9, 4 + sign.length * 3.8)
   return (
     <g class={`message ${hueClass(hue)}`} transform={`translate(${at}) scale(${scale})`}>

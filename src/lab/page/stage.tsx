@@ -10,9 +10,9 @@ import { toggleLinks } from './controls.tsx'
 import { Diagram, endsOf, scaleOf, viewBox } from './diagram.tsx'
 import type { PlayerProps } from './player.ts'
 import { t } from './settings.ts'
-import { wordOf } from './signs.tsx'
+import { statusLabel } from './signs.tsx'
 
-function pointOf({ currentTarget, clientX, clientY }: PointerEvent): Point {
+function toSvgPoint({ currentTarget, clientX, clientY }: PointerEvent): Point {
   const matrix = (currentTarget as SVGSVGElement).getScreenCTM()?.inverse()
   const { x, y } = new DOMPoint(clientX, clientY).matrixTransform(matrix)
   return [x, y]
@@ -33,10 +33,10 @@ export function Stage({ player }: PlayerProps): JSX.Element {
         aria-label={t(['The members, and messages between them', '各成员及其间的消息'])}
         onPointerDown={(event) => {
           event.currentTarget.setPointerCapture(event.pointerId)
-          stroke.value = [pointOf(event), pointOf(event)]
+          stroke.value = [toSvgPoint(event), toSvgPoint(event)]
         }}
         onPointerMove={(event) => {
-          if (stroke.value) stroke.value = [stroke.value[0], pointOf(event)]
+          if (stroke.value) stroke.value = [stroke.value[0], toSvgPoint(event)]
         }}
         onPointerUp={() => {
           if (crossed().length > 0) player.act(toggleLinks(player.scene.value, crossed()))
@@ -51,7 +51,7 @@ export function Stage({ player }: PlayerProps): JSX.Element {
             <path key={link} class="aimed" d={`M${endsOf(experiment, link).join('L')}`} />
           ))}
         </g>
-        <Moving player={player} />
+        <AnimatedDiagram player={player} />
         {stroke.value && <path class="stroke" d={`M${stroke.value.join('L')}`} />}
       </svg>
       {player.scene.value.members.map((member) => {
@@ -66,7 +66,7 @@ export function Stage({ player }: PlayerProps): JSX.Element {
               top: `${y / 3.8}%`,
               width: `${17.5 * scaleOf(experiment)}%`,
             }}
-            aria-label={`${member.id}: ${wordOf(member)}`}
+            aria-label={`${member.id}: ${statusLabel(member)}`}
             aria-pressed={chosen.value === member.id}
             onClick={() => {
               chosen.value = member.id
@@ -79,6 +79,6 @@ export function Stage({ player }: PlayerProps): JSX.Element {
 }
 
 /** Only this part is drawn again for every frame. */
-function Moving({ player }: PlayerProps): JSX.Element {
+function AnimatedDiagram({ player }: PlayerProps): JSX.Element {
   return <Diagram {...player.head.value} />
 }

@@ -11,7 +11,7 @@ import type { World } from '../world/world.ts'
 import { flightsBetween } from './diagram.tsx'
 import type { PlayerProps } from './player.ts'
 import { t } from './settings.ts'
-import { crossAt, hueClass, isRoutine, MessageSign, wordOf } from './signs.tsx'
+import { crossAt, hueClass, isRoutine, MessageGlyph, statusLabel } from './signs.tsx'
 
 /** Pixels for a millisecond, by the slowdown of the experiment. */
 const scales = { 12: 1.2, 24: 2, 60: 4.2 }
@@ -19,7 +19,7 @@ const margin = 44
 /** Beyond it the oldest routine messages are left out. */
 const routineLinesMax = 200
 
-interface Sheet {
+interface Viewport {
   readonly world: World
   readonly fromMs: number
   readonly toMs: number
@@ -96,8 +96,8 @@ export function Timeline({ player }: PlayerProps): JSX.Element {
   )
 }
 
-function Recording(sheet: Sheet): JSX.Element {
-  const { world, fromMs, toMs, height, xOf } = sheet
+function Recording(viewport: Viewport): JSX.Element {
+  const { world, fromMs, toMs, height, xOf } = viewport
   const isVisible = ({ atMs }: { readonly atMs: number }) => atMs >= fromMs && atMs <= toMs
   const scenes = [world.sceneAt(fromMs), ...world.scenes.filter(isVisible)]
   const flights = flightsBetween(world, fromMs, toMs)
@@ -110,7 +110,7 @@ function Recording(sheet: Sheet): JSX.Element {
       .map(({ atMs, members }) => ({ atMs, member: members[index] as MemberState<unknown> }))
       .filter(({ member }, at, all) => !looksAlike(member, all[at - 1]?.member))
     return changes.map(({ atMs, member }, at) =>
-      period(sheet, member, atMs, changes[at + 1]?.atMs ?? toMs),
+      laneSegment(viewport, member, atMs, changes[at + 1]?.atMs ?? toMs),
     )
   })
   return (
@@ -127,30 +127,37 @@ function Recording(sheet: Sheet): JSX.Element {
         {flights
           .filter(isRoutine)
           .slice(-routineLinesMax)
-          .map((flight) => line(sheet, flight))}
+          .map((flight) => messageLine(viewport, flight))}
       </g>
       <g>{lanes}</g>
-      <g>{flights.filter((flight) => !isRoutine(flight)).map((flight) => line(sheet, flight))}</g>
+      <g>
+        {flights
+          .filter((flight) => !isRoutine(flight))
+          .map((flight) => messageLine(viewport, flight))}
+      </g>
       <g>
         {world.scene.notes
           .filter((note) => note.isAction && isVisible(note))
-          .map((note) => actionMark(sheet, note))}
+          .map((note) => actionMark(viewport, note))}
       </g>
     </>
   )
 }
 
-function looksAlike(one: MemberState<unknown>, other: MemberState<unknown> | undefined): boolean {
+function looksAlike(
+  member: MemberState<unknown>,
+  other: MemberState<unknown> | undefined,
+): boolean {
   return (
-    one === other ||
-    (one.look.hue === other?.look.hue &&
-      one.look.fill === other.look.fill &&
-      wordOf(one) === wordOf(other))
+    member === other ||
+    (member.look.hue === other?.look.hue &&
+      member.look.fill === other.look.fill &&
+      statusLabel(member) === statusLabel(other))
   )
 }
 
-function period(
-  { laneOf, xOf }: Sheet,
+function laneSegment(
+  { laneOf, xOf }: Viewport,
   member: MemberState<unknown>,
   fromMs: number,
   toMs: number,
@@ -165,7 +172,7 @@ function period(
   )
 }
 
-function line({ laneOf, xOf }: Sheet, flight: Flight): JSX.Element {
+function messageLine({ laneOf, xOf }: Viewport, flight: Flight): JSX.Element {
   const { sentMs, dueMs, lostMs } = flight
   const [source, target] = [laneOf(flight.from), laneOf(flight.to)]
   // A message that a cut has stopped ends beside its sender's lane, and not on the lane of a bystander.
@@ -176,14 +183,14 @@ function line({ laneOf, xOf }: Sheet, flight: Flight): JSX.Element {
       <path class={`flight ${hueClass(flight.hue)}`} d={`M${xOf(sentMs)} ${source}L${end}`} />
       {lostMs !== undefined && <path class="cross hue-bad" d={crossAt(end, 2.5)} />}
       {lostMs === undefined && !isRoutine(flight) && (
-        <MessageSign shape={flight} at={end} scale={0.8} />
+        <MessageGlyph shape={flight} at={end} scale={0.8} />
       )}
     </g>
   )
 }
 
 function actionMark(
-  { laneOf, xOf, height }: Sheet,
+  { laneOf, xOf, height }: Viewport,
   { atMs, kind, who, value, tone }: TimedNote,
 ): JSX.Element {
   const x = xOf(atMs)

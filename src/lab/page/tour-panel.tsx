@@ -18,18 +18,20 @@ export function TourPanel({ player }: PlayerProps): JSX.Element {
   const { title, story, goals, lesson } = tour[step] ?? tour[0]
   const isComplete = goal === goals.length
   const isOver = isComplete && step === tour.length - 1
-  const waiting: Text = goals[goal]?.help ? ['Do it for me', '替我操作'] : ['Show me', '演示给我看']
-  const label: Text = player.isReplaying ? ['Skip ahead', '快进'] : waiting
+  const helpLabel: Text = goals[goal]?.help
+    ? ['Do it for me', '替我操作']
+    : ['Show me', '演示给我看']
+  const label: Text = player.isReplaying ? ['Skip ahead', '快进'] : helpLabel
   return (
     <section class="panel tour c4" aria-label={t(['Tour', '导览'])} aria-busy={player.isBusy.value}>
       <ol class="stages">
-        {tour.map((one, at) => (
+        {tour.map((item, at) => (
           <li
-            key={one}
+            key={item}
             class={at < step ? 'past' : ''}
             aria-current={at === step ? 'step' : undefined}
           >
-            <button type="button" title={t(one.title)} onClick={() => player.openStep(at)}>
+            <button type="button" title={t(item.title)} onClick={() => player.openStep(at)}>
               {t([`Step ${at + 1}`, `第 ${at + 1} 步`])}
             </button>
           </li>
@@ -38,14 +40,14 @@ export function TourPanel({ player }: PlayerProps): JSX.Element {
       <h2>{t(title)}</h2>
       <p>{t(story)}</p>
       <ul class="goals">
-        {goals.map((one, at) => (
+        {goals.map((item, at) => (
           <li
-            key={one}
+            key={item}
             class={at < goal ? 'met' : ''}
             aria-current={at === goal ? 'step' : undefined}
           >
             <Icon name={at < goal ? 'ok' : at === goal ? 'run' : 'dot'} />
-            {t(one.text)}
+            {t(item.text)}
           </li>
         ))}
       </ul>

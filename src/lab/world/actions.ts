@@ -7,7 +7,7 @@ import type { Experiment } from './experiment.ts'
 import { linksOf } from './experiment.ts'
 import type { Action, Scene } from './scene.ts'
 
-const faults: Readonly<Record<string, (who: string) => Pick<Note, 'text' | 'tone'>>> = {
+const faultNotes: Readonly<Record<string, (who: string) => Pick<Note, 'text' | 'tone'>>> = {
   kill: (who) => ({ text: [`${who} is killed`, `${who} 被终止`], tone: 'bad' }),
   start: (who) => ({ text: [`${who} starts`, `${who} 启动`] }),
   wipe: (who) => ({ text: [`The disk of ${who} is wiped`, `${who} 的磁盘被清空`], tone: 'bad' }),
@@ -20,11 +20,14 @@ const faults: Readonly<Record<string, (who: string) => Pick<Note, 'text' | 'tone
   right: (who) => ({
     text: [`The clock of ${who} runs at full speed`, `${who} 的时钟恢复正常速度`],
   }),
-  cut: (links) => ({ text: [`Cut: ${listed(links)}`, `切断：${listed(links)}`], tone: 'warn' }),
-  join: (links) => ({ text: [`Joined: ${listed(links)}`, `恢复：${listed(links)}`] }),
+  cut: (links) => ({
+    text: [`Cut: ${formatLinks(links)}`, `切断：${formatLinks(links)}`],
+    tone: 'warn',
+  }),
+  join: (links) => ({ text: [`Joined: ${formatLinks(links)}`, `恢复：${formatLinks(links)}`] }),
 }
 
-const listed = (links: string): string =>
+const formatLinks = (links: string): string =>
   links.replaceAll(/(\w)(\w)/g, '$1–$2').replaceAll('.', ', ')
 
 export function isPossible(experiment: Experiment, scene: Scene, [verb, target]: Action): boolean {
@@ -52,13 +55,17 @@ export function isPossible(experiment: Experiment, scene: Scene, [verb, target]:
   )
 }
 
-export function noteOf({ requests }: Experiment, [kind, target]: Action, value: string): Note {
+export function describeAction(
+  { requests }: Experiment,
+  [kind, target]: Action,
+  value: string,
+): Note {
   const [english, chinese] = requests.find(({ verb }) => verb === kind)?.label ?? []
   const text: Text = [
     `${english} at ${target}${value && `: ${value}`}`,
     `在 ${target} ${chinese}${value && `：${value}`}`,
   ]
-  return { kind, value, text, ...faults[kind]?.(target) }
+  return { kind, value, text, ...faultNotes[kind]?.(target) }
 }
 
 /** A to Z, then A2 to Z2, and so on. */

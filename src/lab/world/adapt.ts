@@ -8,7 +8,7 @@ import { Outbox } from './outbox.ts'
 /** @param outbox for a host that adds notes of its own. */
 export function adapt<Message, Event>(
   machine: Machine<Message, Event>,
-  noteOf: (event: Event) => Note | undefined,
+  toNote: (event: Event) => Note | undefined,
   outbox: Outbox<Message> = new Outbox(),
 ): Machine<Message, Note> {
   return {
@@ -17,7 +17,7 @@ export function adapt<Message, Event>(
     wakeAtMs: () => machine.wakeAtMs(),
     take() {
       const { send, events } = machine.take()
-      const notes = events.flatMap((event) => noteOf(event) ?? [])
+      const notes = events.flatMap((event) => toNote(event) ?? [])
       return { send, events: [...outbox.take().events, ...notes] }
     },
   }

@@ -18,7 +18,7 @@ export type Hue = number | 'warn' | 'bad'
 
 export type Fill = 'solid' | 'dashed' | 'plain'
 
-export interface Look {
+export interface MemberStyle {
   readonly word: Text
   readonly hue: Hue
   readonly fill: Fill
@@ -26,7 +26,7 @@ export interface Look {
   readonly timerMs?: number
 }
 
-export interface Shape {
+export interface MessageStyle {
   /** `beat` and `echo` are drawn as dots, `yes` and `no` as icons, and anything else as text. */
   readonly sign: string
   readonly hue: Hue

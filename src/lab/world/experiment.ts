@@ -5,7 +5,7 @@
 
 import type { Machine } from '../../protocols/machine.ts'
 import type { Draws } from '../../testing/simulator/seeded-random.ts'
-import type { Fill, Hue, Look, Note, Shape, Text } from './appearance.ts'
+import type { Fill, Hue, MemberStyle, MessageStyle, Note, Text } from './appearance.ts'
 import { type Action, linkOf, type Scene } from './scene.ts'
 
 /** On a stage of 440 × 380. */
@@ -38,8 +38,8 @@ export interface Experiment<View = unknown, Message = unknown, Disk = unknown> {
     readonly moves: readonly Move<View>[]
   }
   start(context: MemberContext<Disk>): Member<View, Message>
-  look(view: View): Look
-  shape(message: Message): Shape
+  look(view: View): MemberStyle
+  shape(message: Message): MessageStyle
   headline(scene: Scene<View>): Text
   table(scene: Scene<View>): Table
   /** Dots on a circle around the members. */
@@ -129,5 +129,5 @@ export function linksOf({
   places,
 }: Pick<Experiment, 'links' | 'places'>): readonly string[] {
   const ids = Object.keys(places)
-  return links ?? ids.flatMap((one, at) => ids.slice(at + 1).map((other) => linkOf(one, other)))
+  return links ?? ids.flatMap((id, at) => ids.slice(at + 1).map((other) => linkOf(id, other)))
 }

@@ -20,8 +20,8 @@ export function lastNote({ notes }: Scene, kind: string): TimedNote | undefined 
 export const isBroken = ({ violations }: Scene): boolean => violations.some(Boolean)
 
 /** All links from one group of letters to the other. */
-export function linksBetween(ones: Iterable<string>, others: Iterable<string>): string[] {
-  return [...ones].flatMap((one) => [...others].map((other) => linkOf(one, other)))
+export function linksBetween(lefts: Iterable<string>, rights: Iterable<string>): string[] {
+  return [...lefts].flatMap((left) => [...rights].map((right) => linkOf(left, right)))
 }
 
 export const joinAll = ({ cuts }: Scene): readonly Action[] => [['join', cuts.join('.')]]
@@ -54,8 +54,8 @@ export function cut(
 }
 
 /** A goal that is met when the action's target emits a note of this kind. */
-export function ask(action: Action, answer: string, text: Text): Goal<unknown> {
-  return { text, help: () => [action], isMet: (scene) => happened(scene, answer, action[1]) }
+export function request(action: Action, noteKind: string, text: Text): Goal<unknown> {
+  return { text, help: () => [action], isMet: (scene) => happened(scene, noteKind, action[1]) }
 }
 
 /** The member comes back under its old name with an empty disk. */

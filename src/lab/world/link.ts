@@ -15,8 +15,14 @@ export interface Link extends Run {
 }
 
 export function formatLink({ page, version, seed, actions, endMs, atMs }: Link): string {
-  const done = actions.map((one) => [one.atMs, ...one.action].join('-')).join('~')
-  const fields = Object.entries({ v: version, seed, do: done || undefined, end: endMs, at: atMs })
+  const encoded = actions.map((entry) => [entry.atMs, ...entry.action].join('-')).join('~')
+  const fields = Object.entries({
+    v: version,
+    seed,
+    do: encoded || undefined,
+    end: endMs,
+    at: atMs,
+  })
   return `#${page}${fields.map(([name, value]) => (value === undefined ? '' : `&${name}=${value}`)).join('')}`
 }
 
@@ -37,7 +43,7 @@ export function parseLink(hash: string): Link {
     version: /^\d[\w.-]{0,30}$/.exec(fields.get('v') ?? '')?.[0],
     seed: number('seed', 2 ** 31 - 1) ?? tourSeed,
     actions,
-    endMs: Math.max(number('end', runMsMax) ?? 0, atMs ?? 0, ...actions.map((one) => one.atMs)),
+    endMs: Math.max(number('end', runMsMax) ?? 0, atMs ?? 0, ...actions.map((entry) => entry.atMs)),
     atMs,
   }
 }

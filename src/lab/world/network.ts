@@ -3,7 +3,7 @@
  */
 import type { Outgoing } from '../../protocols/machine.ts'
 import type { Draws } from '../../testing/simulator/seeded-random.ts'
-import type { Shape } from './appearance.ts'
+import type { MessageStyle } from './appearance.ts'
 import { type Flight, linkOf } from './scene.ts'
 
 const latencyMsMin = 14
@@ -24,7 +24,12 @@ export class Network {
     this.#draws = draws
   }
 
-  send(sentMs: number, from: string, { to, message }: Outgoing<unknown>, shape: Shape): void {
+  send(
+    sentMs: number,
+    from: string,
+    { to, message }: Outgoing<unknown>,
+    shape: MessageStyle,
+  ): void {
     const latencyMs =
       from === to ? 1 : latencyMsMin + this.#draws.below(latencyMsMax - latencyMsMin + 1)
     const ahead = this.#packets.findLast(({ flight }) => flight.from === from && flight.to === to)

@@ -1,7 +1,7 @@
 /**
  * A scene is the immutable state of a run at one moment. The page draws scenes, so a step back is a look-up.
  */
-import type { Look, Note, Shape, Text } from './appearance.ts'
+import type { MemberStyle, MessageStyle, Note, Text } from './appearance.ts'
 
 /** A fault, a request, or `next` for the tour. The target is a member, or links with dots between them. */
 export type Action = readonly [verb: string, target: string]
@@ -23,7 +23,7 @@ export interface MemberState<View> {
   readonly isSlow: boolean
   /** If the member is down, this is its last view. */
   readonly view: View
-  readonly look: Look
+  readonly look: MemberStyle
   /** In the world's time. */
   readonly wakeAtMs: number
 }
@@ -48,7 +48,7 @@ export interface Scene<View = unknown> {
 }
 
 /** One message on the network. */
-export interface Flight extends Shape {
+export interface Flight extends MessageStyle {
   readonly from: string
   readonly to: string
   readonly sentMs: number
@@ -57,7 +57,7 @@ export interface Flight extends Shape {
   lostMs?: number
 }
 
-export const linkOf = (one: string, other: string): string => [one, other].sort().join('')
+export const linkOf = (a: string, b: string): string => [a, b].sort().join('')
 
 export function memberOf<View>(scene: Scene<View>, id: string): MemberState<View> {
   return scene.members.find((member) => member.id === id) as MemberState<View>
@@ -70,8 +70,8 @@ export function alive<View>(scene: Scene<View>): readonly MemberState<View>[] {
 }
 
 /** Counts the running members that this one has a link to, including itself. */
-export function reach({ members, cuts }: Scene, id: string): number {
-  return members.filter((one) => one.status === 'running' && !cuts.includes(linkOf(id, one.id)))
+export function countReachable({ members, cuts }: Scene, id: string): number {
+  return members.filter((peer) => peer.status === 'running' && !cuts.includes(linkOf(id, peer.id)))
     .length
 }
 

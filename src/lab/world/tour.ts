@@ -10,7 +10,7 @@ export const tourSeed = 7
 const goalMsMax = 5_000
 
 /** `undefined`: the step is complete. */
-export function goalOf({ tour }: Experiment, { progress }: Scene): Goal<unknown> | undefined {
+export function currentGoal({ tour }: Experiment, { progress }: Scene): Goal<unknown> | undefined {
   return tour[progress.step]?.goals[progress.goal]
 }
 
@@ -21,7 +21,7 @@ export function newWorld(experiment: Experiment, seed: number = tourSeed): Promi
 /** Meets the present goal, or begins the next step. @returns `false`: the tour is over, or the goal is out of reach. */
 export async function advance(world: World): Promise<boolean> {
   const { progress } = world.scene
-  const goal = goalOf(world.experiment, world.scene)
+  const goal = currentGoal(world.experiment, world.scene)
   const isMet = (scene: Scene): boolean => scene.progress !== progress
   await (goal === undefined ? world.act(['next', 'step']) : play(world, { ...goal, isMet }))
   return isMet(world.scene)
@@ -35,8 +35,8 @@ export async function playTour(
   const world = await newWorld(experiment)
   for (;;) {
     const { step, goal } = world.scene.progress
-    const isThere = step > until.step || (step === until.step && goal >= until.goal)
-    if (isThere || !(await advance(world))) return world
+    const isReached = step > until.step || (step === until.step && goal >= until.goal)
+    if (isReached || !(await advance(world))) return world
   }
 }
 

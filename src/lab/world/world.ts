@@ -3,7 +3,7 @@
  * everything, and every scene is recorded. Calls that return a promise must not overlap.
  */
 import { createDraws, hashText } from '../../testing/simulator/seeded-random.ts'
-import { isPossible, noteOf, valueAt } from './actions.ts'
+import { describeAction, isPossible, valueAt } from './actions.ts'
 import type { Note } from './appearance.ts'
 import type { Experiment, Member } from './experiment.ts'
 import { Network, type Packet } from './network.ts'
@@ -43,12 +43,12 @@ export class World {
   nowMs = 0
   readonly #hosts: readonly Host[]
   readonly #memories: readonly Map<string, string>[]
-  #values = 0
+  #valueCount = 0
 
   /** Actions that are not possible at their time are left out. */
   static async replay(experiment: Experiment, { seed, actions, endMs }: Run): Promise<World> {
     const world = new World(experiment, seed)
-    for (const host of world.#hosts) await world.#input(host)
+    for (const host of world.#hosts) await world.#runStep(host)
     for (const { atMs, action } of actions) {
       if (atMs > endMs) break
       await world.runTo(atMs)
@@ -68,7 +68,7 @@ export class World {
       const status = experiment.absent?.includes(id) ? 'down' : 'running'
       return { ...machine, status, rate: 1, inbox: [], member: this.#start(machine) }
     })
-    const members = this.#hosts.map((host) => this.#stateOf(host))
+    const members = this.#hosts.map((host) => this.#snapshot(host))
     const progress = { step: 0, goal: 0, sinceMs: 0, sinceNote: 0 }
     this.scene = { atMs: 0, members, cuts: [], notes: [], violations: [], progress }
   }
@@ -95,10 +95,10 @@ export class World {
         const clockMs = Math.floor(host.clockMs)
         while (host.status === 'running' && host.inbox.length > 0) {
           const { flight, message } = host.inbox.shift() as Packet
-          await this.#input(host, () => host.member.receive(clockMs, flight.from, message))
+          await this.#runStep(host, () => host.member.receive(clockMs, flight.from, message))
         }
         if (host.status === 'running' && host.member.wakeAtMs() <= clockMs) {
-          await this.#input(host, () => host.member.tick(clockMs))
+          await this.#runStep(host, () => host.member.tick(clockMs))
         }
       }
     }
@@ -113,15 +113,15 @@ export class World {
     if (verb === 'next')
       return this.#record({ progress: this.#progress(scene.progress.step + 1, 0) })
     const request = experiment.requests.find((kind) => kind.verb === verb)
-    const value = request?.hasValue ? valueAt(this.#values++) : ''
-    this.#note(target, noteOf(experiment, action, value), true)
+    const value = request?.hasValue ? valueAt(this.#valueCount++) : ''
+    this.#addNote(target, describeAction(experiment, action, value), true)
     const host = this.#hosts.find(({ id }) => id === target)
     if (host === undefined) {
       const links = new Set(target.split('.'))
       const others = scene.cuts.filter((link) => !links.has(link))
       return this.#record({ cuts: verb === 'cut' ? [...others, ...links] : others })
     }
-    await this.#input(host, () => {
+    await this.#runStep(host, () => {
       if (request === undefined) this.#inject(host, verb)
       else host.member.request?.(Math.floor(host.clockMs), verb, value)
     })
@@ -151,33 +151,33 @@ export class World {
   }
 
   /** A member that throws crashes, as its process would. */
-  async #input(host: Host, step?: () => void): Promise<void> {
+  async #runStep(host: Host, step?: () => void): Promise<void> {
     try {
       step?.()
-      if (host.member.isAsync) await nextTurn()
+      if (host.member.isAsync) await nextMacrotask()
       if (host.status === 'running') {
         const { send, events } = host.member.take()
-        for (const one of send)
-          this.network.send(this.nowMs, host.id, one, this.experiment.shape(one.message))
-        for (const note of events) this.#note(host.id, note, false)
+        for (const outgoing of send)
+          this.network.send(this.nowMs, host.id, outgoing, this.experiment.shape(outgoing.message))
+        for (const note of events) this.#addNote(host.id, note, false)
       }
     } catch (error) {
       host.status = 'down'
       const text = [`${host.id} crashes: ${error}`, `${host.id} 崩溃：${error}`] as const
-      this.#note(host.id, { kind: 'crashed', tone: 'bad', text }, false)
+      this.#addNote(host.id, { kind: 'crashed', tone: 'bad', text }, false)
     }
     this.#record({
-      members: this.scene.members.with(this.#hosts.indexOf(host), this.#stateOf(host)),
+      members: this.scene.members.with(this.#hosts.indexOf(host), this.#snapshot(host)),
     })
   }
 
-  #stateOf({ id, member, status, rate, clockMs }: Host): MemberState<unknown> {
+  #snapshot({ id, member, status, rate, clockMs }: Host): MemberState<unknown> {
     const view = member.view()
     const wakeAtMs = this.nowMs + (member.wakeAtMs() - clockMs) / rate
     return { id, status, view, wakeAtMs, isSlow: rate < 1, look: this.experiment.look(view) }
   }
 
-  #note(who: string, note: Note, isAction: boolean): void {
+  #addNote(who: string, note: Note, isAction: boolean): void {
     const notes = [...this.scene.notes, { ...note, who, isAction, atMs: this.nowMs }]
     this.scene = { ...this.scene, notes }
   }
@@ -202,7 +202,7 @@ export class World {
 }
 
 /** Resolves after all pending promise callbacks. Unlike a timer, a message is not delayed by browsers. */
-function nextTurn(): Promise<void> {
+function nextMacrotask(): Promise<void> {
   const { port1, port2 } = new MessageChannel()
   return new Promise((resolve) => {
     port1.addEventListener('message', () => {

@@ -6,7 +6,7 @@ import { CapabilityMissingError, LeaseLostError } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
-import { mortalRuntime } from '../../testing/conformance/killable-runtime.ts'
+import { killableRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { type DecisionKind, type DecisionRunner, decisionRunner } from './decision-runner.ts'
@@ -36,7 +36,7 @@ const settle: Kind['work'] = async (own) => void (await own.settle('done', own.s
 describe('takeover', () => {
   it('G-4: another goes on from the last state with a higher epoch; the old owner is refused', () =>
     inVirtualTime(async (_world, runtime) => {
-      const mortal = mortalRuntime(runtime)
+      const mortal = killableRuntime(runtime)
       const lost: Job[] = []
       const doomed = kindOf('job/a/', async (own) => {
         await own.save({ n: 1 })
@@ -63,7 +63,7 @@ describe('takeover', () => {
 
   it('what follows from an outcome is taken up, too', () =>
     inVirtualTime(async (_world, runtime) => {
-      const mortal = mortalRuntime(runtime)
+      const mortal = killableRuntime(runtime)
       const doomed = kindOf('job/a/', async (own) => {
         await own.resolve('yes', { told: 0 })
         mortal.die()

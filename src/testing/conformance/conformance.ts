@@ -11,11 +11,11 @@ export interface ConformanceCase<Store> {
   readonly shows: readonly string[]
   /** Why the case does not apply to this driver, or `undefined` if it does. */
   skip?(store: Store): string | undefined
-  run(bench: ConformanceBench<Store>): Promise<void>
+  run(bench: CaseContext<Store>): Promise<void>
 }
 
 /** The environment that a case runs in. Cases wait through `passMs`, never with real timers. */
-export interface ConformanceBench<Store> {
+export interface CaseContext<Store> {
   readonly store: Store
   readonly runtime: Runtime
   /** A second client of the same store, as another process would have. */
@@ -29,6 +29,9 @@ export interface ConformanceBench<Store> {
 }
 
 /** Prefixes a case's name with its requirement ids. */
-export function titleOf({ shows, name }: Pick<ConformanceCase<never>, 'shows' | 'name'>): string {
+export function formatTitle({
+  shows,
+  name,
+}: Pick<ConformanceCase<never>, 'shows' | 'name'>): string {
   return shows.length === 0 ? name : `${shows.join(', ')}: ${name}`
 }

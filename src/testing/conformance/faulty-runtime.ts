@@ -17,13 +17,13 @@ export interface FaultyRuntime {
   batches(): number | undefined
 }
 
-interface Answer {
+interface PendingReply {
   arrive(): void
   lose(): void
 }
 
-export function faultyRuntime(sound: Runtime): FaultyRuntime {
-  const held = new Set<Answer>()
+export function faultyRuntime(inner: Runtime): FaultyRuntime {
+  const held = new Set<PendingReply>()
   const streams = new Set<() => void>()
   let isCut = false
   let isHeld = false
@@ -31,14 +31,14 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
   let batches: number | undefined
 
   /** Delivers a reply now or, if replies are held, when the network heals. */
-  function deliver(answer: Answer): void {
-    if (isHeld) held.add(answer)
-    else answer.arrive()
+  function deliver(reply: PendingReply): void {
+    if (isHeld) held.add(reply)
+    else reply.arrive()
   }
 
   function reset(): void {
-    for (const breakOff of [...streams]) breakOff()
-    for (const answer of held) answer.lose()
+    for (const abort of [...streams]) abort()
+    for (const reply of held) reply.lose()
     held.clear()
   }
 
@@ -50,8 +50,8 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
       deliver({
         arrive: () => resolve(outcome),
         lose() {
-          const Lost = batch.mode === 'read' ? UnavailableError : OutcomeUnknownError
-          reject(new Lost('the answer was lost'))
+          const ErrorClass = batch.mode === 'read' ? UnavailableError : OutcomeUnknownError
+          reject(new ErrorClass('the answer was lost'))
         },
       })
     })
@@ -60,35 +60,35 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
   function faultyStream(stream: ByteStream): ByteStream {
     let receiver: StreamReceiver | undefined
     let isOver = false
-    const breakOff = (): void => {
-      streams.delete(breakOff)
+    const abort = (): void => {
+      streams.delete(abort)
       isOver = true
       stream.destroy()
       receiver?.failed(new Error('the connection was reset'))
     }
-    streams.add(breakOff)
-    const later = (tell: () => void): void =>
-      deliver({ arrive: () => void (isOver || tell()), lose() {} })
+    streams.add(abort)
+    const later = (notify: () => void): void =>
+      deliver({ arrive: () => void (isOver || notify()), lose() {} })
     const end = (): void => {
       isOver = true
-      streams.delete(breakOff)
+      streams.delete(abort)
     }
     return {
       ...stream,
-      receive(given) {
-        receiver = given
+      receive(target) {
+        receiver = target
         stream.receive({
-          data: (bytes) => later(() => given.data(bytes)),
+          data: (bytes) => later(() => target.data(bytes)),
           ended() {
             later(() => {
               end()
-              given.ended()
+              target.ended()
             })
           },
           failed(error) {
             later(() => {
               end()
-              given.failed(error)
+              target.failed(error)
             })
           },
         })
@@ -115,25 +115,25 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
       heal() {
         isCut = false
         isHeld = false
-        for (const answer of held) answer.arrive()
+        for (const reply of held) reply.arrive()
         held.clear()
       },
     },
     runtime: {
-      ...sound,
+      ...inner,
       network: {
-        ...sound.network,
+        ...inner.network,
         async connect(address, options) {
           isUsed = true
           if (isCut) throw new UnavailableError(`${address} is unavailable`)
-          return faultyStream(await sound.network.connect(address, options))
+          return faultyStream(await inner.network.connect(address, options))
         },
       },
       sql: {
         async open(options) {
           isUsed = true
           batches ??= 0
-          const file = await sound.sql.open(options)
+          const file = await inner.sql.open(options)
           return { ...file, run: (batch) => run(file, batch) }
         },
       },

@@ -5,12 +5,12 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
 
-export interface MortalRuntime {
+export interface KillableRuntime {
   readonly runtime: Runtime
   die(): void
 }
 
-export function mortalRuntime(living: Runtime): MortalRuntime {
+export function killableRuntime(inner: Runtime): KillableRuntime {
   let dead = false
   const never = new Promise<never>(() => {})
 
@@ -25,7 +25,7 @@ export function mortalRuntime(living: Runtime): MortalRuntime {
   const unlessDead = (callback: () => void) => (): void => {
     if (!dead) callback()
   }
-  const mortalFile = (file: SqlFile): SqlFile => ({
+  const wrapFile = (file: SqlFile): SqlFile => ({
     run: (batch) => whileAlive(() => file.run(batch)),
     listen: (topic, wake) => file.listen(topic, unlessDead(wake)),
     close: () => file.close(),
@@ -33,19 +33,19 @@ export function mortalRuntime(living: Runtime): MortalRuntime {
 
   return {
     runtime: {
-      ...living,
+      ...inner,
       timers: {
         schedule: (delayMs, callback, options) =>
-          living.timers.schedule(delayMs, unlessDead(callback), options),
-        defer: (callback) => living.timers.defer(unlessDead(callback)),
+          inner.timers.schedule(delayMs, unlessDead(callback), options),
+        defer: (callback) => inner.timers.defer(unlessDead(callback)),
       },
       tasks: {
         spawn(name, work) {
-          if (!dead) living.tasks.spawn(name, work)
+          if (!dead) inner.tasks.spawn(name, work)
         },
       },
       sql: {
-        open: (options) => whileAlive(async () => mortalFile(await living.sql.open(options))),
+        open: (options) => whileAlive(async () => wrapFile(await inner.sql.open(options))),
       },
     },
     die() {

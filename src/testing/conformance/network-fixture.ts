@@ -3,7 +3,7 @@
  * of this shape.
  */
 import { CheckFailed, show } from './assertions.ts'
-import type { ConformanceBench } from './conformance.ts'
+import type { CaseContext } from './conformance.ts'
 
 export interface FaultyNetwork {
   /** Resets all connections and refuses new ones, until `heal()`. */
@@ -15,7 +15,7 @@ export interface FaultyNetwork {
   heal(): void
 }
 
-export interface NetworkBench<Store> extends ConformanceBench<Store> {
+export interface NetworkContext<Store> extends CaseContext<Store> {
   /** Between `store` and its engine, not between the engine and `another()`. Absent: cases that need it skip. */
   readonly network?: FaultyNetwork
 }
@@ -24,26 +24,26 @@ export interface NetworkBench<Store> extends ConformanceBench<Store> {
  * Checks what a caller saw after its call took effect and the reply was lost: either an unknown outcome or, if the driver
  * retried, the result of the first attempt.
  */
-export function checkDoubt<Answer>(
-  heard: unknown,
-  isRight: (answer: Answer) => boolean,
+export function checkLostReply<Result>(
+  observed: unknown,
+  isExpected: (result: Result) => boolean,
   claim: string,
 ): void {
-  const { value } = (heard ?? {}) as { readonly value?: Answer }
-  const isKnown = value !== undefined && isRight(value)
-  if (heard !== 'unknown' && !isKnown) throw new CheckFailed(`${claim}: ${show(heard)}`)
+  const { value } = (observed ?? {}) as { readonly value?: Result }
+  const isKnown = value !== undefined && isExpected(value)
+  if (observed !== 'unknown' && !isKnown) throw new CheckFailed(`${claim}: ${show(observed)}`)
 }
 
 /** Polls until `probe` returns a truthy value, and returns that value. */
-export async function eventually<Found>(
-  bench: Pick<ConformanceBench<unknown>, 'passMs'>,
+export async function eventually<Value>(
+  bench: Pick<CaseContext<unknown>, 'passMs'>,
   withinMs: number,
   claim: string,
-  probe: () => Found | Promise<Found>,
-): Promise<NonNullable<Exclude<Found, false>>> {
+  probe: () => Value | Promise<Value>,
+): Promise<NonNullable<Exclude<Value, false>>> {
   for (let waitedMs = 0; ; waitedMs += 25) {
-    const found = await probe()
-    if (found) return found as NonNullable<Exclude<Found, false>>
+    const result = await probe()
+    if (result) return result as NonNullable<Exclude<Value, false>>
     if (waitedMs >= withinMs) throw new CheckFailed(`not within ${withinMs} ms: ${claim}`)
     await bench.passMs(25)
   }

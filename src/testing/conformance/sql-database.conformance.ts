@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement, SqlValue } from '../../runtime/sql.ts'
 import { check, checkEqual, checkRejects } from './assertions.ts'
-import type { ConformanceBench, ConformanceCase } from './conformance.ts'
+import type { CaseContext, ConformanceCase } from './conformance.ts'
 
 type DatabaseCase = ConformanceCase<SqlDatabase>
 
@@ -14,7 +14,7 @@ const blobType = { sqlite: 'BLOB', postgres: 'BYTEA', mysql: 'LONGBLOB' } as con
 const textType = { sqlite: 'TEXT', postgres: 'TEXT', mysql: 'VARCHAR(200)' } as const
 
 /** A table of accounts with the statements that the cases need. */
-async function accounts({ store, unique }: ConformanceBench<SqlDatabase>) {
+async function createAccounts({ store, unique }: CaseContext<SqlDatabase>) {
   const { dialect } = store
   const table = unique('account').replaceAll(/[^a-zA-Z0-9]/g, '_')
   const text = textType[dialect]
@@ -55,12 +55,12 @@ async function accounts({ store, unique }: ConformanceBench<SqlDatabase>) {
 const rowsOf = (outcome: SqlOutcome, index: number): readonly unknown[] =>
   outcome.results[index]?.rows ?? []
 
-const batches: readonly DatabaseCase[] = [
+const batchCases: readonly DatabaseCase[] = [
   {
     name: 'a batch returns the rows and changes of each statement in order',
     shows: [],
     async run(bench) {
-      const { insert, take, all } = await accounts(bench)
+      const { insert, take, all } = await createAccounts(bench)
       const outcome = await bench.store.run({
         statements: [insert('a', 10), insert('b', 20), take('b', 5), all()],
       })
@@ -81,7 +81,7 @@ const batches: readonly DatabaseCase[] = [
     name: 'an unmet expectation undoes the whole batch and says where',
     shows: ['IB-1', 'IK-4'],
     async run(bench) {
-      const { insert, take, all } = await accounts(bench)
+      const { insert, take, all } = await createAccounts(bench)
       await bench.store.run({ statements: [insert('a', 10)] })
       const outcome = await bench.store.run({
         statements: [insert('b', 1), take('a', 11), insert('c', 1)],
@@ -96,7 +96,7 @@ const batches: readonly DatabaseCase[] = [
     name: 'an expectation counts the rows of a statement that returns rows',
     shows: [],
     async run(bench) {
-      const { insert, all } = await accounts(bench)
+      const { insert, all } = await createAccounts(bench)
       await bench.store.run({ statements: [insert('a', 1)] })
       const two = await bench.store.run({
         statements: [insert('b', 1), { ...all(), expect: 3 }],
@@ -110,7 +110,7 @@ const batches: readonly DatabaseCase[] = [
     name: 'a violated constraint is an error that undoes the batch',
     shows: ['IB-1'],
     async run(bench) {
-      const { insert, all } = await accounts(bench)
+      const { insert, all } = await createAccounts(bench)
       await bench.store.run({ statements: [insert('a', 1)] })
       const failed = bench.store.run({ statements: [insert('b', 2), insert('a', 3)] })
       await checkRejects(failed, InvalidArgumentError, 'the same key twice')
@@ -122,7 +122,7 @@ const batches: readonly DatabaseCase[] = [
     name: 'of two that take the last, one is refused',
     shows: ['IK-1'],
     async run(bench) {
-      const { insert, take, all } = await accounts(bench)
+      const { insert, take, all } = await createAccounts(bench)
       await bench.store.run({ statements: [insert('a', 10)] })
       const other = await bench.another()
       const outcomes = await Promise.all([
@@ -141,7 +141,7 @@ const values: readonly DatabaseCase[] = [
     name: 'the statements of a read see one snapshot while others write',
     shows: [],
     async run(bench) {
-      const { insert, take, all } = await accounts(bench)
+      const { insert, take, all } = await createAccounts(bench)
       await bench.store.run({ statements: [insert('a', 100), insert('b', 0)] })
       const other = await bench.another()
       const [read] = await Promise.all([
@@ -158,7 +158,7 @@ const values: readonly DatabaseCase[] = [
     name: 'a read batch cannot write',
     shows: [],
     async run(bench) {
-      const { insert, all } = await accounts(bench)
+      const { insert, all } = await createAccounts(bench)
       const refused = bench.store.run({ statements: [insert('a', 1)], mode: 'read' })
       await checkRejects(refused, InvalidArgumentError, 'a write in a read batch')
       const after = await bench.store.run({ statements: [all()], mode: 'read' })
@@ -169,7 +169,7 @@ const values: readonly DatabaseCase[] = [
     name: '64-bit integers are exact as bigint and never wrong as number',
     shows: ['G-9'],
     async run(bench) {
-      const { insert, all } = await accounts(bench)
+      const { insert, all } = await createAccounts(bench)
       const big = 2n ** 63n - 1n
       await bench.store.run({ statements: [insert('a', big)] })
       const exact = await bench.store.run({ statements: [all('bigint')], mode: 'read' })
@@ -182,7 +182,7 @@ const values: readonly DatabaseCase[] = [
     name: 'text, bytes and null come back as they went in',
     shows: [],
     async run(bench) {
-      const { insert, fill, one } = await accounts(bench)
+      const { insert, fill, one } = await createAccounts(bench)
       const note = `zoë 🐙 "quoted" 'so' \\ \n漢`
       const photo = Uint8Array.from({ length: 256 }, (_, byte) => byte)
       await bench.store.run({
@@ -198,7 +198,7 @@ const values: readonly DatabaseCase[] = [
     name: 'a hint wakes a listener of another client after the commit',
     shows: ['G-13'],
     async run(bench) {
-      const { insert } = await accounts(bench)
+      const { insert } = await createAccounts(bench)
       const other = await bench.another()
       const topic = bench.unique('topic')
       let wakes = 0
@@ -216,4 +216,4 @@ const values: readonly DatabaseCase[] = [
   },
 ]
 
-export const sqlDatabaseConformance: readonly DatabaseCase[] = [...batches, ...values]
+export const sqlDatabaseConformance: readonly DatabaseCase[] = [...batchCases, ...values]

@@ -61,11 +61,11 @@ export function pace<Value>(
   const watched = new WatchedPromise<Value>((resolve, reject) => {
     const settleWith =
       <Arg>(settle: (arg: Arg) => void) =>
-      (given: Arg): void => {
+      (input: Arg): void => {
         watched.awaited = undefined
         endWait()
         pacer.noteActivity()
-        if (isConnected()) settle(given)
+        if (isConnected()) settle(input)
       }
     fail = settleWith(reject)
     Promise.resolve(work).then(settleWith(resolve), fail)

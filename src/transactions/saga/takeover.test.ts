@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { InvalidArgumentError, refuse, UnavailableError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { sleep } from '../../runtime/index.ts'
-import { mortalRuntime } from '../../testing/conformance/killable-runtime.ts'
+import { killableRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { nodeOnRecords } from '../../testing/scenarios/saga/node-on-records.sim.ts'
@@ -70,7 +70,7 @@ function counted(records: RecordStore, tick: () => Promise<void>): RecordStore {
 async function dieAt(fatal: number, ending: Ending, input: unknown = {}): Promise<boolean> {
   return inVirtualTime(async (_world, runtime) => {
     const ledger: Ledger = { effects: new Map(), undone: [] }
-    const mortal = mortalRuntime(runtime)
+    const mortal = killableRuntime(runtime)
     let ticks = 0
     let died = false
     const tick = async (): Promise<void> => {
@@ -121,7 +121,7 @@ describe('an executor that dies', () => {
   it('a step that kills its executor each time is given up after ten crashes', () =>
     inVirtualTime(async (_world, runtime) => {
       let attempts = 0
-      let current = mortalRuntime(runtime)
+      let current = killableRuntime(runtime)
       const poison = (node) =>
         saga(node, 'poison', { version: 1, ttlMs }).step('a', {
           run: (_, { attempt }) => {
@@ -133,7 +133,7 @@ describe('an executor that dies', () => {
         })
       const watched = poison(await nodeOf(runtime))
       while ((await watched.find('1'))?.status !== 'ended') {
-        current = mortalRuntime(runtime)
+        current = killableRuntime(runtime)
         const doomed = poison(await nodeOf(current.runtime))
         runtime.tasks.spawn('doomed', async () => void (await doomed.begin({}, { id: '1' })))
         await sleep(runtime.timers, 2_000)

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, test } from 'vitest'
 import { kafkaGroupDrivers } from '../../../../tests/drivers/kafka-groups.ts'
 import { brokerNodes } from '../../../../tests/drivers/live-brokers.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { titleOf } from '../../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../../testing/conformance/conformance.ts'
 import { logStoreCases } from '../../../testing/conformance/logs/logs.conformance.ts'
 import {
   type Cutter,
@@ -32,7 +32,7 @@ engineSuiteWith(describe)('kafka', "logs with Kafka's groups", () => {
 
   describe.each(Object.entries(kafkaGroupDrivers))('over %s', (_, driverAt) => {
     for (const one of logStoreCases) {
-      test(titleOf(one), async ({ skip }) => {
+      test(formatTitle(one), async ({ skip }) => {
         const node = nodeOn({ logs: driverAt([network.url]) })
         const { runtime } = node
         const store = await node.port('logs')

@@ -7,9 +7,9 @@ import { holdfast } from '../../../index.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { titleOf } from '../../../testing/conformance/conformance.ts'
+import { formatTitle } from '../../../testing/conformance/conformance.ts'
 import { faultCases } from '../../../testing/conformance/leases/faults.conformance.ts'
-import { taken } from '../../../testing/conformance/leases/lease-fixture.ts'
+import { acquire } from '../../../testing/conformance/leases/lease-fixture.ts'
 import { leaseStoreCases } from '../../../testing/conformance/leases/leases.conformance.ts'
 import {
   type Cutter,
@@ -98,13 +98,13 @@ engineSuite('redis', 'leases in a Redis Cluster', () => {
     // The scripts are those of a single server: the short run takes the cases in which routing has a part.
     const routed = leaseStoreCases.filter(({ name }) => /reply was lost|\blist|woken/.test(name))
     for (const one of isFull ? leaseStoreCases : routed) {
-      it(titleOf(one), async ({ skip }) => {
+      it(formatTitle(one), async ({ skip }) => {
         const store = await open(clientOf(proxies[0] as Cutter, overProxies))
         const reason = one.skip?.(store)
         if (reason !== undefined) skip(reason)
         // Loading a script needs a reply, from each primary.
         for (const name of faultCases.includes(one) ? 'abcdefgh' : '') {
-          await store.release(await taken(store, request(name)))
+          await store.release(await acquire(store, request(name)))
         }
         const passMs = (durationMs: number) => sleep(runtime.timers, durationMs)
         const unique = (label: string) => `${label}-${runtime.random.id('name')}`
@@ -118,7 +118,7 @@ engineSuite('redis', 'leases in a Redis Cluster', () => {
 
     it('LK-1: nobody else gets a name while its slot moves, and its holder keeps it', async () => {
       const store = await open(clientOf(first))
-      const lease = await taken(store, request(client))
+      const lease = await acquire(store, request(client))
       const slot = `CLUSTER SETSLOT ${slotOf(keyOf(client))}`
       const source = await group.primaryOf(keyOf(client))
       const target = group.servers.find((one) => one !== source) as EngineServer
@@ -181,7 +181,7 @@ engineSuite('redis', 'a failover in a Redis Cluster', () => {
           ends.push(subscriber.close)
           const listener = { message: vi.fn(), missed: vi.fn() }
           await subscriber.subscribe(key, listener)
-          return { store, listener, lease: await taken(store, request(`one}${name}`)) }
+          return { store, listener, lease: await acquire(store, request(`one}${name}`)) }
         }),
       )
       const replica = group.servers[group.servers.indexOf(old) + 3] as EngineServer
@@ -192,7 +192,7 @@ engineSuite('redis', 'a failover in a Redis Cluster', () => {
       for (const { store, lease, listener } of holders) {
         await vi.waitFor(() => store.renew(lease, 120_000), patiently)
         expect(await store.release(lease)).toEqual({ held: true })
-        expect((await taken(store, request(lease.name))).token).toBeGreaterThan(lease.token ?? 0n)
+        expect((await acquire(store, request(lease.name))).token).toBeGreaterThan(lease.token ?? 0n)
         await vi.waitFor(() => expect(listener.missed).toHaveBeenCalled(), patiently)
         await tell(replica, `PUBLISH ${key} wake`)
         await vi.waitFor(() => expect(listener.message).toHaveBeenCalledWith('wake'), patiently)

@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis'
 import { describe, expect, it, vi } from 'vitest'
 import { holdfast } from '../../../index.ts'
-import { taken } from '../../../testing/conformance/leases/lease-fixture.ts'
+import { acquire } from '../../../testing/conformance/leases/lease-fixture.ts'
 import { engineSuiteWith, redisServer } from '../../../testing/engines/index.ts'
 import { redis } from '../driver.ts'
 
@@ -16,7 +16,7 @@ engineSuiteWith(describe, { controlled: true })('redis', 'confirmedBy', () => {
     await using node = holdfast({ namespace: 'test', leases })
     const store = await node.port('leases')
     const request = (name: string, attemptId = 'first') => ({ name, ttlMs: 120_000, attemptId })
-    const take = (name: string) => vi.waitFor(() => taken(store, request(name)), 60_000)
+    const take = (name: string) => vi.waitFor(() => acquire(store, request(name)), 60_000)
     const [renewed, passed] = [await take('renewed'), await take('passed')]
     await replica.pause()
     const answers = await Promise.allSettled([

@@ -9,14 +9,14 @@ import { hueOf } from '../../world/layout.ts'
 import { type Scene, viewOf } from '../../world/scene.ts'
 import {
   type CapView,
-  copies,
   keyspaceMember,
   levelNames,
   levels,
   refused,
+  replicas,
   waiting,
 } from './member.ts'
-import { copiesAgree, tour } from './tour.ts'
+import { replicasAgree, tour } from './tour.ts'
 
 export const cap: Experiment<CapView, KeyspaceMessage, Stored> = {
   id: 'cap',
@@ -31,7 +31,7 @@ export const cap: Experiment<CapView, KeyspaceMessage, Stored> = {
     '三个副本，超时 480 ms。对 x 的写入是线性一致的，需要多数派；对 y 的写入是因果一致的，一个副本即可。',
   ],
   places: { a: [60, 105], b: [60, 260], c: [385, 182], v: [250, 46], u: [250, 318] },
-  links: ['ab', 'ac', 'bc', ...linksBetween('uv', copies)],
+  links: ['ab', 'ac', 'bc', ...linksBetween('uv', replicas)],
   slowdown: 12,
   requests: [
     { verb: 'write', label: ['Write x', '写入 x'], hasValue: true },
@@ -51,21 +51,21 @@ export const cap: Experiment<CapView, KeyspaceMessage, Stored> = {
     return { word: isCopy ? ['empty copy', '空副本'] : ['client', '客户端'], hue: 0, fill: 'plain' }
   },
   shape(message) {
-    const carrying = (value: string | null | undefined, otherwise: string) => ({
-      sign: value ?? otherwise,
+    const valueShape = (value: string | null | undefined, fallback: string) => ({
+      sign: value ?? fallback,
       hue: hueOf(value ?? ''),
     })
     const firstOf = (delta: Stored | undefined) => delta?.entries[0]?.[1][0]?.value
-    if (message.type === 'ask') return carrying(message.request.value, '?')
+    if (message.type === 'ask') return valueShape(message.request.value, '?')
     if (message.type === 'answer')
-      return carrying(message.answer.values[0], message.answer.status === 'ok' ? 'yes' : 'no')
-    if (message.type === 'sync') return carrying(firstOf(message.push?.delta), 'beat')
-    return carrying(message.type === 'synced' ? firstOf(message.delta) : undefined, 'echo')
+      return valueShape(message.answer.values[0], message.answer.status === 'ok' ? 'yes' : 'no')
+    if (message.type === 'sync') return valueShape(firstOf(message.push?.delta), 'beat')
+    return valueShape(message.type === 'synced' ? firstOf(message.delta) : undefined, 'echo')
   },
   headline(scene) {
-    const values = copies.map((id) => viewOf(scene, id).value)
+    const values = replicas.map((id) => viewOf(scene, id).value)
     const [a, b, c] = values.map((value) => value ?? '∅')
-    if (!copiesAgree(scene))
+    if (!replicasAgree(scene))
       return [
         `The copies differ: x is ${a} at a, ${b} at b and ${c} at c`,
         `副本不一致：x 在 a 是 ${a}，在 b 是 ${b}，在 c 是 ${c}`,
@@ -82,7 +82,7 @@ export const cap: Experiment<CapView, KeyspaceMessage, Stored> = {
       columns: readers.map(({ id }): Text => [`at ${id}`, `在 ${id}`]),
       rows: levels.map((level) => [
         levelNames[level],
-        ...readers.map(({ view }) => cellOf(view.answers[level])),
+        ...readers.map(({ view }) => toCell(view.answers[level])),
       ]),
       caption: [
         'The answers to the last read of x at each member. ✕: unavailable.',
@@ -96,19 +96,19 @@ export const cap: Experiment<CapView, KeyspaceMessage, Stored> = {
         'A linearizable read sees every confirmed write',
         '线性一致的读取能看到所有已确认的写入',
       ],
-      violation: (scene) => staleRead(scene, 'linearizable'),
+      violation: (scene) => findStaleRead(scene, 'linearizable'),
     },
     {
       name: [
         'Causal and session readers see their own writes',
         '因果一致和会话一致的读取能看到自己的写入',
       ],
-      violation: (scene) => staleRead(scene, 'causal') ?? staleRead(scene, 'session'),
+      violation: (scene) => findStaleRead(scene, 'causal') ?? findStaleRead(scene, 'session'),
     },
   ],
 }
 
-function cellOf(answer: string | undefined): Cell {
+function toCell(answer: string | undefined): Cell {
   if (answer === undefined) return '–'
   if (answer === waiting || answer === refused)
     return { chips: [{ label: answer, hue: answer === refused ? 'warn' : 0, fill: 'dashed' }] }
@@ -116,10 +116,10 @@ function cellOf(answer: string | undefined): Cell {
 }
 
 /** Reports whether the last read at this level missed a write that the reader was required to see. */
-export function staleRead({ notes }: Scene, level: Consistency): Text | undefined {
+export function findStaleRead({ notes }: Scene, level: Consistency): Text | undefined {
   const end = notes.findLastIndex(({ kind }) => kind === level)
   const { who, value } = notes[end] ?? {}
-  const own = (kind: string) =>
+  const lastByReader = (kind: string) =>
     notes.findLastIndex((note, at) => at < end && note.kind === kind && note.who === who)
   const indexOf = (kind: string, of: string | undefined) =>
     notes.findIndex((note) => note.kind === kind && note.value === of)
@@ -128,7 +128,7 @@ export function staleRead({ notes }: Scene, level: Consistency): Text | undefine
   if (end < 0 || (value && confirmed < 0)) return undefined
   const isGlobal = level === 'linearizable'
   const newer = notes
-    .slice(isGlobal ? 0 : own('start') + 1, own('read'))
+    .slice(isGlobal ? 0 : lastByReader('start') + 1, lastByReader('read'))
     .find(
       (note) =>
         note.kind === 'written x' &&

@@ -24,7 +24,7 @@ export interface CapView {
 
 export const waiting = '…'
 export const refused = '✕'
-export const copies: readonly string[] = [...'abc']
+export const replicas: readonly string[] = [...'abc']
 export const levelNames: Readonly<Record<Consistency, Text>> = {
   linearizable: ['Linearizable', '线性一致'],
   causal: ['Causal', '因果一致'],
@@ -39,12 +39,12 @@ export function keyspaceMember({
   incarnation,
   disk,
 }: MemberContext<Stored>): Member<CapView, KeyspaceMessage> {
-  const isCopy = copies.includes(id)
-  const stored = isCopy ? (disk.saved ?? foundingState(copies)) : undefined
+  const isCopy = replicas.includes(id)
+  const stored = isCopy ? (disk.saved ?? foundingState(replicas)) : undefined
   const machine = keyspaceMachine({
     ...timing,
     self: id,
-    members: copies,
+    members: replicas,
     incarnation: `${id}${incarnation}`,
     stored,
     isDurable: isCopy,
@@ -53,10 +53,10 @@ export function keyspaceMember({
   let lastRead = 0
   let answers: CapView['answers'] = {}
   /** It reaches the disk at the next tick. */
-  let writing: Stored | undefined
+  let pendingWrite: Stored | undefined
 
-  function hear(event: KeyspaceEvent): Note | undefined {
-    if (event.type === 'write') writing = event
+  function onEvent(event: KeyspaceEvent): Note | undefined {
+    if (event.type === 'write') pendingWrite = event
     if (event.type !== 'answered') return undefined
     const request = requests[event.id] as Request
     if (request.value) return writeNote(id, request, event.status)
@@ -67,13 +67,13 @@ export function keyspaceMember({
   }
 
   return {
-    ...adapt(machine, hear),
-    wakeAtMs: () => (writing ? 0 : machine.wakeAtMs()),
+    ...adapt(machine, onEvent),
+    wakeAtMs: () => (pendingWrite ? 0 : machine.wakeAtMs()),
     tick(nowMs) {
-      if (writing) {
-        const entries = new Map([...(disk.saved?.entries ?? []), ...writing.entries])
-        disk.saved = { header: writing.header, entries: [...entries] }
-        writing = undefined
+      if (pendingWrite) {
+        const entries = new Map([...(disk.saved?.entries ?? []), ...pendingWrite.entries])
+        disk.saved = { header: pendingWrite.header, entries: [...entries] }
+        pendingWrite = undefined
         machine.written(nowMs)
       }
       machine.tick(nowMs)

@@ -5,12 +5,12 @@
 
 import type { Text } from '../../world/appearance.ts'
 import type { Experiment, Goal } from '../../world/experiment.ts'
-import { ask, cut, happened, joinAll, linksBetween } from '../../world/goals.ts'
+import { cut, happened, joinAll, linksBetween, request } from '../../world/goals.ts'
 import { type Scene, viewOf } from '../../world/scene.ts'
-import { type CapView, copies, waiting } from './member.ts'
+import { type CapView, replicas, waiting } from './member.ts'
 
-export const copiesAgree = (scene: Scene<CapView>): boolean =>
-  new Set(copies.map((id) => viewOf(scene, id).value)).size === 1
+export const replicasAgree = (scene: Scene<CapView>): boolean =>
+  new Set(replicas.map((id) => viewOf(scene, id).value)).size === 1
 
 function read(id: string, text: Text): Goal<CapView> {
   return {
@@ -34,7 +34,7 @@ export const tour: Experiment<CapView>['tour'] = [
       {
         text: ['Write x: all copies get it', '写入 x：所有副本都收到'],
         help: () => [['write', 'a']],
-        isMet: (scene) => happened(scene, 'written x') && copiesAgree(scene),
+        isMet: (scene) => happened(scene, 'written x') && replicasAgree(scene),
       },
       read('c', ['Read at c: four equal answers', '在 c 读取：四个答案相同']),
     ],
@@ -51,8 +51,8 @@ export const tour: Experiment<CapView>['tour'] = [
     ],
     goals: [
       cut(linksBetween('c', 'abuv'), ['Cut c off', '隔离 c']),
-      ask(['write', 'u'], 'written x', ['Write x at u', '在 u 写入 x']),
-      ask(['other', 'v'], 'written y', ['Write another key, y, at v', '在 v 写入另一个键 y']),
+      request(['write', 'u'], 'written x', ['Write x at u', '在 u 写入 x']),
+      request(['other', 'v'], 'written y', ['Write another key, y, at v', '在 v 写入另一个键 y']),
       read('a', ['Read at a: all is new', '在 a 读取：全是新值']),
       read('c', ['Read at c: linearizable refuses', '在 c 读取：线性一致拒绝回答']),
     ],
@@ -83,7 +83,7 @@ export const tour: Experiment<CapView>['tour'] = [
       {
         text: ['Join all links: the copies agree', '恢复所有连接：副本一致'],
         help: joinAll,
-        isMet: copiesAgree,
+        isMet: replicasAgree,
       },
     ],
     lesson: [

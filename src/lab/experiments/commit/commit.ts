@@ -3,11 +3,11 @@
  */
 import { threePhaseCommit } from '../../../transactions/three-phase-commit/three-phase-commit.ts'
 import { twoPhaseCommit } from '../../../transactions/two-phase-commit/two-phase-commit.ts'
-import type { Shape } from '../../world/appearance.ts'
+import type { MessageStyle } from '../../world/appearance.ts'
 import type { Chip, Experiment } from '../../world/experiment.ts'
 import { lastNote, linksBetween } from '../../world/goals.ts'
 import { viewOf } from '../../world/scene.ts'
-import { CoordinatorMember, type Define } from './coordinator.ts'
+import { CoordinatorMember, type DefineCommit } from './coordinator.ts'
 import {
   type CommitView,
   isLocked,
@@ -15,11 +15,11 @@ import {
   type Server,
   type Stage,
   serverMember,
-  stageWords,
+  stageLabels,
 } from './servers.ts'
 import { lostLog, stageAt, threePhaseTour, twoPhaseTour } from './tours.ts'
 
-type Commit = Experiment<CommitView, Message, Server>
+type CommitExperiment = Experiment<CommitView, Message, Server>
 
 const coordinators = ['p', 'q']
 const styles: Readonly<Record<Stage, Pick<Chip, 'hue' | 'fill'>>> = {
@@ -31,13 +31,13 @@ const styles: Readonly<Record<Stage, Pick<Chip, 'hue' | 'fill'>>> = {
 }
 
 const startWith =
-  (define: Define): Commit['start'] =>
+  (define: DefineCommit): CommitExperiment['start'] =>
   (context) =>
     coordinators.includes(context.id)
       ? new CoordinatorMember(context, define)
       : serverMember(context)
 
-function shape({ call, answer }: Message): Shape {
+function shape({ call, answer }: Message): MessageStyle {
   if (call.kind === 'prepare' && answer)
     return { sign: answer.value === 'prepared' ? 'yes' : 'no', hue: 2 }
   if (answer) return { sign: 'echo', hue: 0 }
@@ -49,7 +49,7 @@ function shape({ call, answer }: Message): Shape {
   return { sign: call.kind === 'put' && call.write.value ? '≡' : 'beat', hue: 0 }
 }
 
-const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'> = {
+const shared: Omit<CommitExperiment, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'> = {
   setup: [
     'The coordinator, its recovery and the table of the log are real, with ttlMs 500. The two databases are models, and a call times out after 150 ms.',
     '协调者、恢复流程和日志表都是真实代码，ttlMs 为 500。两个数据库是模型，调用在 150 ms 后超时。',
@@ -80,7 +80,7 @@ const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'
     const stage = Object.values(stages).find(isLocked)
     if (stage === undefined)
       return { word: [`balance ${balance}`, `余额 ${balance}`], hue: 2, fill: 'plain' }
-    const [english, chinese] = stageWords[stage]
+    const [english, chinese] = stageLabels[stage]
     return {
       word: [`${english}, locked`, `${chinese}，持锁`],
       hue: styles[stage].hue,
@@ -92,15 +92,15 @@ const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'
     if (name === undefined) return ['Two databases hold 100 each', '两个数据库各有 100']
     const [a, b] = [stageAt(scene, 'a'), stageAt(scene, 'b')]
     if (!a || !b) return [`Transfer ${name} was requested`, `已请求转账 ${name}`]
-    const [one, other] = [stageWords[a], stageWords[b]]
+    const [atA, atB] = [stageLabels[a], stageLabels[b]]
     if (a === b)
       return [
-        `Transfer ${name} is ${one[0]} in both databases`,
-        `转账 ${name} 在两个数据库都${one[1]}`,
+        `Transfer ${name} is ${atA[0]} in both databases`,
+        `转账 ${name} 在两个数据库都${atA[1]}`,
       ]
     return [
-      `Transfer ${name} is ${one[0]} at a and ${other[0]} at b`,
-      `转账 ${name} 在 a ${one[1]}，在 b ${other[1]}`,
+      `Transfer ${name} is ${atA[0]} at a and ${atB[0]} at b`,
+      `转账 ${name} 在 a ${atA[1]}，在 b ${atB[1]}`,
     ]
   },
   table(scene) {
@@ -116,7 +116,7 @@ const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'
         return [
           id,
           String(viewOf(scene, id).balance ?? ''),
-          stage ? { chips: [{ label: stageWords[stage], ...styles[stage] }] } : '–',
+          stage ? { chips: [{ label: stageLabels[stage], ...styles[stage] }] } : '–',
         ]
       }),
       caption: [
@@ -131,7 +131,7 @@ const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'
       violation(scene) {
         const [a, b] = [viewOf(scene, 'a').stages, viewOf(scene, 'b').stages]
         const name = Object.keys(a).find(
-          (one) => [a[one], b[one]].sort().join() === 'committed,rolled-back',
+          (id) => [a[id], b[id]].sort().join() === 'committed,rolled-back',
         )
         return name === undefined
           ? undefined
@@ -144,7 +144,7 @@ const shared: Omit<Commit, 'id' | 'name' | 'about' | 'source' | 'tour' | 'start'
   ],
 }
 
-export const twoPhase: Commit = {
+export const twoPhase: CommitExperiment = {
   ...shared,
   id: '2pc',
   name: ['Two-phase commit', '两阶段提交'],
@@ -158,7 +158,7 @@ export const twoPhase: Commit = {
   start: startWith(twoPhaseCommit),
 }
 
-export const threePhase: Commit = {
+export const threePhase: CommitExperiment = {
   ...shared,
   id: '3pc',
   name: ['Three-phase commit', '三阶段提交'],

@@ -13,7 +13,7 @@ import type { Member, MemberContext } from '../../world/experiment.ts'
 import type { Call, CommitView, Message, Stage } from './servers.ts'
 import { VirtualProcess } from './virtual-process.ts'
 
-export type Define = (
+export type DefineCommit = (
   node: HoldfastNode,
   name: string,
   options: { readonly version: number; readonly ttlMs: number },
@@ -23,7 +23,7 @@ export class CoordinatorMember extends VirtualProcess implements Member<CommitVi
   readonly #transfer: Pick<Atomic<number, unknown>, 'begin'>
   readonly #running = new Set<string>()
 
-  constructor(context: MemberContext<unknown>, define: Define) {
+  constructor(context: MemberContext<unknown>, define: DefineCommit) {
     super(context)
     const parts = createPartRegistry(() => {})
     const records = remoteRecords(this)
@@ -107,7 +107,7 @@ function remoteDatabase(
   process: VirtualProcess,
   to: string,
 ): BranchDatabase<{ add(amount: number): void }> {
-  async function reach(expected: Stage, call: Call): Promise<void> {
+  async function expectStage(expected: Stage, call: Call): Promise<void> {
     const stage = await process.call(to, call)
     if (stage !== expected) throw new UnavailableError(`the branch at ${to} is ${stage}`)
   }
@@ -120,7 +120,7 @@ function remoteDatabase(
       prepared: () => process.call(to, { kind: 'prepared' }),
       finish: (branch, outcome) => process.call(to, { kind: 'finish', branch, outcome }),
       async begin(branch) {
-        await reach('open', { kind: 'begin', branch })
+        await expectStage('open', { kind: 'begin', branch })
         let amount = 0
         return {
           tx: {
@@ -128,8 +128,8 @@ function remoteDatabase(
               amount += change
             },
           },
-          prepare: () => reach('prepared', { kind: 'prepare', branch, amount }),
-          finish: (outcome) => reach(outcome, { kind: 'finish', branch, outcome }),
+          prepare: () => expectStage('prepared', { kind: 'prepare', branch, amount }),
+          finish: (outcome) => expectStage(outcome, { kind: 'finish', branch, outcome }),
           // An open branch of the model holds no lock.
           abandon() {},
         }

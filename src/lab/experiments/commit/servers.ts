@@ -40,12 +40,12 @@ export interface CommitView {
 
 /** All of its state is on disk. */
 export interface Server {
-  answer(call: Call, nowMs: number): unknown
+  handle(call: Call, nowMs: number): unknown
   restart?(): void
   view(): CommitView
 }
 
-export const stageWords: Readonly<Record<Stage, Text>> = {
+export const stageLabels: Readonly<Record<Stage, Text>> = {
   open: ['open', '进行中'],
   prepared: ['prepared', '已准备'],
   'pre-committed': ['pre-committed', '已预提交'],
@@ -57,7 +57,7 @@ export const isLocked = (stage: Stage | undefined): boolean =>
   stage === 'prepared' || stage === 'pre-committed'
 
 export function serverMember({ id, disk }: MemberContext<Server>): Member<CommitView, Message> {
-  disk.saved ??= id === 'l' ? log() : database()
+  disk.saved ??= id === 'l' ? createLog() : createDatabase()
   const server = disk.saved
   const outbox = new Outbox<Message>()
   server.restart?.()
@@ -65,11 +65,11 @@ export function serverMember({ id, disk }: MemberContext<Server>): Member<Commit
   return {
     receive(nowMs, from, message) {
       const before = view.stages
-      outbox.send(from, { ...message, answer: { value: server.answer(message.call, nowMs) } })
+      outbox.send(from, { ...message, answer: { value: server.handle(message.call, nowMs) } })
       view = server.view()
       for (const [name, stage] of Object.entries(view.stages)) {
         if (before[name] === stage) continue
-        const [english, chinese] = stageWords[stage]
+        const [english, chinese] = stageLabels[stage]
         outbox.note({
           kind: stage,
           text: [
@@ -86,11 +86,11 @@ export function serverMember({ id, disk }: MemberContext<Server>): Member<Commit
   }
 }
 
-function log(): Server {
+function createLog(): Server {
   let version = 0n
   const table = recordTable({ nextVersion: () => ++version, wake() {} })
   return {
-    answer(call, nowMs) {
+    handle(call, nowMs) {
       if (call.kind === 'get') return table.get(decisionSpace, call.key)
       if (call.kind === 'put') return table.put(call.write, nowMs)
       if (call.kind === 'take') return table.take(decisionSpace, call.options, nowMs)
@@ -98,31 +98,31 @@ function log(): Server {
     },
     view() {
       const stages = table.list(decisionSpace, { limit: 1_000 }).map(({ key, value }) => {
-        const verdict = decodeDocument(key, value).outcome as CommitDecision | undefined
-        return [idOf(key), verdict?.status ?? 'open']
+        const decision = decodeDocument(key, value).outcome as CommitDecision | undefined
+        return [idOf(key), decision?.status ?? 'open']
       })
       return { role: 'log', stages: Object.fromEntries(stages) }
     },
   }
 }
 
-function database(): Server {
+function createDatabase(): Server {
   const branches: { readonly id: BranchId; stage: Stage; amount: number }[] = []
   const notes = new Map<string, string>()
-  const locking = () => branches.filter(({ stage }) => isLocked(stage))
+  const lockedBranches = () => branches.filter(({ stage }) => isLocked(stage))
 
   function note(key: string, value: string): string {
     const first = notes.get(key) ?? value
     notes.set(key, first)
-    const branch = locking().find(({ id }) => id.key.startsWith(key))
+    const branch = lockedBranches().find(({ id }) => id.key.startsWith(key))
     if (branch && first === 'pre-committed') branch.stage = first
     return first
   }
 
   return {
-    answer(call) {
+    handle(call) {
       if (call.kind === 'note') return note(call.key, call.value)
-      if (!('branch' in call)) return locking().map(({ id }) => id)
+      if (!('branch' in call)) return lockedBranches().map(({ id }) => id)
       let branch = branches.find(({ id }) => id.key === call.branch.key)
       if (branch === undefined) {
         branch = {
@@ -133,7 +133,7 @@ function database(): Server {
         branches.push(branch)
       }
       if (call.kind === 'prepare' && branch.stage === 'open') {
-        branch.stage = locking().length === 0 ? 'prepared' : 'rolled-back'
+        branch.stage = lockedBranches().length === 0 ? 'prepared' : 'rolled-back'
         branch.amount = call.amount
       }
       if (call.kind === 'finish' && branch.stage === 'open') branch.stage = 'rolled-back'

@@ -8,13 +8,13 @@ import { cut, happened, isBroken, kill, lastNote, restart, wipe } from '../../wo
 import { type Scene, viewOf } from '../../world/scene.ts'
 import type { CommitView, Stage } from './servers.ts'
 
-type Now = Scene<CommitView>
+type CommitScene = Scene<CommitView>
 
 /** The stage of the last transfer at this member. */
-export const stageAt = (scene: Now, id: string): Stage | undefined =>
+export const stageAt = (scene: CommitScene, id: string): Stage | undefined =>
   viewOf(scene, id).stages[lastNote(scene, 'transfer')?.value ?? '']
 
-const reached = (ids: string, stage: Stage) => (scene: Now) =>
+const reached = (ids: string, stage: Stage) => (scene: CommitScene) =>
   [...ids].every((id) => stageAt(scene, id) === stage)
 
 function transferUntil(ids: string, stage: Stage, text: Text): Goal<CommitView> {

@@ -12,7 +12,7 @@ import type { MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'
 import type { Call, Message } from './servers.ts'
 
-const callMs = 150
+const callTimeoutMs = 150
 
 export class VirtualProcess implements Machine<Message, Note> {
   readonly isAsync = true
@@ -46,7 +46,7 @@ export class VirtualProcess implements Machine<Message, Note> {
     const id = this.runtime.random.id('call')
     this.outbox.send(to, { id, call })
     return new Promise<Value>((resolve, reject) => {
-      const timer = this.#schedule(callMs, () =>
+      const timer = this.#schedule(callTimeoutMs, () =>
         reject(new OutcomeUnknownError(`${to} did not answer`)),
       )
       this.#pending.set(id, (value) => {
@@ -63,7 +63,7 @@ export class VirtualProcess implements Machine<Message, Note> {
 
   tick(nowMs: number): void {
     this.nowMs = nowMs
-    for (const timer of [...this.#timers].sort((one, other) => one.atMs - other.atMs)) {
+    for (const timer of [...this.#timers].sort((a, b) => a.atMs - b.atMs)) {
       if (timer.atMs <= nowMs && this.#timers.delete(timer)) timer.callback()
     }
   }

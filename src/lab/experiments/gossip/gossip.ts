@@ -6,7 +6,7 @@ import type { Experiment } from '../../world/experiment.ts'
 import { lastNote } from '../../world/goals.ts'
 import { circleOf, hueOf } from '../../world/layout.ts'
 import { alive } from '../../world/scene.ts'
-import { type GossipView, gossipMember, group, roundMs, statesOf } from './member.ts'
+import { countStates, type GossipView, gossipMember, group, roundMs } from './member.ts'
 import { tour } from './tour.ts'
 
 export const gossip: Experiment<GossipView, GossipMessage> = {
@@ -50,7 +50,7 @@ export const gossip: Experiment<GossipView, GossipMessage> = {
   headline(scene) {
     const item = lastNote(scene, 'add')?.value
     if (item === undefined) return ['No member has any news', '还没有任何新消息']
-    const [all, states] = [alive(scene).length, statesOf(scene)]
+    const [all, states] = [alive(scene).length, countStates(scene)]
     if (states === 1) return [`All ${all} have the same set`, `${all} 个成员的集合完全相同`]
     const count = alive(scene).filter(({ view }) => view.items.includes(item)).length
     return [

@@ -17,7 +17,7 @@ export const group: readonly string[] = [...'abcdefghij']
 export const roundMs = 120
 
 /** How many different sets the living members have. */
-export const statesOf = (scene: Scene<GossipView>): number =>
+export const countStates = (scene: Scene<GossipView>): number =>
   new Set(alive(scene).map(({ view }) => view.items.join())).size
 
 export function gossipMember({
@@ -37,14 +37,14 @@ export function gossipMember({
     receive(atMs, from, message) {
       const before = replica.values()
       machine.receive(atMs, from, message)
-      const news = replica
+      const added = replica
         .values()
         .filter((item) => !before.includes(item))
         .join(' ')
-      if (news)
+      if (added)
         outbox.note({
           kind: 'learned',
-          text: [`${id} learns ${news} from ${from}`, `${id} 从 ${from} 得知 ${news}`],
+          text: [`${id} learns ${added} from ${from}`, `${id} 从 ${from} 得知 ${added}`],
         })
     },
   }

@@ -3,10 +3,10 @@
  */
 import type { Experiment, Goal } from '../../world/experiment.ts'
 import { happened, joinAll, kill, linksBetween, restart } from '../../world/goals.ts'
-import { reach, type Scene } from '../../world/scene.ts'
-import { type GossipView, group, statesOf } from './member.ts'
+import { countReachable, type Scene } from '../../world/scene.ts'
+import { countStates, type GossipView, group } from './member.ts'
 
-const allAgree = (scene: Scene<GossipView>): boolean => statesOf(scene) === 1
+const allAgree = (scene: Scene<GossipView>): boolean => countStates(scene) === 1
 
 const add = (id: string): Omit<Goal<GossipView>, 'text'> => ({
   help: () => [['add', id]],
@@ -58,13 +58,13 @@ export const tour: Experiment<GossipView>['tour'] = [
         text: ['Split the group', '把成员分成两组'],
         help: () => [['cut', linksBetween('abcde', 'fghij').join('.')]],
         isMet: (scene) =>
-          scene.cuts.length > 0 && group.every((id) => reach(scene, id) < group.length),
+          scene.cuts.length > 0 && group.every((id) => countReachable(scene, id) < group.length),
       },
       { text: ['Add an item on one side', '在一边添加元素'], ...add('c') },
       { text: ['Add an item on the other side', '在另一边添加元素'], ...add('h') },
       {
         text: ['Each side agrees within itself', '两边各自达成一致'],
-        isMet: (scene) => statesOf(scene) <= 2,
+        isMet: (scene) => countStates(scene) <= 2,
       },
       {
         text: ['Join all links: the sets merge', '恢复所有连接：集合合并'],

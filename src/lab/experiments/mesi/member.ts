@@ -32,7 +32,7 @@ export function cacheMember({ id, incarnation, nowMs }: MemberContext<unknown>):
   let requests = 0
   const isLeased = () => tickedMs < machine.view().leasedUntilMs
   return {
-    ...adapt(machine, (event) => noteOf(id, event)),
+    ...adapt(machine, (event) => toNote(id, event)),
     // An early tick is harmless, and lets the diagram show when the lease ends.
     wakeAtMs: () =>
       Math.min(machine.wakeAtMs(), isLeased() ? machine.view().leasedUntilMs : Infinity),
@@ -78,7 +78,7 @@ export function directoryMember({ incarnation, nowMs }: MemberContext<unknown>):
   }
 }
 
-function noteOf(id: string, event: CacheEvent<string>): Note | undefined {
+function toNote(id: string, event: CacheEvent<string>): Note | undefined {
   if (event.kind !== 'answered') return undefined
   const { value = '' } = event
   if (event.id.startsWith('write'))

@@ -56,15 +56,15 @@ export const mesi: Experiment<MesiView, MesiMessage<string>> = {
     hue: state === 'expired' ? 'warn' : hueOf(value),
   }),
   shape(message) {
-    const carrying = (value: string | undefined) => ({ sign: value ?? 'yes', hue: hueOf(value) })
-    if (message.kind === 'grant') return carrying(message.value)
-    if (message.kind === 'release') return carrying(message.modified?.value)
+    const valueShape = (value: string | undefined) => ({ sign: value ?? 'yes', hue: hueOf(value) })
+    if (message.kind === 'grant') return valueShape(message.value)
+    if (message.kind === 'release') return valueShape(message.modified?.value)
     const signs: Readonly<Record<string, string>> = { acquire: '?', recall: '!', renew: 'beat' }
     return { sign: signs[message.kind] ?? 'echo', hue: 0 }
   },
   headline(scene) {
-    const asking = alive(scene).find(({ view }) => view.isAsking)?.id
-    if (asking) return [`${asking} waits for the directory`, `${asking} 正在等待目录`]
+    const waiter = alive(scene).find(({ view }) => view.isAsking)?.id
+    if (waiter) return [`${waiter} waits for the directory`, `${waiter} 正在等待目录`]
     const holders = holdersOf(scene)
     const ids = holders.map(({ id }) => id)
     if (ids.length === 0) return ['No cache has the key', '没有缓存持有这个键']
@@ -94,16 +94,16 @@ export const mesi: Experiment<MesiView, MesiMessage<string>> = {
     {
       name: ['A read gives the last value written, or nothing', '读到的是最后写入的值，或者空值'],
       violation(scene) {
-        const got = lastNote(scene, 'got')
-        if (!got?.value) return undefined
+        const read = lastNote(scene, 'got')
+        if (!read?.value) return undefined
         const last = scene.notes
-          .slice(0, scene.notes.lastIndexOf(got))
+          .slice(0, scene.notes.lastIndexOf(read))
           .findLast(({ kind }) => kind === 'written')?.value
-        return got.value === last
+        return read.value === last
           ? undefined
           : [
-              `${got.who} read ${got.value} after ${last} was written.`,
-              `写入 ${last} 之后，${got.who} 却读到了 ${got.value}。`,
+              `${read.who} read ${read.value} after ${last} was written.`,
+              `写入 ${last} 之后，${read.who} 却读到了 ${read.value}。`,
             ]
       },
     },

@@ -2,7 +2,7 @@
  * The tour of MESI: an owner, several readers, and an invalidation that cannot be delivered.
  */
 import type { Experiment, Move } from '../../world/experiment.ts'
-import { ask, cut, happened, isBroken, joinAll } from '../../world/goals.ts'
+import { cut, happened, isBroken, joinAll, request } from '../../world/goals.ts'
 import { viewOf } from '../../world/scene.ts'
 import type { MesiView } from './member.ts'
 
@@ -14,8 +14,8 @@ export const tour: Experiment<MesiView>['tour'] = [
       '三个缓存共用一个键，目录 d 记录着谁持有它。第一个读取者会独占它。',
     ],
     goals: [
-      ask(['read', 'a'], 'got', ['Read at a: Exclusive', '在 a 读取：独占（E）']),
-      ask(['write', 'a'], 'written', [
+      request(['read', 'a'], 'got', ['Read at a: Exclusive', '在 a 读取：独占（E）']),
+      request(['write', 'a'], 'written', [
         'Write at a: Modified, at once',
         '在 a 写入：立即变为已修改（M）',
       ]),
@@ -32,8 +32,8 @@ export const tour: Experiment<MesiView>['tour'] = [
       '有新的读者时，目录向所有者召回最新的值。有写者时，目录先让其他所有副本失效。',
     ],
     goals: [
-      ask(['read', 'b'], 'got', ['Read at b: Shared', '在 b 读取：共享（S）']),
-      ask(['write', 'c'], 'written', [
+      request(['read', 'b'], 'got', ['Read at b: Shared', '在 b 读取：共享（S）']),
+      request(['write', 'c'], 'written', [
         'Write at c: the others are Invalid',
         '在 c 写入：其余缓存失效（I）',
       ]),
@@ -50,9 +50,9 @@ export const tour: Experiment<MesiView>['tour'] = [
       '失效通知穿不过断开的连接。所以缓存只在租约有效时使用副本，而写者会等到租约结束。',
     ],
     goals: [
-      ask(['read', 'a'], 'got', ['Read at a', '在 a 读取']),
+      request(['read', 'a'], 'got', ['Read at a', '在 a 读取']),
       cut(['ad'], ['Cut a off', '隔离 a']),
-      ask(['write', 'b'], 'written', [
+      request(['write', 'b'], 'written', [
         'Write at b: it waits out the lease',
         '在 b 写入：等待租约到期',
       ]),

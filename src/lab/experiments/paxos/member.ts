@@ -31,7 +31,8 @@ export interface PaxosDisk {
 }
 
 export const acceptors: readonly string[] = [...'abc']
-export const nameOf = ({ round, node }: Ballot): string => (round === 0 ? '–' : `${round}${node}`)
+export const formatBallot = ({ round, node }: Ballot): string =>
+  round === 0 ? '–' : `${round}${node}`
 const sizes = quorums(acceptors.length)
 const retryMs = 120
 
@@ -45,7 +46,7 @@ export function acceptorMember({ id, disk }: MemberContext<PaxosDisk>): Member<P
       state = next
       if (persist) disk.saved = { acceptor: state }
       outbox.send(from, send)
-      const ballot = nameOf(message.ballot)
+      const ballot = formatBallot(message.ballot)
       const texts = {
         promise: [
           `${id} promises to ignore ballots below ${ballot}`,

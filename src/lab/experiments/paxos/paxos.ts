@@ -8,8 +8,8 @@ import { alive } from '../../world/scene.ts'
 import {
   acceptorMember,
   acceptors,
+  formatBallot,
   type Message,
-  nameOf,
   type PaxosDisk,
   type PaxosView,
   proposerMember,
@@ -48,7 +48,7 @@ export const paxos: Experiment<PaxosView, Message, PaxosDisk> = {
       return { word: [`accepted ${value}`, `已接受 ${value}`], hue: hueOf(value), fill: 'solid' }
     }
     if (acceptor?.promised.round) {
-      const ballot = nameOf(acceptor.promised)
+      const ballot = formatBallot(acceptor.promised)
       return { word: [`promised ${ballot}`, `已承诺 ${ballot}`], hue: 0, fill: 'dashed' }
     }
     if (learned)
@@ -93,7 +93,7 @@ export const paxos: Experiment<PaxosView, Message, PaxosDisk> = {
     ],
     rows: members.map(({ id, view }) => [
       id,
-      nameOf(view.acceptor?.promised ?? { round: view.proposer?.round ?? 0, node: id }),
+      formatBallot(view.acceptor?.promised ?? { round: view.proposer?.round ?? 0, node: id }),
       view.proposer?.wish ?? '',
       valueCell(view),
     ]),
@@ -120,5 +120,7 @@ function valueCell({ acceptor, learned }: PaxosView): Cell {
   if (learned) return { chips: [{ label: learned, hue: hueOf(learned), fill: 'solid' }] }
   if (!acceptor?.accepted) return '–'
   const { value, ballot } = acceptor.accepted
-  return { chips: [{ label: value, hue: hueOf(value), fill: 'dashed', index: nameOf(ballot) }] }
+  return {
+    chips: [{ label: value, hue: hueOf(value), fill: 'dashed', index: formatBallot(ballot) }],
+  }
 }

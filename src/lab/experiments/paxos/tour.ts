@@ -2,7 +2,7 @@
  * The tour of Paxos: a value is chosen, its proposer dies, and later proposers can only confirm it.
  */
 import type { Experiment, Move } from '../../world/experiment.ts'
-import { ask, cut, happened, isBroken, kill, restart, wipe } from '../../world/goals.ts'
+import { cut, happened, isBroken, kill, request, restart, wipe } from '../../world/goals.ts'
 import { viewOf } from '../../world/scene.ts'
 import type { PaxosView } from './member.ts'
 
@@ -39,7 +39,7 @@ export const tour: Experiment<PaxosView>['tour'] = [
     goals: [
       kill('p'),
       kill('a'),
-      ask(['propose', 'q'], 'adopted', [
+      request(['propose', 'q'], 'adopted', [
         'Propose at q: it adopts the old value',
         '在 q 提议：它改用原来的值',
       ]),
@@ -62,7 +62,7 @@ export const tour: Experiment<PaxosView>['tour'] = [
     goals: [
       restart('a'),
       restart('p'),
-      ask(['propose', 'p'], 'learned', [
+      request(['propose', 'p'], 'learned', [
         'Propose at p: the first value wins again',
         '在 p 提议：胜出的仍是最初的值',
       ]),

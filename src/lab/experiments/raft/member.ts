@@ -26,7 +26,7 @@ export const timing = { electionMs: 240, heartbeatMs: 80 } as const
 const writeMs = 2
 
 const configuration = { voters, outgoing: [], learners: [], addresses: {}, retired: [] }
-const blank: RestoredState = {
+const initialState: RestoredState = {
   term: 0,
   vote: undefined,
   commit: 0,
@@ -47,7 +47,7 @@ const refusals: Readonly<Record<string, Text>> = {
 export function leaders(scene: Scene<RaftView>): readonly MemberState<RaftView>[] {
   return alive(scene)
     .filter(({ view }) => view.role === 'leader')
-    .sort((one, other) => other.view.term - one.view.term)
+    .sort((a, b) => b.view.term - a.view.term)
 }
 
 export function raftMember({
@@ -56,11 +56,11 @@ export function raftMember({
   draws,
   disk,
 }: MemberContext<RestoredState>): Member<RaftView, Message> {
-  const state = raft({ id, seed: draws.word(), ...timing }, disk.saved ?? blank, nowMs)
+  const state = raft({ id, seed: draws.word(), ...timing }, disk.saved ?? initialState, nowMs)
   const outbox = new Outbox<Message>()
   const writes: { readonly dueMs: number; readonly write: RaftWrite }[] = []
   let held: RaftOutputs['sendAfter'] = []
-  let written = 0
+  let writtenTicket = 0
   let { role } = state
 
   function noteAll({ committed, refused }: RaftOutputs): void {
@@ -97,9 +97,12 @@ export function raftMember({
         writes.findLastIndex(({ dueMs }) => dueMs <= atMs) + 1,
       )) {
         const { term, vote, commit, keepUntil, ticket } = write
-        const entries = [...(disk.saved ?? blank).entries.slice(0, keepUntil), ...write.entries]
-        disk.saved = { ...blank, term, vote, commit, entries }
-        written = ticket
+        const entries = [
+          ...(disk.saved ?? initialState).entries.slice(0, keepUntil),
+          ...write.entries,
+        ]
+        disk.saved = { ...initialState, term, vote, commit, entries }
+        writtenTicket = ticket
         step(state, { kind: 'written', ticket }, atMs)
       }
       step(state, { kind: 'time' }, atMs)
@@ -110,8 +113,8 @@ export function raftMember({
       for (const message of outputs.send) outbox.send(message.to, message)
       const waiting = [...held, ...outputs.sendAfter]
       for (const { ticket, message } of waiting)
-        if (ticket <= written) outbox.send(message.to, message)
-      held = waiting.filter(({ ticket }) => ticket > written)
+        if (ticket <= writtenTicket) outbox.send(message.to, message)
+      held = waiting.filter(({ ticket }) => ticket > writtenTicket)
       noteAll(outputs)
       return outbox.take()
     },

@@ -8,7 +8,7 @@ import type { Text } from '../../world/appearance.ts'
 import type { Chip, Experiment } from '../../world/experiment.ts'
 import { firstSeen } from '../../world/goals.ts'
 import { circleOf } from '../../world/layout.ts'
-import { alive, reach } from '../../world/scene.ts'
+import { alive, countReachable } from '../../world/scene.ts'
 import { labelOf, leaders, majority, type RaftView, raftMember, timing, voters } from './member.ts'
 import { counterexample, tour } from './tour.ts'
 
@@ -60,7 +60,7 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
   headline(scene) {
     const [top, old] = leaders(scene)
     if (top === undefined) {
-      if (alive(scene).every(({ id }) => reach(scene, id) < majority))
+      if (alive(scene).every(({ id }) => countReachable(scene, id) < majority))
         return ['Too few are left to decide', '剩下的成员太少，无法做决定']
       const id = alive(scene).find(({ view }) => view.role === 'candidate')?.id
       return id ? [`${id} wants to lead`, `${id} 想成为领导者`] : ['No leader', '还没有领导者']
@@ -72,7 +72,7 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
     ]
     if (old) return [`${english}; ${old.id} has not heard`, `${chinese}，${old.id} 还不知道`]
     if (status === 'paused') return [`${english}, but is paused`, `${chinese}，但被暂停了`]
-    if (reach(scene, id) < majority)
+    if (countReachable(scene, id) < majority)
       return [`${english}, but reaches too few`, `${chinese}，但能联系到的成员太少`]
     return [english, chinese]
   },
@@ -86,7 +86,7 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
       id,
       String(view.term),
       view.vote ?? '–',
-      { chips: chipsOf(view) },
+      { chips: logChips(view) },
     ]),
     caption: [
       'Solid: committed. Dashed: only written down. Colour and number: the term. A dot is the empty entry that opens a term.',
@@ -126,7 +126,7 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
   ],
 }
 
-function chipsOf({ log, commit }: RaftView): Chip[] {
+function logChips({ log, commit }: RaftView): Chip[] {
   return log.map((entry) => ({
     label: labelOf(entry),
     hue: entry.term,

@@ -3,25 +3,25 @@
  */
 import type { Experiment, Move } from '../../world/experiment.ts'
 import { happened, isBroken, joinAll, lastNote, linksBetween } from '../../world/goals.ts'
-import { type Action, alive, reach, type Scene } from '../../world/scene.ts'
+import { type Action, alive, countReachable, type Scene } from '../../world/scene.ts'
 import { leaders, majority, type RaftView, voters } from './member.ts'
 
-type Now = Scene<RaftView>
+type RaftScene = Scene<RaftView>
 
-const leaderOf = (scene: Now): string => leaders(scene)[0]?.id ?? ''
-const hasLeader = (scene: Now): boolean =>
-  leaders(scene).some(({ id }) => reach(scene, id) >= majority)
-const write = (scene: Now): Action[] => [['write', leaderOf(scene)]]
-const allAgree = ({ members }: Now): boolean =>
+const leaderOf = (scene: RaftScene): string => leaders(scene)[0]?.id ?? ''
+const hasLeader = (scene: RaftScene): boolean =>
+  leaders(scene).some(({ id }) => countReachable(scene, id) >= majority)
+const write = (scene: RaftScene): Action[] => [['write', leaderOf(scene)]]
+const allAgree = ({ members }: RaftScene): boolean =>
   new Set(members.flatMap(({ view }) => [view.commit, view.log.length])).size === 1
 
 /** Clockwise from the leader. */
-function fromLeader(scene: Now): string[] {
+function fromLeader(scene: RaftScene): string[] {
   const at = voters.indexOf(leaderOf(scene))
   return [...voters.slice(at), ...voters.slice(0, at)]
 }
 
-function split(scene: Now, size: number): Action {
+function split(scene: RaftScene, size: number): Action {
   const ids = fromLeader(scene)
   return ['cut', linksBetween(ids.slice(0, size), ids.slice(size)).join('.')]
 }
@@ -119,10 +119,10 @@ export const counterexample: readonly Move<RaftView>[] = [
   },
   {
     help(scene) {
-      const knowing = fromLeader(scene).slice(0, 3)
-      const last = knowing.at(-1) ?? ''
+      const holders = fromLeader(scene).slice(0, 3)
+      const last = holders.at(-1) ?? ''
       return [
-        ...knowing.map((id): Action => ['kill', id]),
+        ...holders.map((id): Action => ['kill', id]),
         ['wipe', last],
         ['start', last],
         ...joinAll(scene),

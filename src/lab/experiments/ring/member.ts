@@ -31,9 +31,9 @@ const hash = textHash(undefined)
 /** The hash of each key, from 0 to 2^32 − 1. */
 export const positions: readonly number[] = keys.map((key) => hash(key).high)
 const heartbeatMs = 80
-const silenceMs = 200
+const timeoutMs = 200
 
-function placementOf(nodes: readonly string[]): Placement {
+function placeKeys(nodes: readonly string[]): Placement {
   return { nodes, owners: nodes.length === 0 ? [] : keys.map(hashRing({ nodes }).pick) }
 }
 
@@ -43,14 +43,14 @@ export function movedCount({ now, before }: Pick<RingView, 'now' | 'before'>): n
 
 export function routerMember({ id, nowMs }: MemberContext<unknown>): Member<RingView, Message> {
   const outbox = new Outbox<Message>()
-  let now = placementOf(servers.slice(0, 4))
+  let now = placeKeys(servers.slice(0, 4))
   let before = now
-  const expiries = new Map(now.nodes.map((server) => [server, nowMs + silenceMs]))
+  const expiries = new Map(now.nodes.map((server) => [server, nowMs + timeoutMs]))
 
   function rebuild(): void {
     if (expiries.size === now.nodes.length) return
     before = now
-    now = placementOf([...expiries.keys()].sort())
+    now = placeKeys([...expiries.keys()].sort())
     const [names, moved] = [now.nodes.join(' '), movedCount({ now, before })]
     outbox.note({
       kind: 'rebuilt',
@@ -68,7 +68,7 @@ export function routerMember({ id, nowMs }: MemberContext<unknown>): Member<Ring
       outbox.send(server, { server, key })
     },
     receive(atMs, from) {
-      expiries.set(from, atMs + silenceMs)
+      expiries.set(from, atMs + timeoutMs)
       rebuild()
     },
     tick(atMs) {
@@ -87,7 +87,7 @@ export function serverMember({
   draws,
 }: MemberContext<unknown>): Member<RingView, Message> {
   const outbox = new Outbox<Message>()
-  const none = placementOf([])
+  const none = placeKeys([])
   let beatAtMs = nowMs + draws.below(heartbeatMs)
   return {
     receive(_, __, { key }) {

@@ -13,7 +13,7 @@ import { alive, type Scene } from '../../world/scene.ts'
 export const group: readonly string[] = [...'abcdef']
 
 /** What the other living members believe about this one. */
-export function opinionsOf(
+export function perceivedStates(
   scene: Scene<SwimView>,
   id: string,
 ): readonly (MemberState | undefined)[] {
@@ -36,7 +36,7 @@ export function swimMember({
   })
   const outbox = new Outbox<SwimMessage>()
   return {
-    ...adapt(machine, (event) => noteOf(id, event), outbox),
+    ...adapt(machine, (event) => toNote(id, event), outbox),
     view: () => machine.view(),
     receive(atMs, from, message) {
       const { probing } = machine.view()
@@ -54,7 +54,7 @@ export function swimMember({
   }
 }
 
-function noteOf(id: string, event: DetectorEvent): Note | undefined {
+function toNote(id: string, event: DetectorEvent): Note | undefined {
   if (event.kind !== 'changed') return undefined
   const { process: other, state: kind, incarnation } = event.member
   if (other === id)

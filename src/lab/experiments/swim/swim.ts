@@ -5,7 +5,7 @@ import type { SwimMessage } from '../../../protocols/swim/message.ts'
 import type { SwimView } from '../../../protocols/swim/swim.ts'
 import type { Chip, Experiment } from '../../world/experiment.ts'
 import { circleOf } from '../../world/layout.ts'
-import { group, opinionsOf, swimMember } from './member.ts'
+import { group, perceivedStates, swimMember } from './member.ts'
 import { tour } from './tour.ts'
 
 const gone = { hue: 'bad', fill: 'solid' } as const
@@ -16,9 +16,9 @@ const styles = {
   left: gone,
 } as const
 
-function chipsOf({ members }: SwimView): Chip[] {
+function memberChips({ members }: SwimView): Chip[] {
   return members
-    .toSorted((one, other) => group.indexOf(one.process) - group.indexOf(other.process))
+    .toSorted((a, b) => group.indexOf(a.process) - group.indexOf(b.process))
     .map(({ process, state, incarnation }) => ({
       label: process,
       index: incarnation,
@@ -67,9 +67,9 @@ export const swim: Experiment<SwimView, SwimMessage> = {
   },
   headline(scene) {
     for (const { id, status } of scene.members) {
-      const opinions = opinionsOf(scene, id)
+      const opinions = perceivedStates(scene, id)
       const [dead, suspect] = ['dead', 'suspect'].map(
-        (state) => opinions.filter((one) => one === state).length,
+        (state) => opinions.filter((seen) => seen === state).length,
       )
       const all = opinions.length
       if (dead)
@@ -89,7 +89,7 @@ export const swim: Experiment<SwimView, SwimMessage> = {
   },
   table: ({ members }) => ({
     columns: [['What it believes', '它眼中的各成员']],
-    rows: members.map(({ id, view }) => [id, { chips: chipsOf(view) }]),
+    rows: members.map(({ id, view }) => [id, { chips: memberChips(view) }]),
     caption: [
       'Plain: alive. Dashed: suspect. Solid: dead. The number is the incarnation.',
       '空心：存活。虚线：可疑。实心：死亡。数字是化身号。',
@@ -103,7 +103,7 @@ export const swim: Experiment<SwimView, SwimMessage> = {
           memory.set(`${id} ${view.members[0]?.incarnation}`, 'own')
         const forged = members
           .flatMap(({ view }) => view.members)
-          .find((one) => !memory.has(`${one.process} ${one.incarnation}`))
+          .find((member) => !memory.has(`${member.process} ${member.incarnation}`))
         return (
           forged && [
             `${forged.process} never had incarnation ${forged.incarnation}.`,

@@ -6,12 +6,12 @@ import type { SwimView } from '../../../protocols/swim/swim.ts'
 import type { Experiment } from '../../world/experiment.ts'
 import { cut, happened, joinAll, kill } from '../../world/goals.ts'
 import type { Scene } from '../../world/scene.ts'
-import { opinionsOf } from './member.ts'
+import { perceivedStates } from './member.ts'
 
 const allSee = (id: string, state: MemberState) => (scene: Scene<SwimView>) =>
-  opinionsOf(scene, id).every((opinion) => opinion === state)
+  perceivedStates(scene, id).every((opinion) => opinion === state)
 const isSuspected = (id: string) => (scene: Scene<SwimView>) =>
-  opinionsOf(scene, id).includes('suspect')
+  perceivedStates(scene, id).includes('suspect')
 
 export const tour: Experiment<SwimView>['tour'] = [
   {

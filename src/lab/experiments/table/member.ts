@@ -49,7 +49,7 @@ export const distanceOf = (name: string): number => idOf(name) ^ idOf(key)
 export function holdersOf(scene: Scene<TableView>): readonly string[] {
   return alive(scene)
     .flatMap(({ id, view }) => (view.value ? id : []))
-    .sort((one, other) => distanceOf(one) - distanceOf(other))
+    .sort((a, b) => distanceOf(a) - distanceOf(b))
 }
 
 export function tableMember({
@@ -66,7 +66,7 @@ export function tableMember({
   machine.join(nowMs, seeds)
   let requests = 0
   return {
-    ...adapt(machine, (event) => noteOf(id, event)),
+    ...adapt(machine, (event) => toNote(id, event)),
     request(atMs, verb, value) {
       if (verb === 'read') machine.get(atMs, ++requests, key)
       else machine.set(atMs, ++requests, { key, value, retainMs: 3_600_000, stamp: atMs })
@@ -82,7 +82,7 @@ export function tableMember({
   }
 }
 
-function noteOf(id: string, event: KademliaEvent): Note | undefined {
+function toNote(id: string, event: KademliaEvent): Note | undefined {
   const kind = event.type
   if (kind === 'joined') return { kind, text: [`${id} has joined`, `${id} 已加入`] }
   if (kind === 'contactRemoved')

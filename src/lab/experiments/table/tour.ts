@@ -9,7 +9,7 @@ import { alive, type Scene } from '../../world/scene.ts'
 import { group, holdersOf, type TableView } from './member.ts'
 
 /** Members that have neither the value nor the closest member as a contact. */
-function strangers(scene: Scene<TableView>): readonly string[] {
+function distantMembers(scene: Scene<TableView>): readonly string[] {
   return alive(scene).flatMap(({ id, view }) =>
     view.value || view.contacts.includes('j') ? [] : id,
   )
@@ -18,7 +18,7 @@ function strangers(scene: Scene<TableView>): readonly string[] {
 function read(text: Text): Goal<TableView> {
   return {
     text,
-    help: (scene) => [['read', strangers(scene)[0] ?? 'a']],
+    help: (scene) => [['read', distantMembers(scene)[0] ?? 'a']],
     isMet: (scene) => happened(scene, 'got'),
   }
 }

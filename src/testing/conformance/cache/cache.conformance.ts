@@ -5,9 +5,9 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import type { CacheStore, FillRight } from '../../../ports/data/cache-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { eventually, type NetworkBench } from '../network-fixture.ts'
+import { eventually, type NetworkContext } from '../network-fixture.ts'
 
-interface CacheFixture extends NetworkBench<CacheStore> {
+interface CacheFixture extends NetworkContext<CacheStore> {
   restart?(): Promise<void>
 }
 export interface CacheCase extends ConformanceCase<CacheStore> {
@@ -15,21 +15,21 @@ export interface CacheCase extends ConformanceCase<CacheStore> {
 }
 
 const hourMs = 3_600_000
-const patienceMs = 20_000
+const timeoutMs = 20_000
 const claim = { ttlMs: hourMs, staleMs: 0 }
 
-async function rightOf(store: CacheStore, space: string, asked = claim): Promise<FillRight> {
-  const { right } = await store.read(space, 'key', asked)
+async function acquireFill(store: CacheStore, space: string, options = claim): Promise<FillRight> {
+  const { right } = await store.read(space, 'key', options)
   check(right, 'the lease is granted')
   return right
 }
 
 /** Watches from the first `all` on. */
-async function watching(fixture: CacheFixture, space: string) {
+async function startWatch(fixture: CacheFixture, space: string) {
   const heard: string[] = []
   const stop = fixture.store.watch(space, (keys) => heard.push(...[keys].flat()))
   const hears = (...any: string[]) =>
-    eventually(fixture, patienceMs, `hears ${any}`, () => any.some((key) => heard.includes(key)))
+    eventually(fixture, timeoutMs, `hears ${any}`, () => any.some((key) => heard.includes(key)))
   await hears('all')
   heard.length = 0
   return { heard, hears, stop }
@@ -51,8 +51,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
       checkEqual((await store.read(space, 'key')).value, undefined, 'a lease is not a value')
       check(await first.by.fill(first.right, 'one', hourMs), 'it fills')
       check(!(await first.by.fill(first.right, 'two', hourMs)), 'only once')
-      for (const asked of [claim, undefined]) {
-        const { value, right, leftMs } = await other.read(space, 'key', asked)
+      for (const options of [claim, undefined]) {
+        const { value, right, leftMs } = await other.read(space, 'key', options)
         checkEqual([value, right], ['one', undefined], 'a hit')
         check(Math.abs(leftMs - hourMs) < 60_000, `about an hour is left: ${leftMs}`)
       }
@@ -63,10 +63,10 @@ export const cacheStoreCases: readonly CacheCase[] = [
     shows: ['CI-1', 'CI-4'],
     async run({ store, another, unique }) {
       const [space, other] = [unique('space'), await another()]
-      const old = await rightOf(store, space)
+      const old = await acquireFill(store, space)
       await other.drop(space, ['absent', 'key'])
       check(!(await store.fill(old, 'old', hourMs)), 'refused while there is nothing')
-      const next = await rightOf(other, space)
+      const next = await acquireFill(other, space)
       check(!(await store.fill(old, 'old', hourMs)), 'refused beside the next right')
       await store.release(old)
       checkEqual((await store.read(space, 'key', claim)).right, undefined, 'still taken')
@@ -81,14 +81,14 @@ export const cacheStoreCases: readonly CacheCase[] = [
     async run({ store, unique }) {
       const [space, stale] = [unique('space'), { ...claim, staleMs: 2 * hourMs }]
       await store.put(space, 'key', 'stale', hourMs)
-      await store.release(await rightOf(store, space, stale))
-      const old = await rightOf(store, space, stale)
+      await store.release(await acquireFill(store, space, stale))
+      const old = await acquireFill(store, space, stale)
       const { value, right } = await store.read(space, 'key', stale)
       checkEqual([value, right], ['stale', undefined], 'the second reader')
       await store.put(space, 'key', 'new', hourMs)
       check(!(await store.fill(old, 'old', hourMs)), 'refused')
       checkEqual((await store.read(space, 'key')).value, 'new', 'what was put')
-      check(await store.fill(await rightOf(store, space, stale), 'newer', hourMs), 'refreshed')
+      check(await store.fill(await acquireFill(store, space, stale), 'newer', hourMs), 'refreshed')
     },
   },
   {
@@ -98,10 +98,10 @@ export const cacheStoreCases: readonly CacheCase[] = [
       const { store, unique } = fixture
       const space = unique('space')
       await store.put(space, 'put', 'value', 100)
-      await store.fill(await rightOf(store, space), 'value', 100)
+      await store.fill(await acquireFill(store, space), 'value', 100)
       await store.read(space, 'claimed', { ...claim, ttlMs: 100 })
       for (const key of ['put', 'key', 'claimed']) {
-        await eventually(fixture, patienceMs, `"${key}" is free`, async () => {
+        await eventually(fixture, timeoutMs, `"${key}" is free`, async () => {
           if ((await store.read(space, key)).value !== undefined) return false
           return (await store.read(space, key, claim)).right
         })
@@ -141,7 +141,7 @@ export const cacheStoreCases: readonly CacheCase[] = [
     shows: ['CO-5'],
     async run(fixture) {
       const [space, other] = [fixture.unique('space'), await fixture.another()]
-      const { heard, hears, stop } = await watching(fixture, space)
+      const { heard, hears, stop } = await startWatch(fixture, space)
       // On a slow machine `all` may stand for a key, but not every time.
       await eventually(fixture, 100, 'keys are named', async () => {
         heard.length = 0
@@ -161,11 +161,11 @@ export const cacheStoreCases: readonly CacheCase[] = [
       const { network, unique, another } = fixture
       if (!network) return
       const [space, other] = [unique('space'), await another()]
-      const { heard, hears, stop } = await watching(fixture, space)
+      const { heard, hears, stop } = await startWatch(fixture, space)
       network.hold('replies')
       await hears('all')
       network.heal()
-      await eventually(fixture, patienceMs, 'keys are named again', async () => {
+      await eventually(fixture, timeoutMs, 'keys are named again', async () => {
         await other.drop(space, ['later'])
         return heard.includes('later')
       })
@@ -179,17 +179,17 @@ export const cacheStoreCases: readonly CacheCase[] = [
       const { store, restart, unique } = fixture
       if (!restart) return
       const space = unique('space')
-      const rights: FillRight[] = []
+      const leases: FillRight[] = []
       // Repeats the same steps after each restart, so that the server's counters have equal values.
       for (const _ of [1, 2]) {
         await restart()
-        await eventually(fixture, patienceMs, 'it is back', () =>
+        await eventually(fixture, timeoutMs, 'it is back', () =>
           store.read(space, 'key').catch(() => false),
         )
         await store.drop(space, ['key'])
-        rights.push(await rightOf(store, space))
+        leases.push(await acquireFill(store, space))
       }
-      const filled = await Promise.all(rights.map((right) => store.fill(right, 'value', hourMs)))
+      const filled = await Promise.all(leases.map((right) => store.fill(right, 'value', hourMs)))
       checkEqual(filled, [false, true], 'the old right and the new one')
     },
   },

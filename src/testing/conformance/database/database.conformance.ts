@@ -6,19 +6,19 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { PartAnswer } from '../../../ports/transaction.ts'
 import type { SqlValue } from '../../../runtime/sql.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
-import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
+import type { CaseContext, ConformanceCase } from '../conformance.ts'
 
 export type DatabaseCase = ConformanceCase<DatabaseStore>
 
-type Ask = (text: string, ...values: SqlValue[]) => Promise<PartAnswer>
+type Query = (text: string, ...values: SqlValue[]) => Promise<PartAnswer>
 
 /** A table of its own for each case. */
 async function withTable(
-  { store, runtime }: ConformanceBench<DatabaseStore>,
-  work: (ask: Ask, table: string) => Promise<void>,
+  { store, runtime }: CaseContext<DatabaseStore>,
+  work: (query: Query, table: string) => Promise<void>,
 ): Promise<void> {
   const table = `holdfast_case_${runtime.random.id('table').replace(/\W/g, '').slice(0, 12)}`
-  const ask: Ask = (text, ...values) => store.run({ text, values })
+  const ask: Query = (text, ...values) => store.run({ text, values })
   const unicode = store.dialect === 'mysql' ? ' CHARACTER SET utf8mb4' : ''
   await ask(`CREATE TABLE ${table} (id BIGINT PRIMARY KEY, text VARCHAR(100)${unicode})`)
   try {
@@ -33,10 +33,10 @@ export const databaseCases: readonly DatabaseCase[] = [
     name: 'what a statement has written is there for others when it resolves',
     shows: [],
     run: (bench) =>
-      withTable(bench, async (ask, table) => {
+      withTable(bench, async (query, table) => {
         const other = await bench.another()
         const large = 2n ** 53n - 1n
-        await ask(
+        await query(
           `INSERT INTO ${table} (id, text) VALUES (?, ?), (?, ?)`,
           large,
           "it's a Tür ☂?",
@@ -57,24 +57,24 @@ export const databaseCases: readonly DatabaseCase[] = [
     name: 'a statement that is refused has changed nothing, and says so',
     shows: [],
     run: (bench) =>
-      withTable(bench, async (ask, table) => {
-        await ask(`INSERT INTO ${table} (id) VALUES (1)`)
-        const twice = ask(`INSERT INTO ${table} (id) VALUES (2), (1)`)
+      withTable(bench, async (query, table) => {
+        await query(`INSERT INTO ${table} (id) VALUES (1)`)
+        const twice = query(`INSERT INTO ${table} (id) VALUES (2), (1)`)
         await checkRejects(twice, InvalidArgumentError, 'a key that is there already')
-        const absent = ask('SELECT 1 FROM holdfast_case_absent')
+        const absent = query('SELECT 1 FROM holdfast_case_absent')
         await checkRejects(absent, InvalidArgumentError, 'a table that is not there')
-        checkEqual((await ask(`SELECT id FROM ${table}`)).rows.length, 1, 'rows')
+        checkEqual((await query(`SELECT id FROM ${table}`)).rows.length, 1, 'rows')
       }),
   },
   {
     name: 'changed rows are counted, where there is RETURNING by that',
     shows: [],
     run: (bench) =>
-      withTable(bench, async (ask, table) => {
+      withTable(bench, async (query, table) => {
         const returning = bench.store.dialect === 'mysql' ? '' : ' RETURNING id'
-        await ask(`INSERT INTO ${table} (id) VALUES (1), (2), (3)`)
-        const some = await ask(`DELETE FROM ${table} WHERE id > ?${returning}`, 1)
-        const none = await ask(`DELETE FROM ${table} WHERE id > ?${returning}`, 1)
+        await query(`INSERT INTO ${table} (id) VALUES (1), (2), (3)`)
+        const some = await query(`DELETE FROM ${table} WHERE id > ?${returning}`, 1)
+        const none = await query(`DELETE FROM ${table} WHERE id > ?${returning}`, 1)
         checkEqual([some.changed, none.changed], [2, 0], 'deleted')
       }),
   },

@@ -7,7 +7,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { EndStatus } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { adminJobCase, ended, idsOf, type JobFixture, oddText } from './job-fixture.ts'
+import { adminJobCase, endMove, idsOf, type JobFixture, oddText } from './job-fixture.ts'
 
 const status = 'completed'
 const tags = { colour: 'red' }
@@ -58,11 +58,11 @@ const workerCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(await texts(), [], 'the last time to live counts')
   }),
   adminJobCase('lists the leases that have not expired', async (fixture, admin) => {
-    const { name, add, held, take, write, passMs } = fixture
+    const { name, add, addLeased, take, write, passMs } = fixture
     checkEqual(await admin.leases(name, true), [], 'without jobs')
-    await held({ id: 'asleep' }, true)
+    await addLeased({ id: 'asleep' }, true)
     await write({ id: 'asleep', lease: 'L', move: { to: 'release', inMs: 600_000 } })
-    await held({ id: 'a' })
+    await addLeased({ id: 'a' })
     await write({ id: 'a', lease: 'L', progress: oddText, attempt: 4, status: 'compensating' })
     await add('b', 'crashed', 'waiting')
     await take(1, { lease: 'M' })
@@ -84,24 +84,24 @@ const workerCases: readonly ConformanceCase<JobStore>[] = [
 
 const trimCases: readonly ConformanceCase<JobStore>[] = [
   adminJobCase('trims a status to its newest jobs', async (fixture, admin) => {
-    const { store, name, add, get, tend, write, listed, passMs } = fixture
+    const { store, name, add, get, maintain, write, listIds, passMs } = fixture
     await add({ id: 'child', hasParent: true }, { id: 'z', tags, entry: { value: 'v' } }, 'open')
-    await write({ id: 'child', move: ended() })
-    await write({ id: 'z', move: ended() })
+    await write({ id: 'child', move: endMove() })
+    await write({ id: 'z', move: endMove() })
     await addEnded(fixture, ['failure'], 'failed')
     await passMs(20)
     await addEnded(fixture, ['B', 'a', 'b', 'ä'])
     await trimAll(admin, name, 6)
-    checkEqual((await listed({ status })).length, 6, 'at the limit')
+    checkEqual((await listIds({ status })).length, 6, 'at the limit')
     await trimAll(admin, name, 3)
-    checkEqual(await listed({ status }), ['child', 'a', 'b', 'ä'], 'above the limit')
+    checkEqual(await listIds({ status }), ['child', 'a', 'b', 'ä'], 'above the limit')
     checkEqual(
-      [await get('z'), await store.journal(name, 'z', 0, 9), await listed({ status, tags })],
+      [await get('z'), await store.journal(name, 'z', 0, 9), await listIds({ status, tags })],
       [undefined, [], []],
       'a trimmed job',
     )
     await trimAll(admin, name, 0)
-    await tend()
+    await maintain()
     const { statuses } = await store.counts(name)
     checkEqual([statuses.completed, statuses.failed, statuses.waiting], [1, 1, 1], 'what is left')
     checkEqual((await get('child'))?.state, 'reporting', 'a job whose parent may not know')
@@ -110,35 +110,35 @@ const trimCases: readonly ConformanceCase<JobStore>[] = [
   adminJobCase(
     'trims in bounded steps, also while expired jobs are kept',
     async (fixture, admin) => {
-      const { store, name, listed } = fixture
+      const { store, name, listIds } = fixture
       const ids = Array.from({ length: tendedMax + 12 }, (_, at) => `${10_000 + at}`)
       await addEnded(fixture, ids)
       await admin.keepExpired(name)
       check(await admin.trim(name, status, 2), 'more is left')
-      check((await listed({ status, limit: 1_000 })).length >= 12, 'one call is bounded')
+      check((await listIds({ status, limit: 1_000 })).length >= 12, 'one call is bounded')
       await trimAll(admin, name, 2)
-      checkEqual(await listed({ status, limit: 1_000 }), ids.slice(-2), 'the newest')
+      checkEqual(await listIds({ status, limit: 1_000 }), ids.slice(-2), 'the newest')
       checkEqual((await store.get(name, ids.slice(0, 5), true)).length, 5, 'trimmed jobs are kept')
     },
   ),
   adminJobCase('does not count expired jobs among the newest', async (fixture, admin) => {
-    const { name, add, write, listed, passMs } = fixture
+    const { name, add, write, listIds, passMs } = fixture
     await addEnded(fixture, ['a', 'b', 'c'])
     await admin.keepExpired(name)
     await add('d')
-    await write({ id: 'd', move: ended(0) })
+    await write({ id: 'd', move: endMove(0) })
     await passMs(20)
     await trimAll(admin, name, 2)
-    checkEqual(await listed({ status }), ['b', 'c'], 'the newest')
+    checkEqual(await listIds({ status }), ['b', 'c'], 'the newest')
   }),
 ]
 
 const expiredCases: readonly ConformanceCase<JobStore>[] = [
   adminJobCase('keeps an expired job for the reads that ask for it', async (fixture, admin) => {
-    const { store, name, add, held, get, tend, write, listed, passMs } = fixture
+    const { store, name, add, addLeased, get, maintain, write, listIds, passMs } = fixture
     await admin.keepExpired(name)
-    await held({ id: 'a', tags, entry: { value: 'v' } })
-    await write({ id: 'a', lease: 'L', output: ['v'], move: ended(0) })
+    await addLeased({ id: 'a', tags, entry: { value: 'v' } })
+    await write({ id: 'a', lease: 'L', output: ['v'], move: endMove(0) })
     for (const when of ['before maintenance', 'after it', 'after more of it']) {
       await passMs(20)
       const [job] = await store.get(name, ['a', 'none'], true)
@@ -147,11 +147,11 @@ const expiredCases: readonly ConformanceCase<JobStore>[] = [
         ['ended', status, 'of a', 'done', tags],
         `the job ${when}`,
       )
-      checkEqual(await listed({ status, includesExpired: true }), ['a'], `the list ${when}`)
+      checkEqual(await listIds({ status, includesExpired: true }), ['a'], `the list ${when}`)
       checkEqual(
         [
           [await get('a'), await write({ id: 'a', move: { to: 'retry' } })],
-          [await listed({ status }), await listed({ status, tags })],
+          [await listIds({ status }), await listIds({ status, tags })],
           [await store.journal(name, 'a', 0, 9), await fixture.output('a')],
         ],
         [
@@ -161,16 +161,16 @@ const expiredCases: readonly ConformanceCase<JobStore>[] = [
         ],
         `other calls ${when}`,
       )
-      const { nextInMs = Infinity } = await tend()
+      const { nextInMs = Infinity } = await maintain()
       check(nextInMs > 1_000, `a kept job asks for maintenance in ${nextInMs} ms`)
       checkEqual((await store.counts(name)).statuses.completed ?? 0, 0, 'the count')
     }
     checkEqual(await add({ id: 'a', input: 'new' }), [{ outcome: 'added' }], 'its id is free')
-    await tend()
+    await maintain()
     checkEqual(
       [
         (await store.get(name, ['a'], true)).map(({ input, entries }) => [input, entries]),
-        await listed({ status, includesExpired: true }),
+        await listIds({ status, includesExpired: true }),
         await fixture.output('a'),
       ],
       [[['new', 0]], [], []],
@@ -178,34 +178,34 @@ const expiredCases: readonly ConformanceCase<JobStore>[] = [
     )
   }),
   adminJobCase('lists expired and retained jobs in one order', async (fixture, admin) => {
-    const { name, add, get, tend, write, listed, passMs } = fixture
+    const { name, add, get, maintain, write, listIds, passMs } = fixture
     await admin.keepExpired(name)
     const ids = ['g', 'f', 'e', 'd', 'c', 'b', 'a']
     await add(...ids.map((id, at) => ({ id, group: `${at % 2}` })))
     for (const id of ids) {
-      await write({ id, move: ended('gecb'.includes(id) ? 0 : 600_000) })
+      await write({ id, move: endMove('gecb'.includes(id) ? 0 : 600_000) })
       await passMs(5)
     }
-    await tend()
+    await maintain()
     const page = { status, includesExpired: true } as const
-    checkEqual(await listed(page), ids, 'oldest first')
-    checkEqual(await listed({ ...page, isNewestFirst: true }), [...ids].reverse(), 'newest first')
-    checkEqual(await listed({ ...page, group: '1' }), ['f', 'd', 'b'], 'one group')
+    checkEqual(await listIds(page), ids, 'oldest first')
+    checkEqual(await listIds({ ...page, isNewestFirst: true }), [...ids].reverse(), 'newest first')
+    checkEqual(await listIds({ ...page, group: '1' }), ['f', 'd', 'b'], 'one group')
     const fromMs = Number((await get('d'))?.changedAtMs)
-    checkEqual(await listed({ ...page, fromMs, limit: 1 }), ['d', 'c', 'b', 'a'], 'from a time')
-    checkEqual(await listed({ status }), ['f', 'd', 'a'], 'without expired jobs')
+    checkEqual(await listIds({ ...page, fromMs, limit: 1 }), ['d', 'c', 'b', 'a'], 'from a time')
+    checkEqual(await listIds({ status }), ['f', 'd', 'a'], 'without expired jobs')
   }),
   adminJobCase('keeps no expired job of another name', async (fixture, admin) => {
-    const { store, name, unique, add, tend, write, listed, passMs } = fixture
+    const { store, name, unique, add, maintain, write, listIds, passMs } = fixture
     const other = unique('jobs')
     await store.declare(other, 'job')
     await admin.keepExpired(other)
     await add('a')
-    await write({ id: 'a', move: ended(0) })
+    await write({ id: 'a', move: endMove(0) })
     await passMs(20)
-    await tend()
+    await maintain()
     checkEqual(
-      [idsOf(await store.get(name, ['a'], true)), await listed({ status, includesExpired: true })],
+      [idsOf(await store.get(name, ['a'], true)), await listIds({ status, includesExpired: true })],
       [[], []],
       'after maintenance',
     )

@@ -6,10 +6,10 @@ import { type Exchange, takeLengthMax, tendedMax } from '../../../ports/jobs/job
 import type { BatchExchangeResult, JobBatchStore, JobStore } from '../../../ports/jobs/job-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { ended, idsOf, type JobFixture, jobCase } from './job-fixture.ts'
+import { endMove, idsOf, type JobFixture, jobCase } from './job-fixture.ts'
 
 const terms = { lease: 'L', ttlMs: 60_000, pins: false, after: '' }
-const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+const defaults = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 
 const batchCase = (
   name: string,
@@ -33,7 +33,7 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     const [other, paused] = [unique('jobs'), unique('jobs')]
     for (const one of [other, paused]) await store.declare(one, 'job')
     await store.pause(paused, true)
-    const job = (of: string, id: string) => ({ name: of, job: { ...plain, id, input: of } })
+    const job = (of: string, id: string) => ({ name: of, job: { ...defaults, id, input: of } })
     await batch.add([job(other, 'b')])
     checkEqual(
       await batch.add([job(name, 'b'), job(other, 'b'), job(paused, 'b'), job(name, 'a')]),
@@ -63,7 +63,7 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
       ],
       'the jobs of each name',
     )
-    const end = (id: string) => ({ id, lease: 'L', move: ended() })
+    const end = (id: string) => ({ id, lease: 'L', move: endMove() })
     const survey = { after: '', groupsMax: 5, waitingMax: 5 }
     const [ofOther, ofName] = await exchangeAll(batch, [
       [other, { writes: [end('b'), end('a')], tends: true, survey }],
@@ -101,7 +101,7 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     const { store, name, unique, add } = fixture
     const limited = unique('jobs')
     await store.declare(limited, 'job')
-    await store.add(limited, [{ ...plain, id: 'a' }])
+    await store.add(limited, [{ ...defaults, id: 'a' }])
     for (const id of 'abcde') await add({ id, input: 'x'.repeat(takeLengthMax / 4) })
     const take = { ...terms, gate: 0, rate: 'r', shares: [{ group: '', count: 1 }], rateMs: 1 }
     const survey = { after: '', groupsMax: 1, waitingMax: 1 }
@@ -125,8 +125,8 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(attempts.map(String), ['1,1', '2,1', '2,1'], 'as taken, and as stored')
   }),
   batchCase('requeues a job behind those of its priority, with its journal', async (fixture) => {
-    const { store, name, add, held, write, take } = fixture
-    await held({ id: 'a', priority: 1 })
+    const { store, name, add, addLeased, write, take } = fixture
+    await addLeased({ id: 'a', priority: 1 })
     await add({ id: 'b', priority: 1 }, 'c')
     const entries = [{ value: 'one', key: 'k' }]
     await write({ id: 'a', lease: 'L', entries, move: { to: 'release', inMs: 0, requeue: true } })
@@ -135,8 +135,8 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(await store.journal(name, 'a', 0, 9), entries, 'the journal')
     checkEqual((await write({ id: 'a', entries })).outcome, 'repeated', 'a repeated key')
   }),
-  batchCase('answers a probe as it answers a renewal', async ({ held, write }) => {
-    await held({ id: 'a' })
+  batchCase('answers a probe as it answers a renewal', async ({ addLeased, write }) => {
+    await addLeased({ id: 'a' })
     await write({ id: 'a', entries: [{ value: 'signal' }] })
     const probe = (id: string, lease: string) =>
       write({ id, lease, move: { to: 'renew', inMs: 60_000, isProbe: true } })
@@ -163,11 +163,11 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
       'the take and the survey',
     )
   }),
-  batchCase('says when due jobs are left', async ({ add, tend, passMs }) => {
+  batchCase('says when due jobs are left', async ({ add, maintain, passMs }) => {
     await add(...Array.from({ length: tendedMax }, (_, id) => ({ id: `${id}`, delayMs: 1 })))
     await add({ id: 'last', delayMs: 1 }, { id: 'later', delayMs: 600_000 })
     await passMs(20)
-    const left = [await tend(), await tend()].map(({ hasMoreDue }) => hasMoreDue === true)
+    const left = [await maintain(), await maintain()].map(({ hasMoreDue }) => hasMoreDue === true)
     checkEqual(left, [true, false], 'hasMoreDue')
   }),
 ]

@@ -35,7 +35,7 @@ const bucket = (
 })
 
 /** The start of the present quarter of an hour, by the store's clock. */
-async function storeTimeOf({ add, get }: JobFixture): Promise<number> {
+async function readStoreTime({ add, get }: JobFixture): Promise<number> {
   await add('clock')
   const nowMs = (await get('clock'))?.createdAtMs as number
   return nowMs - (nowMs % quarterHourMs)
@@ -47,7 +47,7 @@ const sorted = (buckets: readonly HistoryBucket[]): HistoryBucket[] =>
 export const historyCases: readonly ConformanceCase<JobStore>[] = [
   adminJobCase('adds to the history of each name, width and time', async (fixture, admin) => {
     const { name } = fixture
-    const nowMs = await storeTimeOf(fixture)
+    const nowMs = await readStoreTime(fixture)
     const beforeMs = nowMs - minuteMs
     const others = [`${name}A`, `${name}a`, `${name}a `, name + oddText]
     const ofOthers = others.map((other) => bucket(other, minuteMs, nowMs))
@@ -85,7 +85,7 @@ export const historyCases: readonly ConformanceCase<JobStore>[] = [
 
   adminJobCase('deletes old history in passing', async (fixture, admin) => {
     const { name } = fixture
-    const nowMs = await storeTimeOf(fixture)
+    const nowMs = await readStoreTime(fixture)
     for (const widthMs of bucketWidthsMs) {
       const fromMs = nowMs - bucketKeptMs(widthMs) - quarterHourMs
       const kept = bucket(name, widthMs, fromMs + 4 * quarterHourMs)
@@ -100,7 +100,7 @@ export const historyCases: readonly ConformanceCase<JobStore>[] = [
   }),
 
   adminJobCase('adds history from many callers in any order', async (fixture, admin) => {
-    const nowMs = await storeTimeOf(fixture)
+    const nowMs = await readStoreTime(fixture)
     const oldMs = nowMs - bucketKeptMs(minuteMs) - quarterHourMs
     const names = Array.from({ length: 20 }, (_, index) => `${fixture.name}.${index}`)
     const at = (startMs: number, times = 1) =>

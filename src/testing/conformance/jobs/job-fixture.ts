@@ -12,28 +12,28 @@ import type {
 import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { check } from '../assertions.ts'
-import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
+import type { CaseContext, ConformanceCase } from '../conformance.ts'
 
-export interface JobFixture extends ConformanceBench<JobStore> {
+export interface JobFixture extends CaseContext<JobStore> {
   readonly name: string
   add(...jobs: (string | (Partial<NewJob> & { id: string }))[]): Promise<readonly AddResult[]>
   get(id: string): Promise<StoredJob | undefined>
   write(write: JobWrite): Promise<WriteResult>
-  tend(): Promise<ExchangeResult>
+  maintain(): Promise<ExchangeResult>
   take(
     limit: number,
     options?: { lease?: string; after?: string; ttlMs?: number; pins?: boolean },
   ): Promise<readonly StoredJob[]>
   /** Adds a job and leases it under `L`. */
-  held(job: Partial<NewJob> & { id: string }, pins?: boolean): Promise<void>
-  listed(page: Partial<JobPage> & Pick<JobPage, 'status'>): Promise<readonly string[]>
+  addLeased(job: Partial<NewJob> & { id: string }, pins?: boolean): Promise<void>
+  listIds(page: Partial<JobPage> & Pick<JobPage, 'status'>): Promise<readonly string[]>
   /** The first 1_000 values of a job's output, by default. */
   output(id: string, after?: number, limit?: number): Promise<readonly string[] | undefined>
 }
 
 export const oddText = 'a\'"\\ {x}:, ?$1 \n ä😀 '
 export const idsOf = (jobs: readonly StoredJob[]): readonly string[] => jobs.map(({ id }) => id)
-export const ended = (inMs = 60_000): JobMove => ({
+export const endMove = (inMs = 60_000): JobMove => ({
   to: 'end',
   inMs,
   status: 'completed',
@@ -44,7 +44,7 @@ export function jobCase(
   name: string,
   run: (fixture: JobFixture) => Promise<void>,
 ): ConformanceCase<JobStore> {
-  return { name, shows: [], run: async (bench) => run(await fixtureOf(bench)) }
+  return { name, shows: [], run: async (bench) => run(await createFixture(bench)) }
 }
 
 /** A case of output, tags or `keepsLater`. A driver that was written for release 0.3 has none of them. */
@@ -89,11 +89,11 @@ export async function addInStatements(
   }
 }
 
-async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture> {
+async function createFixture(bench: CaseContext<JobStore>): Promise<JobFixture> {
   const { store } = bench
   const name = bench.unique('jobs')
   await store.declare(name, 'job')
-  const plain = { meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+  const defaults = { meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
   const fixture: JobFixture = {
     ...bench,
     name,
@@ -102,25 +102,25 @@ async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture>
         name,
         jobs
           .map((job) => (typeof job === 'string' ? { id: job } : job))
-          .map((job) => ({ ...plain, input: `of ${job.id}`, ...job })),
+          .map((job) => ({ ...defaults, input: `of ${job.id}`, ...job })),
       ),
     get: async (id) => (await store.get(name, [id]))[0],
     write: async (write) =>
       (await store.exchange(name, { writes: [write] })).written[0] as WriteResult,
-    tend: () => store.exchange(name, { writes: [], tends: true }),
+    maintain: () => store.exchange(name, { writes: [], tends: true }),
     async take(limit, options) {
       const take = { lease: 'L', ttlMs: 60_000, pins: false, after: '', limit, ...options }
       return (await store.exchange(name, { writes: [], tends: true, take })).taken
     },
-    async held(job, pins = false) {
+    async addLeased(job, pins = false) {
       await fixture.add(job)
       await fixture.take(1, { pins })
     },
     output: async (id, after = 0, limit = 1_000) => store.output?.(name, id, after, limit),
-    async listed(wanted) {
+    async listIds(query) {
       const ids: string[] = []
       for (
-        let page: JobPage = { fromMs: 0, toMs: neverMs, isNewestFirst: false, limit: 2, ...wanted };
+        let page: JobPage = { fromMs: 0, toMs: neverMs, isNewestFirst: false, limit: 2, ...query };
         ;
       ) {
         const { jobs, next } = await store.list(name, page)

@@ -9,7 +9,7 @@ import type { ConformanceCase } from '../conformance.ts'
 import { adminCases } from './admin.conformance.ts'
 import { batchCases } from './batches.conformance.ts'
 import { historyCases } from './history.conformance.ts'
-import { ended, idsOf, jobCase } from './job-fixture.ts'
+import { endMove, idsOf, jobCase } from './job-fixture.ts'
 import { keepsLaterCases, outputCases } from './output.conformance.ts'
 import { schedulingCases } from './scheduling.conformance.ts'
 import { tagCases } from './tags.conformance.ts'
@@ -60,10 +60,10 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
   }),
   jobCase(
     'takes a delayed job when it is due, and says when that is',
-    async ({ add, get, take, tend, write, passMs }) => {
-      checkEqual((await tend()).nextInMs, undefined, 'nothing is due')
+    async ({ add, get, take, maintain, write, passMs }) => {
+      checkEqual((await maintain()).nextInMs, undefined, 'nothing is due')
       await add({ id: 'late', delayMs: 3_153_600_000_000 }, { id: 'a', delayMs: 1_500 })
-      const { nextInMs = -1 } = await tend()
+      const { nextInMs = -1 } = await maintain()
       check(nextInMs >= 0 && nextInMs <= 1_500, `due in ${nextInMs} ms`)
       await passMs(nextInMs + 30)
       const [job] = await take(5)
@@ -96,7 +96,7 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
   }),
   jobCase(
     'takes shares only through the gate of the last survey',
-    async ({ store, name, add, tend, passMs }) => {
+    async ({ store, name, add, maintain, passMs }) => {
       await add(...grouped('a1', 'a2', 'a3', 'a4', 'b1', 'b2', '1'))
       const survey = { after: 'a', groupsMax: 5, waitingMax: 3 }
       const pass = (gate: number, lease: string, shares: Share[], rate: string) =>
@@ -144,7 +144,7 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
         'the groups then',
       )
       await passMs(1_050)
-      await tend()
+      await maintain()
       checkEqual(
         (await store.exchange(name, { writes: [], survey })).surveyed?.groups[0]?.rate,
         undefined,
@@ -157,34 +157,34 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
 const readCases: readonly ConformanceCase<JobStore>[] = [
   jobCase(
     'lists by status, group and time, in both directions',
-    async ({ add, get, take, listed, passMs }) => {
+    async ({ add, get, take, listIds, passMs }) => {
       await add(...grouped('b1', 'a2', 'B1', 'a1'), { id: 'later', delayMs: 60_000 })
       await passMs(20)
       await add(...grouped('a0'))
       const changedAtMs = Number((await get('a0'))?.changedAtMs)
       const status = 'waiting'
-      checkEqual(await listed({ status }), ['B1', 'a1', 'a2', 'b1', 'a0'], 'oldest first')
+      checkEqual(await listIds({ status }), ['B1', 'a1', 'a2', 'b1', 'a0'], 'oldest first')
       checkEqual(
-        await listed({ status, isNewestFirst: true }),
+        await listIds({ status, isNewestFirst: true }),
         ['a0', 'b1', 'a2', 'a1', 'B1'],
         'newest first',
       )
-      checkEqual(await listed({ status, group: 'a', limit: 1 }), ['a1', 'a2', 'a0'], 'one group')
+      checkEqual(await listIds({ status, group: 'a', limit: 1 }), ['a1', 'a2', 'a0'], 'one group')
       for (const isNewestFirst of [false, true]) {
         checkEqual(
-          await listed({ status, isNewestFirst, fromMs: changedAtMs, toMs: changedAtMs }),
+          await listIds({ status, isNewestFirst, fromMs: changedAtMs, toMs: changedAtMs }),
           ['a0'],
           'one moment',
         )
         checkEqual(
-          (await listed({ status, isNewestFirst, toMs: changedAtMs - 1 })).length,
+          (await listIds({ status, isNewestFirst, toMs: changedAtMs - 1 })).length,
           4,
           'before it',
         )
       }
       await take(1)
       checkEqual(
-        [await listed({ status: 'running' }), await listed({ status: 'delayed' })],
+        [await listIds({ status: 'running' }), await listIds({ status: 'delayed' })],
         [['B1'], ['later']],
         'other statuses',
       )
@@ -192,12 +192,12 @@ const readCases: readonly ConformanceCase<JobStore>[] = [
   ),
   jobCase(
     'counts statuses, and the jobs that need a worker',
-    async ({ store, name, add, held, take, tend, write, passMs }) => {
-      await held({ id: 'asleep' }, true)
+    async ({ store, name, add, addLeased, take, maintain, write, passMs }) => {
+      await addLeased({ id: 'asleep' }, true)
       await write({ id: 'asleep', lease: 'L', move: { to: 'release', inMs: neverMs } })
-      await held({ id: 'done' })
-      await write({ id: 'done', lease: 'L', move: ended(100) })
-      await held({ id: 'held' })
+      await addLeased({ id: 'done' })
+      await write({ id: 'done', lease: 'L', move: endMove(100) })
+      await addLeased({ id: 'held' })
       await add('crashed')
       await take(1, { ttlMs: 50 })
       await add('waiting', { id: 'due', delayMs: 50 }, { id: 'delayed', delayMs: 60_000 })
@@ -209,7 +209,7 @@ const readCases: readonly ConformanceCase<JobStore>[] = [
         'before they are tended',
       )
       check(oldestMs >= 140 && oldestMs < 60_000, `the oldest has waited ${oldestMs} ms`)
-      await tend()
+      await maintain()
       const after = await store.counts(name)
       checkEqual(
         [after.ready, after.statuses.waiting, after.statuses.completed ?? 0],
@@ -223,20 +223,20 @@ const readCases: readonly ConformanceCase<JobStore>[] = [
     async ({ name, another, add, take, write, passMs }) => {
       const other = await another()
       await other.declare(name, 'job')
-      const heard = new Set<string>()
+      const received = new Set<string>()
       const stops = (['ready', 'interrupted', 'changed'] as const).map((hint) =>
-        other.watch(name, hint, () => heard.add(hint)),
+        other.watch(name, hint, () => received.add(hint)),
       )
       await passMs(300)
-      heard.clear()
-      for (let round = 0; round < 50 && heard.size < 3 && other.pollMs > 1_000; round += 1) {
+      received.clear()
+      for (let round = 0; round < 50 && received.size < 3 && other.pollMs > 1_000; round += 1) {
         await add(`${round}`)
         await take(1)
-        await write({ id: `${round}`, move: ended() })
+        await write({ id: `${round}`, move: endMove() })
         await passMs(100)
       }
       for (const stop of stops) stop()
-      check(heard.size === 3 || other.pollMs <= 1_000, `heard only ${[...heard]}`)
+      check(received.size === 3 || other.pollMs <= 1_000, `heard only ${[...received]}`)
     },
   ),
 ]

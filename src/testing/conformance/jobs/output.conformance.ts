@@ -7,7 +7,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { type JournalEntry, neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { ended, idsOf, oddText, optionalJobCase } from './job-fixture.ts'
+import { endMove, idsOf, oddText, optionalJobCase } from './job-fixture.ts'
 
 const leased = { id: 'a', lease: 'L' } as const
 const keyed = (...keys: string[]): JournalEntry[] =>
@@ -17,8 +17,8 @@ const numbers = (from: number, length: number): string[] =>
 
 export const keepsLaterCases: readonly ConformanceCase<JobStore>[] = [
   optionalJobCase('keeps the later entries of a journal behind the new ones', async (fixture) => {
-    const { store, name, held, get, write } = fixture
-    await held({ id: 'a' }, true)
+    const { store, name, addLeased, get, write } = fixture
+    await addLeased({ id: 'a' }, true)
     for (const [seen, added] of [
       [3, 1],
       [1, 4],
@@ -46,8 +46,8 @@ export const keepsLaterCases: readonly ConformanceCase<JobStore>[] = [
     }
   }),
   optionalJobCase('forgets only the keys of the entries that it clears', async (fixture) => {
-    const { store, name, held, write } = fixture
-    await held({ id: 'a' }, true)
+    const { store, name, addLeased, write } = fixture
+    await addLeased({ id: 'a' }, true)
     await write({ id: 'a', entries: keyed('carried', 'cleared', 'later') })
     const entries = keyed('carried', 'new')
     await write({ ...leased, seen: 2, clears: true, keepsLater: true, entries })
@@ -62,8 +62,8 @@ export const keepsLaterCases: readonly ConformanceCase<JobStore>[] = [
     )
   }),
   optionalJobCase('clears a part of a journal only if the write applies', async (fixture) => {
-    const { store, name, held, write } = fixture
-    await held({ id: 'a' }, true)
+    const { store, name, addLeased, write } = fixture
+    await addLeased({ id: 'a' }, true)
     await write({ id: 'a', entries: keyed('one', 'two') })
     const clear = { ...leased, seen: 1, clears: true, keepsLater: true, entries: keyed('new') }
     const outcomes: string[] = []
@@ -77,8 +77,8 @@ export const keepsLaterCases: readonly ConformanceCase<JobStore>[] = [
   optionalJobCase(
     'clears a part of a journal once, in order with other writes',
     async (fixture) => {
-      const { store, name, held, take, write } = fixture
-      await held({ id: 'a', entry: { value: 'old' } }, true)
+      const { store, name, addLeased, take, write } = fixture
+      await addLeased({ id: 'a', entry: { value: 'old' } }, true)
       const signal = (key: string): JobWrite => ({
         id: 'a',
         entries: keyed(key),
@@ -114,9 +114,9 @@ export const keepsLaterCases: readonly ConformanceCase<JobStore>[] = [
 
 export const outputCases: readonly ConformanceCase<JobStore>[] = [
   optionalJobCase('keeps any text in the output, apart from the journal', async (fixture) => {
-    const { store, name, held, get, write, output } = fixture
+    const { store, name, addLeased, get, write, output } = fixture
     const id = oddText
-    await held({ id })
+    await addLeased({ id })
     checkEqual([await output(id), await output('absent')], [[], []], 'no output')
     const values = [oddText, '', 'same', 'same', 'null', '7', oddText.repeat(5_000)]
     const entries = [{ value: 'entry' }]
@@ -134,8 +134,8 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
       'the journal',
     )
   }),
-  optionalJobCase('reads a long output in pages', async ({ held, write, output }) => {
-    await held({ id: 'a' })
+  optionalJobCase('reads a long output in pages', async ({ addLeased, write, output }) => {
+    await addLeased({ id: 'a' })
     await write({ ...leased, output: numbers(0, 1) })
     await write({ ...leased, output: numbers(1, 5_000) })
     await write({ ...leased, output: numbers(5_001, 9) })
@@ -152,10 +152,10 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
       checkEqual(await output('a', after, limit), numbers(after, length), `${limit} after ${after}`)
   }),
   optionalJobCase('appends output only if the write applies, and once', async (fixture) => {
-    const { held, write, output } = fixture
-    await held({ id: 'a', entry: { value: '', key: 'k' } })
+    const { addLeased, write, output } = fixture
+    await addLeased({ id: 'a', entry: { value: '', key: 'k' } })
     const first = { ...leased, receipt: 'L.1', output: ['one', 'two'] }
-    const last = { ...leased, receipt: 'L.2', output: ['three'], move: ended() }
+    const last = { ...leased, receipt: 'L.2', output: ['three'], move: endMove() }
     const lost = { ...leased, output: ['lost'] }
     const writes: readonly (readonly [JobWrite, string])[] = [
       [first, 'applied'],
@@ -171,7 +171,7 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
     ]
     for (const [index, [one, outcome]] of writes.entries())
       checkEqual((await write(one)).outcome, outcome, `write ${index}`)
-    await held({ id: 'b' })
+    await addLeased({ id: 'b' })
     checkEqual([await output('a'), await output('b')], [['one', 'two', 'three'], []], 'the output')
   }),
   optionalJobCase('keeps the output of jobs and names apart, in order', async (fixture) => {
@@ -195,14 +195,14 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(await store.output?.(other, 'a', 0, 9), [], 'the other name')
   }),
   optionalJobCase('keeps the output through clearing, leases and a retry', async (fixture) => {
-    const { held, take, write, output } = fixture
-    await held({ id: 'a' }, true)
+    const { addLeased, take, write, output } = fixture
+    await addLeased({ id: 'a' }, true)
     await write({ ...leased, output: ['0'], entries: keyed('one', 'two') })
     await write({ ...leased, output: ['1'], seen: 1, clears: true, keepsLater: true })
     await write({ ...leased, output: ['2'], clears: true, move: { to: 'release', inMs: neverMs } })
     await write({ id: 'a', move: { to: 'wake' } })
     await take(1, { lease: 'M' })
-    await write({ id: 'a', lease: 'M', output: ['3'], move: ended() })
+    await write({ id: 'a', lease: 'M', output: ['3'], move: endMove() })
     checkEqual(await output('a'), numbers(0, 4), 'after the end')
     await write({ id: 'a', clears: true, move: { to: 'retry' } })
     await take(1, { lease: 'N' })
@@ -210,24 +210,24 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(await output('a'), numbers(0, 5), 'after a retry')
   }),
   optionalJobCase('deletes the output with its job', async (fixture) => {
-    const { held, tend, write, output, passMs } = fixture
+    const { addLeased, maintain, write, output, passMs } = fixture
     for (const id of ['deleted', 'swept', 'replaced']) {
-      await held({ id })
-      const move = ended(id === 'deleted' ? 60_000 : 20)
+      await addLeased({ id })
+      const move = endMove(id === 'deleted' ? 60_000 : 20)
       await write({ id, lease: 'L', output: ['old', 'older'], move })
       if (id === 'deleted') await write({ id, move: { to: 'delete' } })
       else await passMs(60)
-      if (id === 'swept') await tend()
+      if (id === 'swept') await maintain()
       checkEqual(await output(id), [], `the job that is ${id}`)
-      await held({ id })
+      await addLeased({ id })
       checkEqual(await output(id), [], `the successor of the job that was ${id}`)
       await write({ id, lease: 'L', output: ['new'] })
       checkEqual(await output(id), ['new'], `the new output of the job that was ${id}`)
     }
   }),
   optionalJobCase('gives the hint changed for output, or asks to poll', async (fixture) => {
-    const { name, another, held, write, passMs } = fixture
-    await held({ id: 'a' })
+    const { name, another, addLeased, write, passMs } = fixture
+    await addLeased({ id: 'a' })
     const other = await another()
     await other.declare(name, 'job')
     let hints = 0
@@ -246,8 +246,8 @@ export const outputCases: readonly ConformanceCase<JobStore>[] = [
   }),
   {
     ...optionalJobCase('lets key rotation replace the output', async (fixture) => {
-      const { store, name, held, write, output } = fixture
-      await held({ id: 'a' })
+      const { store, name, addLeased, write, output } = fixture
+      await addLeased({ id: 'a' })
       const values = numbers(0, 120).map((text) => `old ${text}`)
       await write({ ...leased, output: values })
       const found: StoredValue[] = []

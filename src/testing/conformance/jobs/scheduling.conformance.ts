@@ -5,7 +5,7 @@ import type { JobMove, JobWrite } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { adminJobCase, ended, idsOf, oddText } from './job-fixture.ts'
+import { adminJobCase, endMove, idsOf, oddText } from './job-fixture.ts'
 
 type Change = Omit<Extract<JobMove, { to: 'reschedule' }>, 'to'>
 
@@ -18,16 +18,16 @@ const farMs = 4_000_000_000_123
 
 const rescheduleCases: readonly ConformanceCase<JobStore>[] = [
   adminJobCase('reschedules a job between delayed and waiting', async (fixture) => {
-    const { store, name, add, get, take, write, listed, passMs } = fixture
+    const { store, name, add, get, take, write, listIds, passMs } = fixture
     const tags = { colour: 'red' }
     await add({ id: 'a', tags, priority: 3, group: 'g' })
     const first = await get('a')
     check(first, 'the job exists')
     const places = async () => [
-      ...(await listed({ status: 'delayed' })).map(() => 'delayed'),
-      ...(await listed({ status: 'delayed', tags })).map(() => 'delayed by tag'),
-      ...(await listed({ status: 'waiting' })).map(() => 'waiting'),
-      ...(await listed({ status: 'waiting', tags })).map(() => 'waiting by tag'),
+      ...(await listIds({ status: 'delayed' })).map(() => 'delayed'),
+      ...(await listIds({ status: 'delayed', tags })).map(() => 'delayed by tag'),
+      ...(await listIds({ status: 'waiting' })).map(() => 'waiting'),
+      ...(await listIds({ status: 'waiting', tags })).map(() => 'waiting by tag'),
     ]
     await passMs(20)
     checkEqual(
@@ -89,12 +89,12 @@ const rescheduleCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(idsOf(await take(9)).join(''), 'gcdeabfh', 'the order')
   }),
   adminJobCase('refuses to reschedule a job that runs, sleeps or has ended', async (fixture) => {
-    const { held, get, write } = fixture
-    await held({ id: 'running' })
-    await held({ id: 'asleep' }, true)
+    const { addLeased, get, write } = fixture
+    await addLeased({ id: 'running' })
+    await addLeased({ id: 'asleep' }, true)
     await write({ id: 'asleep', lease: 'L', move: { to: 'release', inMs: 600_000 } })
-    await held({ id: 'ended' })
-    await write({ id: 'ended', lease: 'L', move: ended() })
+    await addLeased({ id: 'ended' })
+    await write({ id: 'ended', lease: 'L', move: endMove() })
     const change = { inMs: 0, priority: 9, input: 'new', meta: 'new' }
     for (const id of ['running', 'asleep', 'ended']) {
       const before = await get(id)
@@ -174,14 +174,14 @@ export const schedulingCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual((await get('a'))?.readyAtMs, undefined, 'a job that is only read')
   }),
   adminJobCase('returns the last receipt, or the lease that has expired', async (fixture) => {
-    const { add, get, take, tend, write, passMs } = fixture
+    const { add, get, take, maintain, write, passMs } = fixture
     await add('a')
     checkEqual((await take(1))[0]?.receipt, undefined, 'a new job')
     await write({ id: 'a', lease: 'L', receipt: 'L.1', move: { to: 'release', inMs: 0 } })
     checkEqual((await get('a'))?.receipt, 'L.1', 'after a write')
     checkEqual((await take(1, { lease: 'M', ttlMs: 20 }))[0]?.receipt, 'L.1', 'in the next take')
     await passMs(60)
-    await tend()
+    await maintain()
     const job = await get('a')
     checkEqual([job?.receipt, job?.lease], ['M', undefined], 'after the lease has expired')
     checkEqual((await take(1, { lease: 'N', ttlMs: 20 }))[0]?.receipt, 'M', 'in the next take')
@@ -191,8 +191,8 @@ export const schedulingCases: readonly ConformanceCase<JobStore>[] = [
     await passMs(60)
     checkEqual((await take(1))[0]?.receipt, 'O.1', 'after a delay')
   }),
-  adminJobCase('stores any signed 32-bit attempt', async ({ held, get, take, write }) => {
-    await held({ id: 'a' })
+  adminJobCase('stores any signed 32-bit attempt', async ({ addLeased, get, take, write }) => {
+    await addLeased({ id: 'a' })
     for (const attempt of [-1, -2_147_483_648, -1_000_000_007, 2_147_483_646]) {
       await write({ id: 'a', lease: 'L', attempt, move: { to: 'release', inMs: 0 } })
       checkEqual(

@@ -6,9 +6,15 @@ import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/j
 import type { JobTags, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { addInStatements, ended, type JobFixture, oddText, optionalJobCase } from './job-fixture.ts'
+import {
+  addInStatements,
+  endMove,
+  type JobFixture,
+  oddText,
+  optionalJobCase,
+} from './job-fixture.ts'
 
-const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+const defaults = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const leased = { id: 'a', lease: 'L' } as const
 const [red, blue] = [{ colour: 'red' }, { colour: 'blue' }]
 const statuses: readonly StoredStatus[] = [
@@ -17,9 +23,9 @@ const statuses: readonly StoredStatus[] = [
 ]
 
 /** The status and id of every job that `list` finds by these tags. */
-async function found({ listed }: JobFixture, tags: JobTags): Promise<readonly string[]> {
+async function findByTags({ listIds }: JobFixture, tags: JobTags): Promise<readonly string[]> {
   const lists = statuses.map(async (status) =>
-    (await listed({ status, tags })).map((id) => `${status} ${id}`),
+    (await listIds({ status, tags })).map((id) => `${status} ${id}`),
   )
   return (await Promise.all(lists)).flat()
 }
@@ -31,29 +37,29 @@ async function checkAdding(
 ): Promise<void> {
   const { get, take, write, passMs } = fixture
   const tagsOf = async (id: string) => (await get(id))?.tags
-  await add({ ...plain, id: 'a', tags: { ...red, [oddText]: oddText } })
-  checkEqual((await add({ ...plain, id: 'a', tags: blue }))?.outcome, 'exists', 'a repeat')
+  await add({ ...defaults, id: 'a', tags: { ...red, [oddText]: oddText } })
+  checkEqual((await add({ ...defaults, id: 'a', tags: blue }))?.outcome, 'exists', 'a repeat')
   checkEqual(
-    [await tagsOf('a'), await found(fixture, red), await found(fixture, blue)],
+    [await tagsOf('a'), await findByTags(fixture, red), await findByTags(fixture, blue)],
     [{ ...red, [oddText]: oddText }, ['waiting a'], []],
     'the tags of the first job of an id',
   )
   for (const tags of [blue, undefined]) {
     await take(1)
-    await write({ ...leased, move: ended(20) })
+    await write({ ...leased, move: endMove(20) })
     await passMs(60)
-    await add({ ...plain, id: 'a', tags })
+    await add({ ...defaults, id: 'a', tags })
     checkEqual(
-      [await tagsOf('a'), await found(fixture, red), await found(fixture, blue)],
+      [await tagsOf('a'), await findByTags(fixture, red), await findByTags(fixture, blue)],
       [tags, [], tags ? ['waiting a'] : []],
       'the tags of a job that replaces an expired one',
     )
   }
-  const debounced = { ...plain, delayMs: 600_000, debounce: { key: 'k', delayMaxMs: 900_000 } }
+  const debounced = { ...defaults, delayMs: 600_000, debounce: { key: 'k', delayMaxMs: 900_000 } }
   for (const [index, tags] of [red, blue, undefined, red, red].entries()) {
     await add({ ...debounced, id: `d${index}`, tags })
     checkEqual(
-      [await tagsOf('d0'), await found(fixture, red), await found(fixture, blue)],
+      [await tagsOf('d0'), await findByTags(fixture, red), await findByTags(fixture, blue)],
       [tags, tags === red ? ['delayed d0'] : [], tags === blue ? ['delayed d0'] : []],
       `the tags of a debounced job after call ${index}`,
     )
@@ -102,8 +108,8 @@ const storingCases: readonly ConformanceCase<JobStore>[] = [
       store.output && store.addIn ? undefined : 'the store has no tags or no addIn',
   },
   optionalJobCase('replaces all tags with a write that applies', async (fixture) => {
-    const { store, name, held, get, write } = fixture
-    await held({ id: 'a', entry: { value: '', key: 'k' } })
+    const { store, name, addLeased, get, write } = fixture
+    await addLeased({ id: 'a', entry: { value: '', key: 'k' } })
     const first = { ...leased, receipt: 'L.1', tags: { ...red, size: 'L' } }
     await write(first)
     await write({ ...leased, progress: 'half' })
@@ -113,38 +119,47 @@ const storingCases: readonly ConformanceCase<JobStore>[] = [
     for (const change of [...repeats, { lease: 'M' }, { seen: 0 }])
       outcomes.push((await write({ ...lost, ...change })).outcome)
     checkEqual(
-      [outcomes, (await get('a'))?.tags, await found(fixture, red), await found(fixture, blue)],
+      [
+        outcomes,
+        (await get('a'))?.tags,
+        await findByTags(fixture, red),
+        await findByTags(fixture, blue),
+      ],
       [['repeated', 'repeated', 'refused', 'behind'], first.tags, ['running a'], []],
       'after writes that do not apply',
     )
     await write({ ...leased, tags: { size: 'L', shape: 'round' } })
     checkEqual(
-      [await found(fixture, red), await found(fixture, { size: 'L', shape: 'round' })],
+      [await findByTags(fixture, red), await findByTags(fixture, { size: 'L', shape: 'round' })],
       [[], ['running a']],
       'after a write that keeps one tag',
     )
     await write({ ...leased, tags: {} })
     checkEqual(
-      [(await get('a'))?.tags, await found(fixture, { size: 'L' })],
+      [(await get('a'))?.tags, await findByTags(fixture, { size: 'L' })],
       [undefined, []],
       'after a write without any',
     )
     const writes = [
       { ...leased, tags: blue },
       { ...leased, tags: red },
-      { ...leased, tags: blue, move: ended() },
+      { ...leased, tags: blue, move: endMove() },
     ]
     await store.exchange(name, { writes })
     checkEqual(
-      [(await get('a'))?.tags, await found(fixture, red), await found(fixture, blue)],
+      [(await get('a'))?.tags, await findByTags(fixture, red), await findByTags(fixture, blue)],
       [blue, [], ['completed a']],
       'after several writes in one call',
     )
   }),
   optionalJobCase('finds a job by its tags in every status', async (fixture) => {
-    const { add, get, take, tend, write, passMs } = fixture
+    const { add, get, take, maintain, write, passMs } = fixture
     async function expectIn(status: StoredStatus, after: string): Promise<void> {
-      checkEqual([await found(fixture, red), (await get('a'))?.tags], [[`${status} a`], red], after)
+      checkEqual(
+        [await findByTags(fixture, red), (await get('a'))?.tags],
+        [[`${status} a`], red],
+        after,
+      )
     }
     async function expectAfter(change: JobWrite, status: StoredStatus): Promise<void> {
       await write(change)
@@ -156,12 +171,12 @@ const storingCases: readonly ConformanceCase<JobStore>[] = [
     await take(1, { ttlMs: 20 })
     await expectIn('running', 'when it is taken')
     await passMs(60)
-    await tend()
+    await maintain()
     await expectIn('waiting', 'when its lease has expired')
     await take(1)
     await expectAfter({ ...leased, move: { to: 'release', inMs: 20 } }, 'delayed')
     await passMs(60)
-    await tend()
+    await maintain()
     await expectIn('waiting', 'when it is due')
     await take(1)
     await expectAfter({ ...leased, move: { to: 'release', inMs: 0, requeue: true } }, 'waiting')
@@ -172,21 +187,21 @@ const storingCases: readonly ConformanceCase<JobStore>[] = [
       await expectAfter({ id: 'a', move: { to: 'end', inMs: 60_000, status, result: '' } }, status)
       await expectAfter({ id: 'a', move: { to: 'retry' } }, 'waiting')
     }
-    await expectAfter({ id: 'a', move: ended() }, 'completed')
+    await expectAfter({ id: 'a', move: endMove() }, 'completed')
   }),
   optionalJobCase('deletes the tags with their job', async (fixture) => {
-    const { held, get, tend, write, passMs } = fixture
+    const { addLeased, get, maintain, write, passMs } = fixture
     for (const id of ['deleted', 'swept', 'replaced']) {
-      await held({ id, tags: red })
-      await write({ id, lease: 'L', move: ended(id === 'deleted' ? 60_000 : 20) })
+      await addLeased({ id, tags: red })
+      await write({ id, lease: 'L', move: endMove(id === 'deleted' ? 60_000 : 20) })
       if (id === 'deleted') await write({ id, move: { to: 'delete' } })
       else await passMs(60)
-      if (id === 'swept') await tend()
-      checkEqual(await found(fixture, red), [], `the job that is ${id}`)
-      await held({ id })
-      await write({ id, lease: 'L', move: ended() })
+      if (id === 'swept') await maintain()
+      checkEqual(await findByTags(fixture, red), [], `the job that is ${id}`)
+      await addLeased({ id })
+      await write({ id, lease: 'L', move: endMove() })
       checkEqual(
-        [(await get(id))?.tags, await found(fixture, red)],
+        [(await get(id))?.tags, await findByTags(fixture, red)],
         [undefined, []],
         `the successor of the job that was ${id}`,
       )
@@ -196,17 +211,17 @@ const storingCases: readonly ConformanceCase<JobStore>[] = [
 
 const listingCases: readonly ConformanceCase<JobStore>[] = [
   optionalJobCase('matches all tags of a filter, by their bytes', async (fixture) => {
-    const { store, unique, add, listed } = fixture
+    const { store, unique, add, listIds } = fixture
     const other = unique('jobs')
     await store.declare(other, 'job')
-    await store.add(other, [{ ...plain, id: 'other', tags: { k: 'a' } }])
+    await store.add(other, [{ ...defaults, id: 'other', tags: { k: 'a' } }])
     const distinct: readonly JobTags[] = [
       ...['a', 'A', 'a ', 'ä', 'ab', '%', '_', '1', '1.0', 'a:b', 'a=b'].map((k) => ({ k })),
       ...[{ K: 'a' }, { 'k ': 'a' }, { ka: 'b' }, { 'k:a': 'b' }, { 'k=a': 'b' }, { a: 'k' }],
     ]
     await add(...distinct.map((tags, id) => ({ id: `${id}`, tags })), 'plain')
     for (const [id, tags] of distinct.entries())
-      checkEqual(await listed({ status: 'waiting', tags }), [`${id}`], JSON.stringify(tags))
+      checkEqual(await listIds({ status: 'waiting', tags }), [`${id}`], JSON.stringify(tags))
     await add(
       { id: 'x', tags: { ...red, size: 'L' } },
       { id: 'y', tags: { ...red, size: 'S', shape: 'round' } },
@@ -219,10 +234,10 @@ const listingCases: readonly ConformanceCase<JobStore>[] = [
       [{ ...red, weight: '1' }, ''],
       [{ colour: 'S' }, ''],
     ] as const)
-      checkEqual(`${await listed({ status: 'waiting', tags })}`, ids, JSON.stringify(tags))
+      checkEqual(`${await listIds({ status: 'waiting', tags })}`, ids, JSON.stringify(tags))
   }),
   optionalJobCase('lists by tags with group and time, in both directions', async (fixture) => {
-    const { add, get, take, write, listed, passMs } = fixture
+    const { add, get, take, write, listIds, passMs } = fixture
     // UTF-16 has the last two in the other order.
     const ids = ['B', 'a', 'b', 'ä', '\uffee', '😀']
     await add(
@@ -234,10 +249,10 @@ const listingCases: readonly ConformanceCase<JobStore>[] = [
     const changedAtMs = Number((await get('A'))?.changedAtMs)
     async function expectList(page: Partial<JobPage>, expected: readonly string[]): Promise<void> {
       for (const limit of [1, 2, 1_000]) {
-        const asked = { status: 'waiting', tags: red, limit, ...page } as const
-        const newest = await listed({ ...asked, isNewestFirst: true })
-        const claim = JSON.stringify(asked)
-        checkEqual([await listed(asked), newest.toReversed()], [expected, expected], claim)
+        const query = { status: 'waiting', tags: red, limit, ...page } as const
+        const newest = await listIds({ ...query, isNewestFirst: true })
+        const claim = JSON.stringify(query)
+        checkEqual([await listIds(query), newest.toReversed()], [expected, expected], claim)
       }
     }
     await expectList({}, [...ids, 'A'])
@@ -252,7 +267,7 @@ const listingCases: readonly ConformanceCase<JobStore>[] = [
     await expectList({}, [...ids.slice(0, -1), 'A', '😀'])
   }),
   optionalJobCase('lists rare and common tags among thousands of jobs', async (fixture) => {
-    const { add, listed, passMs } = fixture
+    const { add, listIds, passMs } = fixture
     const all = Array.from({ length: 3_000 }, (_, index) => ({
       // Later jobs have lower ids.
       id: `${9 - Math.floor(index / 1_000)}-${1_000 + (index % 1_000)}`,
@@ -281,7 +296,7 @@ const listingCases: readonly ConformanceCase<JobStore>[] = [
         .filter(({ tags }) => wanted.every(([key, value]) => (tags as JobTags)[key] === value))
         .map(({ id }) => id)
       for (const isNewestFirst of [false, true]) {
-        const ids = await listed({ status: 'waiting', isNewestFirst, ...filter })
+        const ids = await listIds({ status: 'waiting', isNewestFirst, ...filter })
         const claim = JSON.stringify({ isNewestFirst, ...filter })
         checkEqual(isNewestFirst ? ids.toReversed() : ids, expected, claim)
       }

@@ -4,14 +4,14 @@
 import type { AddResult, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { addInStatements, adminJobCase, ended, type JobFixture, oddText } from './job-fixture.ts'
+import { addInStatements, adminJobCase, endMove, type JobFixture, oddText } from './job-fixture.ts'
 
 type Until = NonNullable<NewJob['unique']>['until']
 type AddOne = (job: NewJob) => Promise<AddResult | undefined>
 
-const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+const defaults = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const keyed = (id: string, until: Until = 'ended', key = 'k'): NewJob => ({
-  ...plain,
+  ...defaults,
   id,
   input: `of ${id}`,
   unique: { key, until },
@@ -32,7 +32,7 @@ async function checkUntilEnded(fixture: JobFixture, add: AddOne): Promise<void> 
   checkEqual(await add(repeat), joined('a'), 'while it runs')
   await write({ id: 'a', lease: 'L', move: { to: 'release', inMs: 600_000 } })
   checkEqual(await add(repeat), joined('a'), 'between its attempts')
-  await write({ id: 'a', move: ended() })
+  await write({ id: 'a', move: endMove() })
   checkEqual([await add(repeat), await add(keyed('c'))], [added, joined('b')], 'after its end')
 }
 
@@ -46,13 +46,13 @@ async function checkUntilStarted(fixture: JobFixture, add: AddOne): Promise<void
   await take(1)
   checkEqual(await add(keyed('b', 'ended')), joined('a'), 'the repeat decides `until`')
   checkEqual([await begin('b'), await begin('c')], [added, joined('b')], 'while it runs')
-  await write({ id: 'a', lease: 'L', move: ended() })
+  await write({ id: 'a', lease: 'L', move: endMove() })
   await write({ id: 'a', move: { to: 'delete' } })
   checkEqual(await begin('c'), joined('b'), 'after the earlier job was deleted')
   await take(1)
   await write({ id: 'b', lease: 'L', attempt: 0, move: { to: 'release', inMs: 0 } })
   checkEqual(await begin('c'), added, 'while it waits for a second lease')
-  await write({ id: 'c', move: ended() })
+  await write({ id: 'c', move: endMove() })
   checkEqual(await begin('d'), added, 'after it has ended without a lease')
 }
 
@@ -67,24 +67,24 @@ async function checkWithIds(fixture: JobFixture, add: AddOne): Promise<void> {
     [joined('a'), joined('a')],
     'the key is checked before the id',
   )
-  await write({ id: 'a', move: ended() })
+  await write({ id: 'a', move: endMove() })
   checkEqual(await add(keyed('a')), exists('a'), 'the id of the job that has ended')
   await write({ id: 'a', move: { to: 'retry' } })
   checkEqual(await add(keyed('b')), joined('a'), 'a refused job has not taken the key')
-  await write({ id: 'a', move: ended(20) })
+  await write({ id: 'a', move: endMove(20) })
   await passMs(60)
   checkEqual(
     [await add(keyed('a')), await add(keyed('b'))],
     [added, joined('a')],
     'the same id and key in place of an expired job',
   )
-  await write({ id: 'a', move: ended(20) })
+  await write({ id: 'a', move: endMove(20) })
   await passMs(60)
   await add(keyed('a', 'ended', 'other'))
   checkEqual(await add(keyed('b')), added, 'the id now has another key')
-  await write({ id: 'b', move: ended(20) })
+  await write({ id: 'b', move: endMove(20) })
   await passMs(60)
-  await add({ ...plain, id: 'b' })
+  await add({ ...defaults, id: 'b' })
   checkEqual(await add(keyed('c')), added, 'the id now has no key')
 }
 
@@ -107,18 +107,18 @@ export const uniqueCases: readonly ConformanceCase<JobStore>[] = [
   ]),
   adminJobCase('frees a unique key while its job is reporting', async ({ add, write }) => {
     await add({ ...keyed('a'), hasParent: true })
-    await write({ id: 'a', move: ended() })
+    await write({ id: 'a', move: endMove() })
     checkEqual(await add(keyed('b')), [added], 'the next job')
   }),
   adminJobCase('keeps a unique key with the last job that was added', async (fixture) => {
-    const { add, take, tend, write, passMs } = fixture
+    const { add, take, maintain, write, passMs } = fixture
     await add(keyed('a'))
     await take(1)
-    await write({ id: 'a', lease: 'L', move: ended() })
+    await write({ id: 'a', lease: 'L', move: endMove() })
     await write({ id: 'a', move: { to: 'retry' } })
     checkEqual(await add(keyed('b')), [joined('a')], 'after a retry')
     checkEqual(await add(keyed('b', 'started')), [added], 'a retried job has started')
-    await write({ id: 'b', move: ended() })
+    await write({ id: 'b', move: endMove() })
     checkEqual(await add(keyed('c')), [added], 'beside an earlier job that has not ended')
     const retried = await write({ id: 'b', move: { to: 'retry' } })
     checkEqual(
@@ -126,11 +126,11 @@ export const uniqueCases: readonly ConformanceCase<JobStore>[] = [
       ['applied', [joined('c')]],
       'after the retry of an earlier job',
     )
-    await write({ id: 'a', move: ended(20) })
+    await write({ id: 'a', move: endMove(20) })
     await passMs(60)
-    await tend()
+    await maintain()
     checkEqual(await add(keyed('d')), [joined('c')], 'after an earlier job has expired')
-    await write({ id: 'c', move: ended() })
+    await write({ id: 'c', move: endMove() })
     await write({ id: 'c', move: { to: 'delete' } })
     checkEqual(await add(keyed('d')), [added], 'after the last job was deleted')
   }),
@@ -150,7 +150,7 @@ export const uniqueCases: readonly ConformanceCase<JobStore>[] = [
     checkEqual(await store.add(other, [keyed('b0')]), [added], 'another name')
   }),
   adminJobCase('adds one of several concurrent jobs with a unique key', async (fixture) => {
-    const { store, name, another, write, listed } = fixture
+    const { store, name, another, write, listIds } = fixture
     const stores = [store, await another(), await another()]
     for (const one of stores) await one.declare(name, 'job')
     for (let round = 0; round < 6; round += 1) {
@@ -161,11 +161,11 @@ export const uniqueCases: readonly ConformanceCase<JobStore>[] = [
       const winner = results.findIndex((result) => result?.outcome === 'added')
       const id = `${round}.${winner}`
       checkEqual(
-        [results, await listed({ status: 'waiting' })],
+        [results, await listIds({ status: 'waiting' })],
         [stores.map((_, at) => (at === winner ? added : joined(id))), [id]],
         `round ${round}`,
       )
-      await write({ id, move: ended() })
+      await write({ id, move: endMove() })
     }
   }),
 ]

@@ -5,7 +5,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { ended, idsOf, jobCase, oddText as odd } from './job-fixture.ts'
+import { endMove, idsOf, jobCase, oddText as odd } from './job-fixture.ts'
 
 export const addCases: readonly ConformanceCase<JobStore>[] = [
   jobCase(
@@ -54,7 +54,7 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
         'a repeat',
       )
       await take(1)
-      await write({ id: 'a', lease: 'L', move: ended(50) })
+      await write({ id: 'a', lease: 'L', move: endMove(50) })
       await passMs(100)
       checkEqual(
         [await get('a'), await write({ id: 'a', move: { to: 'retry' } })],
@@ -114,7 +114,7 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
         [{ outcome: 'debounced', id: 'c' }],
         'the next one has the key',
       )
-      await write({ id: 'a', move: ended() })
+      await write({ id: 'a', move: endMove() })
       checkEqual(await add(debounced('e')), [{ outcome: 'added' }], 'after the end')
     },
   ),
@@ -135,7 +135,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
     await take(4)
     const entries = [{ value: 'x' }, { value: 'y' }]
     const writes = [
-      { id: 'd', lease: 'L', entries, move: ended() },
+      { id: 'd', lease: 'L', entries, move: endMove() },
       { id: 'c', lease: 'M', entries },
       { id: 'e', lease: 'L', entries },
       { id: 'b', lease: 'L', entries, seen: 1 },
@@ -169,7 +169,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
       checkEqual((await take(1, { lease: 'M' }))[0]?.attempt, 2, 'the next attempt')
       const refused = { outcome: 'refused', state: 'running', status: 'running', entries: 0 }
       checkEqual(
-        await write({ id: 'a', lease: 'L', entries: [{ value: 'x' }], move: ended() }),
+        await write({ id: 'a', lease: 'L', entries: [{ value: 'x' }], move: endMove() }),
         refused,
         'the old lease',
       )
@@ -183,8 +183,8 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
     await passMs(80)
     checkEqual(await take(1, { lease: 'M' }), [], 'nothing to take')
   }),
-  jobCase('applies a write with a receipt once', async ({ held, write }) => {
-    await held({ id: 'a' })
+  jobCase('applies a write with a receipt once', async ({ addLeased, write }) => {
+    await addLeased({ id: 'a' })
     const step = { id: 'a', lease: 'L', receipt: 'L.1', entries: [{ value: 'x' }, { value: 'y' }] }
     await write(step)
     await write({ id: 'a', entries: [{ value: 'z', key: 'z' }] })
@@ -193,15 +193,15 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
       { outcome: 'repeated', state: 'running', status: 'running', entries: 3 },
       'a step',
     )
-    const end = { id: 'a', lease: 'L', receipt: 'L.2', move: ended() }
+    const end = { id: 'a', lease: 'L', receipt: 'L.2', move: endMove() }
     checkEqual(
       [(await write(end)).outcome, (await write(end)).outcome],
       ['applied', 'repeated'],
       'an end',
     )
   }),
-  jobCase('lets a cancellation win over a later result', async ({ held, get, write }) => {
-    await held({ id: 'a' })
+  jobCase('lets a cancellation win over a later result', async ({ addLeased, get, write }) => {
+    await addLeased({ id: 'a' })
     const move = { to: 'end', inMs: 9_000, status: 'cancelled', result: '' } as const
     checkEqual(
       (await write({ id: 'a', from: ['delayed', 'waiting'], move })).outcome,
@@ -210,7 +210,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
     )
     await write({ id: 'a', from: ['waiting', 'running'], move })
     const refused = { outcome: 'refused', state: 'ended', status: 'cancelled', entries: 0 }
-    checkEqual(await write({ id: 'a', lease: 'L', move: ended() }), refused, 'the result')
+    checkEqual(await write({ id: 'a', lease: 'L', move: endMove() }), refused, 'the result')
     checkEqual(
       [await write({ id: 'a', entries: [{ value: 'x' }] }), (await get('a'))?.result],
       [refused, ''],
@@ -219,8 +219,8 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
   }),
   jobCase(
     'appends a keyed entry once, and wakes only a pinned job',
-    async ({ store, name, add, held, take, write }) => {
-      await held({ id: 'a' }, true)
+    async ({ store, name, add, addLeased, take, write }) => {
+      await addLeased({ id: 'a' }, true)
       await write({ id: 'a', lease: 'L', attempt: 0, move: { to: 'release', inMs: neverMs } })
       await add({ id: 'b', delayMs: 60_000 })
       const signal = (id: string) =>
@@ -243,7 +243,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
         [['a', 1]],
         'what was woken',
       )
-      await write({ id: 'a', lease: 'L', move: ended() })
+      await write({ id: 'a', lease: 'L', move: endMove() })
       checkEqual((await write(signal('a'))).outcome, 'repeated', 'after the end')
     },
   ),
@@ -261,8 +261,8 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
   }),
   jobCase(
     'does not suspend a job whose journal has grown',
-    async ({ store, name, held, get, write }) => {
-      await held({ id: 'a' }, true)
+    async ({ store, name, addLeased, get, write }) => {
+      await addLeased({ id: 'a' }, true)
       await write({ id: 'a', entries: [{ value: 'signal', key: 'k' }], move: { to: 'wake' } })
       const suspend = {
         id: 'a',
@@ -294,33 +294,40 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
       )
     },
   ),
-  jobCase('keeps a child until its parent was told', async ({ held, get, tend, write, passMs }) => {
-    await held({ id: 'a', hasParent: true })
-    checkEqual(
-      await write({ id: 'a', lease: 'L', move: ended(0) }),
-      { outcome: 'applied', state: 'reporting', status: 'completed', entries: 0 },
-      'its end',
-    )
-    const { unreported, nextInMs = 0 } = await tend()
-    check(
-      unreported.length === 0 && nextInMs > 1_000 && nextInMs <= 10_000,
-      'its own worker has time to report',
-    )
-    checkEqual((await write({ id: 'a', move: { to: 'delete' } })).outcome, 'refused', 'deleting it')
-    await passMs(nextInMs + 50)
-    checkEqual(
-      (await tend()).unreported.map(({ id, result }) => [id, result]),
-      [['a', 'done']],
-      'unreported',
-    )
-    checkEqual((await tend()).unreported, [], 'not at once again')
-    await write({ id: 'a', move: { to: 'reported' } })
-    checkEqual(await get('a'), undefined, 'retained for no time')
-  }),
+  jobCase(
+    'keeps a child until its parent was told',
+    async ({ addLeased, get, maintain, write, passMs }) => {
+      await addLeased({ id: 'a', hasParent: true })
+      checkEqual(
+        await write({ id: 'a', lease: 'L', move: endMove(0) }),
+        { outcome: 'applied', state: 'reporting', status: 'completed', entries: 0 },
+        'its end',
+      )
+      const { unreported, nextInMs = 0 } = await maintain()
+      check(
+        unreported.length === 0 && nextInMs > 1_000 && nextInMs <= 10_000,
+        'its own worker has time to report',
+      )
+      checkEqual(
+        (await write({ id: 'a', move: { to: 'delete' } })).outcome,
+        'refused',
+        'deleting it',
+      )
+      await passMs(nextInMs + 50)
+      checkEqual(
+        (await maintain()).unreported.map(({ id, result }) => [id, result]),
+        [['a', 'done']],
+        'unreported',
+      )
+      checkEqual((await maintain()).unreported, [], 'not at once again')
+      await write({ id: 'a', move: { to: 'reported' } })
+      checkEqual(await get('a'), undefined, 'retained for no time')
+    },
+  ),
   jobCase(
     'retries and deletes only jobs that have ended',
-    async ({ store, name, add, held, get, take, write }) => {
-      await held({ id: 'a' }, true)
+    async ({ store, name, add, addLeased, get, take, write }) => {
+      await addLeased({ id: 'a' }, true)
       checkEqual(
         (await write({ id: 'a', move: { to: 'retry' } })).outcome,
         'refused',
@@ -331,7 +338,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
         lease: 'L',
         progress: 'half',
         entries: [{ value: 'x', key: 'k' }],
-        move: ended(),
+        move: endMove(),
       })
       await write({ id: 'a', attempt: 0, move: { to: 'retry' } })
       const job = await get('a')
@@ -346,7 +353,7 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
         { outcome: 'applied', state: 'waiting', status: 'waiting', entries: 1 },
         'not pinned',
       )
-      await write({ id: 'a', move: ended() })
+      await write({ id: 'a', move: endMove() })
       checkEqual(
         [(await write({ id: 'a', move: { to: 'delete' } })).outcome, await get('a')],
         ['applied', undefined],

@@ -2,39 +2,39 @@
 import { outcomeOf } from '../../../errors.ts'
 import type { Lease, LeaseAnswer, Released } from '../../../ports/lease-store.ts'
 import { check, checkEqual } from '../assertions.ts'
-import { checkDoubt, eventually } from '../network-fixture.ts'
+import { checkLostReply, eventually } from '../network-fixture.ts'
 import {
-  checkGrowth,
-  type LeaseBench,
+  acquire,
+  checkTokenOrder,
   type LeaseCase,
+  type LeaseContext,
   requestFor,
   shortMs,
-  taken,
   withoutTokens,
 } from './lease-fixture.ts'
 
 /** Lets a call take effect but drops its reply. Returns the value or outcome that the caller saw. */
 async function withoutReply(
-  { network }: LeaseBench,
+  { network }: LeaseContext,
   call: () => Promise<unknown>,
   done: () => Promise<unknown>,
 ): Promise<unknown> {
   network?.hold('replies')
-  const heard = call().then((value) => ({ value }), outcomeOf)
+  const observed = call().then((value) => ({ value }), outcomeOf)
   try {
     await done()
     network?.reset()
   } finally {
     network?.heal()
   }
-  return heard
+  return observed
 }
 
 /** A client prepares its statements on each connection when it first uses them, which needs a reply. */
-async function used(bench: LeaseBench): Promise<void> {
+async function warmUp(bench: LeaseContext): Promise<void> {
   const { store, unique } = bench
   for (let round = 0; round < 3; round += 1) {
-    await store.release(await taken(store, requestFor(bench, unique('lease'))))
+    await store.release(await acquire(store, requestFor(bench, unique('lease'))))
   }
 }
 
@@ -45,24 +45,24 @@ export const faultCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, another, network, unique } = bench
       if (!network) return
-      const asked = requestFor(bench, unique('lease'))
+      const request = requestFor(bench, unique('lease'))
       const other = await another()
-      await used(bench)
+      await warmUp(bench)
       let seen: bigint | undefined
-      const heard = await withoutReply(
+      const observed = await withoutReply(
         bench,
-        () => store.acquire(asked),
+        () => store.acquire(request),
         () =>
           eventually(bench, 4_000, 'the engine has done it', async () => {
-            const [holder] = await other.read(asked.name)
+            const [holder] = await other.read(request.name)
             seen = holder?.token
             return holder
           }),
       )
       const isFirst = ({ lease }: LeaseAnswer) => lease?.token === seen
-      checkDoubt(heard, isFirst, 'what the caller heard')
+      checkLostReply(observed, isFirst, 'what the caller heard')
       const lease = await eventually(bench, 10_000, 'the store is back', () =>
-        store.acquire(asked).then(
+        store.acquire(request).then(
           (answer) => answer.lease,
           () => undefined,
         ),
@@ -79,9 +79,9 @@ export const faultCases: readonly LeaseCase[] = [
       if (!network) return
       const name = unique('lease')
       const other = await another()
-      await used(bench)
-      const lease = await taken(store, requestFor(bench, name))
-      const heard = await withoutReply(
+      await warmUp(bench)
+      const lease = await acquire(store, requestFor(bench, name))
+      const observed = await withoutReply(
         bench,
         () => store.release(lease),
         () =>
@@ -89,8 +89,8 @@ export const faultCases: readonly LeaseCase[] = [
             return (await other.read(name)).length === 0
           }),
       )
-      checkDoubt(heard, ({ held }: Released) => held, 'what the caller heard')
-      await taken(other, requestFor(bench, name))
+      checkLostReply(observed, ({ held }: Released) => held, 'what the caller heard')
+      await acquire(other, requestFor(bench, name))
     },
   },
   {
@@ -99,21 +99,24 @@ export const faultCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, network, unique, passMs } = bench
       if (!network) return
-      const asked = requestFor(bench, unique('lease'))
-      const lease = await taken(store, asked)
+      const request = requestFor(bench, unique('lease'))
+      const lease = await acquire(store, request)
       network.cut()
       await passMs(100)
       const calls = [
         store.acquire(requestFor(bench, unique('lease'))),
-        store.renew(lease, asked.ttlMs),
+        store.renew(lease, request.ttlMs),
         store.release(lease),
-        store.read(asked.name),
+        store.read(request.name),
       ]
-      const heard = await Promise.all(calls.map((call) => call.then(() => 'an answer', outcomeOf)))
+      const observed = await Promise.all(
+        calls.map((call) => call.then(() => 'an answer', outcomeOf)),
+      )
       network.heal()
-      for (const one of heard) check(one === 'not-applied' || one === 'unknown', `it said ${one}`)
+      for (const one of observed)
+        check(one === 'not-applied' || one === 'unknown', `it said ${one}`)
       await eventually(bench, 10_000, 'the store is back', () =>
-        store.read(asked.name).catch(() => false),
+        store.read(request.name).catch(() => false),
       )
     },
   },
@@ -125,7 +128,7 @@ export const faultCases: readonly LeaseCase[] = [
       const { store, restart, unique } = bench
       if (!restart) return
       const name = unique('lease')
-      const before: Lease = await taken(store, requestFor(bench, name, { ttlMs: shortMs(store) }))
+      const before: Lease = await acquire(store, requestFor(bench, name, { ttlMs: shortMs(store) }))
       await restart()
       if (store.capabilities.ttlScope === 'session') {
         // A session lease would otherwise last as long as this process.
@@ -138,7 +141,7 @@ export const faultCases: readonly LeaseCase[] = [
           () => undefined,
         ),
       )
-      checkGrowth(before, after)
+      checkTokenOrder(before, after)
     },
   },
 ]

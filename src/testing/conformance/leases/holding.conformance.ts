@@ -3,12 +3,12 @@ import { LeaseLostError } from '../../../errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {
-  checkGrowth,
+  acquire,
+  checkTokenOrder,
+  expectBusy,
   type LeaseCase,
-  refused,
   requestFor,
   shortMs,
-  taken,
   withoutTokens,
   withSessions,
 } from './lease-fixture.ts'
@@ -20,10 +20,10 @@ export const holdingCases: readonly LeaseCase[] = [
     async run(bench) {
       const name = bench.unique('lease')
       const other = await bench.another()
-      const first = await taken(bench.store, requestFor(bench, name))
-      await refused(other, requestFor(bench, name))
+      const first = await acquire(bench.store, requestFor(bench, name))
+      await expectBusy(other, requestFor(bench, name))
       checkEqual(await bench.store.release(first), { held: true }, 'the release')
-      checkGrowth(first, await taken(other, requestFor(bench, name)))
+      checkTokenOrder(first, await acquire(other, requestFor(bench, name)))
     },
   },
   {
@@ -31,15 +31,15 @@ export const holdingCases: readonly LeaseCase[] = [
     shows: ['LK-5'],
     async run(bench) {
       const { store, another, passMs, unique } = bench
-      const asked = requestFor(bench, unique('lease'))
-      const first = await taken(store, asked)
+      const request = requestFor(bench, unique('lease'))
+      const first = await acquire(store, request)
       await passMs(500)
-      const again = await taken(store, asked)
+      const again = await acquire(store, request)
       checkEqual(again.token, first.token, 'the token')
       const movedMs = again.validUntilMs - first.validUntilMs
       // The two estimates may differ by the latency of the first request.
       check(movedMs < 400, `the end moved by ${movedMs} ms`)
-      await refused(await another(), requestFor(bench, asked.name))
+      await expectBusy(await another(), requestFor(bench, request.name))
     },
   },
   {
@@ -51,12 +51,12 @@ export const holdingCases: readonly LeaseCase[] = [
       const name = unique('lease')
       const other = await another()
       const ttlMs = shortMs(store)
-      const old = await taken(store, requestFor(bench, name, { ttlMs }))
+      const old = await acquire(store, requestFor(bench, name, { ttlMs }))
       const next = await eventually(bench, ttlMs * 4, 'the lease ends', async () => {
         return (await other.acquire(requestFor(bench, name))).lease
       })
       check(runtime.clock.monotonicMs() >= old.validUntilMs, 'the old holder knew before')
-      checkGrowth(old, next)
+      checkTokenOrder(old, next)
       await checkRejects(store.renew(old, ttlMs), LeaseLostError, 'the old holder renews')
       checkEqual(await store.release(old), { held: false }, 'the old holder releases')
       checkEqual((await other.renew(next, ttlMs)).token, next.token, 'the new holder renews')
@@ -70,8 +70,8 @@ export const holdingCases: readonly LeaseCase[] = [
       const { store, passMs, unique } = bench
       const ttlMs = shortMs(store)
       const [one, other] = [unique('lease'), unique('lease')]
-      const renewed = await taken(store, requestFor(bench, one, { ttlMs }))
-      const released = await taken(store, requestFor(bench, other, { ttlMs }))
+      const renewed = await acquire(store, requestFor(bench, one, { ttlMs }))
+      const released = await acquire(store, requestFor(bench, other, { ttlMs }))
       await passMs(ttlMs * 2)
       await checkRejects(store.renew(renewed, ttlMs), LeaseLostError, 'the renewal')
       checkEqual(await store.release(released), { held: false }, 'the release')
@@ -85,13 +85,13 @@ export const holdingCases: readonly LeaseCase[] = [
       const { store, another, passMs, unique } = bench
       const name = unique('lease')
       const ttlMs = shortMs(store)
-      const first = await taken(store, requestFor(bench, name, { ttlMs }))
+      const first = await acquire(store, requestFor(bench, name, { ttlMs }))
       const renewed = await store.renew(first, ttlMs * 10)
       checkEqual(renewed.token, first.token, 'the token')
       const again = await store.renew(renewed, ttlMs)
       check(again.validUntilMs >= renewed.validUntilMs, 'its end is where it was')
       await passMs(ttlMs * 2)
-      await refused(await another(), requestFor(bench, name))
+      await expectBusy(await another(), requestFor(bench, name))
       checkEqual(await store.release(again), { held: true }, 'the release')
     },
   },
@@ -101,9 +101,9 @@ export const holdingCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, unique } = bench
       const name = unique('lease')
-      const first = await taken(store, requestFor(bench, name))
+      const first = await acquire(store, requestFor(bench, name))
       await store.release(first)
-      const second = await taken(store, requestFor(bench, name))
+      const second = await acquire(store, requestFor(bench, name))
       checkEqual(await store.release(first), { held: false }, 'the second release')
       checkEqual((await store.renew(second, shortMs(store))).token, second.token, 'the later lease')
     },
@@ -114,13 +114,13 @@ export const holdingCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, another, unique } = bench
       const name = unique('lease')
-      const first = await taken(store, requestFor(bench, name))
+      const first = await acquire(store, requestFor(bench, name))
       const following = requestFor(bench, name, { holder: 'till 8' })
       const { held, next } = await store.release(first, following)
       check(held && next?.lease !== undefined, 'the next task has it')
-      checkGrowth(first, next.lease)
+      checkTokenOrder(first, next.lease)
       const other = await another()
-      await refused(other, requestFor(bench, name))
+      await expectBusy(other, requestFor(bench, name))
       checkEqual((await other.read(name))[0]?.holder, 'till 8', 'the holder')
       const late = await store.release(first, requestFor(bench, name))
       check(!late.held && late.next?.lease === undefined, 'a late release passes nothing on')
@@ -132,7 +132,7 @@ export const holdingCases: readonly LeaseCase[] = [
     shows: ['LK-2'],
     skip: withoutTokens,
     async run(bench) {
-      const { token = 0n } = await taken(bench.store, requestFor(bench, bench.unique('lease')))
+      const { token = 0n } = await acquire(bench.store, requestFor(bench, bench.unique('lease')))
       const anHourAgo = BigInt(Math.floor(bench.runtime.clock.wallMs()) - 3_600_000) * 1_024n
       check(token > anHourAgo, `${token} is above ${anHourAgo}`)
       check(token < 2n ** 53n, `${token} is exact as a double`)
@@ -143,13 +143,13 @@ export const holdingCases: readonly LeaseCase[] = [
     shows: ['LK-5'],
     async run(bench) {
       const { store, another, unique } = bench
-      const asked = requestFor(bench, unique('lease'))
-      await taken(store, asked)
-      await store.withdraw(asked.name, asked.attemptId)
-      await store.withdraw(asked.name, asked.attemptId)
-      const next = await taken(await another(), requestFor(bench, asked.name))
-      await store.withdraw(asked.name, asked.attemptId)
-      checkEqual((await store.read(asked.name))[0]?.token, next.token, 'the next holder')
+      const request = requestFor(bench, unique('lease'))
+      await acquire(store, request)
+      await store.withdraw(request.name, request.attemptId)
+      await store.withdraw(request.name, request.attemptId)
+      const next = await acquire(await another(), requestFor(bench, request.name))
+      await store.withdraw(request.name, request.attemptId)
+      checkEqual((await store.read(request.name))[0]?.token, next.token, 'the next holder')
     },
   },
   {
@@ -159,13 +159,13 @@ export const holdingCases: readonly LeaseCase[] = [
       const { store, another, unique } = bench
       const name = unique('lease')
       checkEqual(await store.read(name), [], 'a free name')
-      const asked = requestFor(bench, name, { holder: 'till 7, "left"' })
-      const lease = await taken(store, asked)
+      const request = requestFor(bench, name, { holder: 'till 7, "left"' })
+      const lease = await acquire(store, request)
       const [seen] = await (await another()).read(name)
-      checkEqual(seen?.holder, asked.holder, 'the holder')
+      checkEqual(seen?.holder, request.holder, 'the holder')
       checkEqual(seen?.token, lease.token, 'the token')
       const { remainingMs = 1 } = seen ?? {}
-      check(remainingMs > 0 && remainingMs <= asked.ttlMs, `${remainingMs} ms remain`)
+      check(remainingMs > 0 && remainingMs <= request.ttlMs, `${remainingMs} ms remain`)
       await store.release(lease)
       checkEqual(await store.read(name), [], 'a name that is free again')
     },

@@ -5,9 +5,9 @@ import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store
 import { notifier } from '../../../runtime/notifier.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import type { NetworkBench } from '../network-fixture.ts'
+import type { NetworkContext } from '../network-fixture.ts'
 
-export interface LeaseBench extends NetworkBench<LeaseStore> {
+export interface LeaseContext extends NetworkContext<LeaseStore> {
   /** Counts the engine requests of all clients. If absent, the cost of waiting is not tested. */
   requests?(): Promise<number>
   /** Kills the engine and starts it with the same data. Absent: not possible here. */
@@ -15,10 +15,10 @@ export interface LeaseBench extends NetworkBench<LeaseStore> {
 }
 
 export interface LeaseCase extends Omit<ConformanceCase<LeaseStore>, 'run'> {
-  run(bench: LeaseBench): Promise<void>
+  run(bench: LeaseContext): Promise<void>
 }
 
-export const withoutLine = ({ capabilities }: LeaseStore): string | undefined =>
+export const withoutWaitQueue = ({ capabilities }: LeaseStore): string | undefined =>
   capabilities.line === 'none' ? "capabilities.line is 'none'" : undefined
 export const withSessions = ({ capabilities }: LeaseStore): string | undefined =>
   capabilities.ttlScope === 'session' ? "capabilities.ttlScope is 'session'" : undefined
@@ -39,48 +39,48 @@ export function shortMs({ capabilities }: LeaseStore): number {
 
 /** A request with a fresh attempt, whose lease does not end within a case. */
 export function requestFor(
-  bench: LeaseBench,
+  bench: LeaseContext,
   name: string,
-  more: Partial<LeaseRequest> = {},
+  overrides: Partial<LeaseRequest> = {},
 ): LeaseRequest {
   const ttlMs = shortMs(bench.store) * 100
-  return { name, ttlMs, attemptId: bench.runtime.random.id('conformance'), ...more }
+  return { name, ttlMs, attemptId: bench.runtime.random.id('conformance'), ...overrides }
 }
 
 /** Tries once to acquire the lease, and checks that it is granted. */
-export async function taken(store: LeaseStore, request: LeaseRequest): Promise<Lease> {
+export async function acquire(store: LeaseStore, request: LeaseRequest): Promise<Lease> {
   const { lease } = await store.acquire(request)
   check(lease !== undefined, `"${request.name}" is free`)
   return lease
 }
 
 /** Tries once to acquire the lease, and checks that it is refused. */
-export async function refused(store: LeaseStore, request: LeaseRequest): Promise<number> {
-  const answer = await store.acquire(request)
-  check(answer.lease === undefined, `"${request.name}" is not to be had`)
-  check(answer.askAgainInMs > 0, 'a refusal says when to ask again')
-  return answer.askAgainInMs
+export async function expectBusy(store: LeaseStore, request: LeaseRequest): Promise<number> {
+  const result = await store.acquire(request)
+  check(result.lease === undefined, `"${request.name}" is not to be had`)
+  check(result.askAgainInMs > 0, 'a refusal says when to ask again')
+  return result.askAgainInMs
 }
 
 /** Queues for the lease. It retries when woken, or after the delay that the store suggested. */
-export async function waited(
-  bench: LeaseBench,
+export async function waitFor(
+  bench: LeaseContext,
   store: LeaseStore,
   request: LeaseRequest,
   fair = false,
 ): Promise<Lease> {
-  const turn = notifier(bench.runtime.timers)
-  const asked = { ...request, line: { fair, wake: () => turn.notify() } }
+  const wakes = notifier(bench.runtime.timers)
+  const queued = { ...request, line: { fair, wake: () => wakes.notify() } }
   for (;;) {
-    turn.clear()
-    const answer = await store.acquire(asked)
-    if (answer.lease) return answer.lease
-    await turn.wait({ timeoutMs: answer.askAgainInMs })
+    wakes.clear()
+    const result = await store.acquire(queued)
+    if (result.lease) return result.lease
+    await wakes.wait({ timeoutMs: result.askAgainInMs })
   }
 }
 
 /** Checks that fencing tokens increase, if the store has them. */
-export function checkGrowth(before: Lease, after: Lease): void {
+export function checkTokenOrder(before: Lease, after: Lease): void {
   if (before.token === undefined || after.token === undefined) return
   check(before.token < after.token, `token ${after.token} follows ${before.token}`)
 }

@@ -3,13 +3,13 @@ import { InvalidArgumentError, LeaseLostError } from '../../../errors.ts'
 import type { LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import {
-  checkGrowth,
+  acquire,
+  checkTokenOrder,
   type LeaseCase,
   requestFor,
-  taken,
-  waited,
-  withoutLine,
+  waitFor,
   withoutPermits,
+  withoutWaitQueue,
 } from './lease-fixture.ts'
 
 const withoutInspection = (store: LeaseStore): string | undefined =>
@@ -22,7 +22,7 @@ export const limitCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, unique } = bench
       const name = unique('lease')
-      const wrong: Partial<LeaseRequest>[] = [
+      const invalid: Partial<LeaseRequest>[] = [
         { name: '' },
         { name: ' ' },
         { name: 'x'.repeat(513) },
@@ -39,11 +39,11 @@ export const limitCases: readonly LeaseCase[] = [
         { capacity: store.capabilities.capacityMax + 1 },
         { capacity: 1, shared: true },
       ]
-      for (const more of wrong) {
+      for (const more of invalid) {
         const call = store.acquire(requestFor(bench, name, more))
         await checkRejects(call, InvalidArgumentError, JSON.stringify(more).slice(0, 60))
       }
-      const lease = await taken(store, requestFor(bench, name))
+      const lease = await acquire(store, requestFor(bench, name))
       const elsewhere = store.release(lease, requestFor(bench, unique('lease')))
       await checkRejects(elsewhere, InvalidArgumentError, 'a next of another name')
       await checkRejects(store.renew(lease, 0), InvalidArgumentError, 'a renewal for 0 ms')
@@ -56,11 +56,11 @@ export const limitCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, unique } = bench
       const odd = `${unique('lease')} {a}*[b]?\\ 'c' "d" %_ é 🐙\n${'x'.repeat(400)}`
-      const asked = requestFor(bench, odd, { holder: `{"pid": 7}, 'é' 🐙\n\\` })
-      const lease = await taken(store, asked)
+      const request = requestFor(bench, odd, { holder: `{"pid": 7}, 'é' 🐙\n\\` })
+      const lease = await acquire(store, request)
       checkEqual(lease.name, odd, 'the name')
-      checkEqual((await store.read(odd))[0]?.holder, asked.holder, 'the holder')
-      const names = store.inspection ? await listed(store, odd.slice(0, -300)) : [odd]
+      checkEqual((await store.read(odd))[0]?.holder, request.holder, 'the holder')
+      const names = store.inspection ? await listNames(store, odd.slice(0, -300)) : [odd]
       checkEqual(names, [odd], 'the list')
       checkEqual(await store.release(lease), { held: true }, 'the release')
     },
@@ -73,35 +73,35 @@ export const limitCases: readonly LeaseCase[] = [
       const { store, another, unique } = bench
       const prefix = unique('lease')
       const many = Array.from({ length: 250 }, (_, index) => `${prefix}/${index}`)
-      const leases = await Promise.all(many.map((name) => taken(store, requestFor(bench, name))))
-      await taken(store, requestFor(bench, `other-${prefix}/0`))
+      const leases = await Promise.all(many.map((name) => acquire(store, requestFor(bench, name))))
+      await acquire(store, requestFor(bench, `other-${prefix}/0`))
       const freed = leases.splice(0, 50)
       await Promise.all(freed.map((lease) => store.release(lease)))
       const expected = leases.map(({ name }) => name)
       if (withoutPermits(store) === undefined) {
         const name = `${prefix}/permits`
         expected.push(name)
-        await taken(store, requestFor(bench, name, { capacity: 3 }))
+        await acquire(store, requestFor(bench, name, { capacity: 3 }))
       }
-      checkEqual(await listed(await another(), prefix), expected.toSorted(), 'the list')
+      checkEqual(await listNames(await another(), prefix), expected.toSorted(), 'the list')
     },
   },
   {
     name: 'an evicted holder has lost its lease, and the first waiter gets the name',
     shows: ['LK-10'],
-    skip: (store) => withoutInspection(store) ?? withoutLine(store),
+    skip: (store) => withoutInspection(store) ?? withoutWaitQueue(store),
     async run(bench) {
       const { store, another, unique } = bench
       const name = unique('lease')
       const other = await another()
       checkEqual(await other.inspection?.evict(name), false, 'a free name')
-      const old = await taken(store, requestFor(bench, name))
-      const waiter = waited(bench, other, requestFor(bench, name), true)
+      const old = await acquire(store, requestFor(bench, name))
+      const waiter = waitFor(bench, other, requestFor(bench, name), true)
       await bench.passMs(100)
       checkEqual(await other.inspection?.evict(name), true, 'the eviction')
       await checkRejects(store.renew(old, 1_000), LeaseLostError, 'the evicted renews')
       checkEqual(await store.release(old), { held: false }, 'the evicted releases')
-      checkGrowth(old, await waiter)
+      checkTokenOrder(old, await waiter)
     },
   },
   {
@@ -111,20 +111,20 @@ export const limitCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, unique } = bench
       const name = unique('lease')
-      const permit = () => taken(store, requestFor(bench, name, { capacity: 2 }))
+      const permit = () => acquire(store, requestFor(bench, name, { capacity: 2 }))
       const holders = [await permit(), await permit()]
       checkEqual(await store.inspection?.evict(name), true, 'the eviction')
       checkEqual(await store.read(name), [], 'holders')
       const next = await permit()
       for (const old of holders) {
-        checkGrowth(old, next)
+        checkTokenOrder(old, next)
         checkEqual(await store.release(old), { held: false }, 'the evicted releases')
       }
     },
   },
 ]
 
-async function listed(store: LeaseStore, prefix: string): Promise<readonly string[]> {
+async function listNames(store: LeaseStore, prefix: string): Promise<readonly string[]> {
   const names = new Set<string>()
   for (let after: string | undefined; ; ) {
     const page = await store.inspection?.list(prefix, after === undefined ? {} : { after })

@@ -3,13 +3,13 @@ import { LeaseLostError, outcomeOf } from '../../../errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {
-  checkGrowth,
+  acquire,
+  checkTokenOrder,
+  expectBusy,
   type LeaseCase,
-  refused,
   requestFor,
   shortMs,
-  taken,
-  waited,
+  waitFor,
   withoutPermits,
   withoutReaders,
   withSessions,
@@ -24,22 +24,22 @@ export const sharingCases: readonly LeaseCase[] = [
       const { store, another, passMs, unique } = bench
       const name = unique('lease')
       const stores = [store, await another(), await another()]
-      let inside = 0
-      let most = 0
-      const task = async (one: typeof store) => {
+      let holders = 0
+      let peak = 0
+      const task = async (client: typeof store) => {
         for (let turn = 0; turn < 8; turn += 1) {
-          const lease = await waited(bench, one, requestFor(bench, name, { capacity: 3 }))
-          inside += 1
-          most = Math.max(most, inside)
+          const lease = await waitFor(bench, client, requestFor(bench, name, { capacity: 3 }))
+          holders += 1
+          peak = Math.max(peak, holders)
           // The first holders wait for a third: on a slow engine, short turns may never overlap.
-          await eventually(bench, 10_000, 'three holders at once', () => most >= 3)
+          await eventually(bench, 10_000, 'three holders at once', () => peak >= 3)
           await passMs(2)
-          inside -= 1
-          checkEqual(await one.release(lease), { held: true }, 'the release')
+          holders -= 1
+          checkEqual(await client.release(lease), { held: true }, 'the release')
         }
       }
       await Promise.all(Array.from({ length: 4 }, () => stores.map(task)).flat())
-      checkEqual(most, 3, 'holders at once')
+      checkEqual(peak, 3, 'holders at once')
     },
   },
   {
@@ -51,10 +51,10 @@ export const sharingCases: readonly LeaseCase[] = [
       const name = unique('lease')
       const other = await another()
       const ttlMs = shortMs(store)
-      const dead = await taken(store, requestFor(bench, name, { capacity: 3, ttlMs }))
-      const alive = await taken(store, requestFor(bench, name, { capacity: 3 }))
-      const third = await taken(store, requestFor(bench, name, { capacity: 3 }))
-      await refused(other, requestFor(bench, name, { capacity: 3 }))
+      const dead = await acquire(store, requestFor(bench, name, { capacity: 3, ttlMs }))
+      const alive = await acquire(store, requestFor(bench, name, { capacity: 3 }))
+      const third = await acquire(store, requestFor(bench, name, { capacity: 3 }))
+      await expectBusy(other, requestFor(bench, name, { capacity: 3 }))
       checkEqual(
         (await other.read(name))[0]?.token,
         third.token,
@@ -79,15 +79,15 @@ export const sharingCases: readonly LeaseCase[] = [
       const { store, another, runtime, unique } = bench
       const name = unique('lease')
       const capacity = 3
-      const held = await taken(store, requestFor(bench, name, { capacity }))
+      const held = await acquire(store, requestFor(bench, name, { capacity }))
       for (let more = 1; more < capacity; more += 1) {
-        await taken(store, requestFor(bench, name, { capacity }))
+        await acquire(store, requestFor(bench, name, { capacity }))
       }
       const line = { fair: true, wake() {} }
       if (store.capabilities.line === 'leased') {
-        await refused(await another(), requestFor(bench, name, { capacity, line }))
+        await expectBusy(await another(), requestFor(bench, name, { capacity, line }))
       }
-      const waiter = waited(bench, await another(), requestFor(bench, name, { capacity }), true)
+      const waiter = waitFor(bench, await another(), requestFor(bench, name, { capacity }), true)
       await bench.passMs(100)
       const startMs = runtime.clock.monotonicMs()
       await store.release(held)
@@ -104,12 +104,12 @@ export const sharingCases: readonly LeaseCase[] = [
       const { store, another, unique } = bench
       const name = unique('lease')
       const permit = () => requestFor(bench, name, { capacity: 2 })
-      const first = await taken(store, permit())
-      await taken(store, permit())
+      const first = await acquire(store, permit())
+      await acquire(store, permit())
       const { held, next } = await store.release(first, permit())
       check(held && next?.lease !== undefined, 'the next task has it')
-      checkGrowth(first, next.lease)
-      await refused(await another(), permit())
+      checkTokenOrder(first, next.lease)
+      await expectBusy(await another(), permit())
       checkEqual(await store.release(next.lease), { held: true }, 'the release of the next')
     },
   },
@@ -125,7 +125,7 @@ export const sharingCases: readonly LeaseCase[] = [
         [{ capacity: 3 }, {}],
       ]) {
         const name = unique('lease')
-        const lease = await taken(store, requestFor(bench, name, first))
+        const lease = await acquire(store, requestFor(bench, name, first))
         const answer = await other
           .acquire(requestFor(bench, name, second))
           .catch((error: unknown) => outcomeOf(error))
@@ -143,12 +143,12 @@ export const sharingCases: readonly LeaseCase[] = [
       const { store, unique } = bench
       const name = unique('lease')
       const permit = (capacity: number) => requestFor(bench, name, { capacity })
-      const smaller = await taken(store, permit(2))
-      await taken(store, permit(3))
-      await refused(store, permit(3))
+      const smaller = await acquire(store, permit(2))
+      await acquire(store, permit(3))
+      await expectBusy(store, permit(3))
       await store.release(smaller)
-      await taken(store, permit(3))
-      await taken(store, permit(3))
+      await acquire(store, permit(3))
+      await acquire(store, permit(3))
     },
   },
   {
@@ -158,7 +158,7 @@ export const sharingCases: readonly LeaseCase[] = [
     async run(bench) {
       const { store, passMs, unique } = bench
       const ttlMs = 2 * shortMs(store)
-      const first = await taken(store, requestFor(bench, unique('lease'), { capacity: 2, ttlMs }))
+      const first = await acquire(store, requestFor(bench, unique('lease'), { capacity: 2, ttlMs }))
       const renewed = await store.renew(first, 50 * ttlMs)
       await passMs(ttlMs + 50)
       checkEqual(await store.release(renewed), { held: true }, 'the release')
@@ -173,21 +173,21 @@ export const sharingCases: readonly LeaseCase[] = [
       const name = unique('lease')
       const other = await another()
       const reader = () => requestFor(bench, name, { shared: true })
-      const first = await taken(store, reader())
-      const second = await taken(other, reader())
+      const first = await acquire(store, reader())
+      const second = await acquire(other, reader())
       const writer = requestFor(bench, name, { shared: false })
-      const written = waited(bench, other, writer)
+      const written = waitFor(bench, other, writer)
       await bench.passMs(100)
-      await refused(store, reader())
+      await expectBusy(store, reader())
       checkEqual(await store.release(first), { held: true }, 'the first reader')
-      await refused(store, reader())
+      await expectBusy(store, reader())
       checkEqual(await other.release(second), { held: true }, 'the second reader')
       const alone = await written
-      await refused(store, reader())
-      await refused(store, requestFor(bench, name, { shared: false }))
+      await expectBusy(store, reader())
+      await expectBusy(store, requestFor(bench, name, { shared: false }))
       checkEqual(await other.release(alone), { held: true }, 'the writer')
-      await taken(store, reader())
-      await taken(other, reader())
+      await acquire(store, reader())
+      await acquire(other, reader())
     },
   },
 ]

@@ -4,15 +4,15 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {
-  checkGrowth,
-  type LeaseBench,
+  acquire,
+  checkTokenOrder,
+  expectBusy,
   type LeaseCase,
-  refused,
+  type LeaseContext,
   requestFor,
   shortMs,
-  taken,
-  waited,
-  withoutLine,
+  waitFor,
+  withoutWaitQueue,
   withSessions,
 } from './lease-fixture.ts'
 
@@ -24,30 +24,30 @@ export const waitingCases: readonly LeaseCase[] = [
       const { store, another, passMs, unique } = bench
       const name = unique('lease')
       let last: Lease | undefined
-      let inside = 0
+      let holders = 0
       let turns = 0
       const work = async (lease: Lease) => {
-        inside += 1
+        holders += 1
         turns += 1
-        check(inside === 1, `${inside} holders at once`)
-        if (last) checkGrowth(last, lease)
+        check(holders === 1, `${holders} holders at once`)
+        if (last) checkTokenOrder(last, lease)
         last = lease
         if (turns % 7 === 0) await passMs(1)
-        inside -= 1
+        holders -= 1
       }
       // Each process queues once. A task hands the lease to the next one, and the last releases it.
-      const process = async (one: LeaseStore) => {
+      const process = async (client: LeaseStore) => {
         for (let round = 0; round < 5; round += 1) {
-          let lease = await waited(bench, one, requestFor(bench, name))
+          let lease = await waitFor(bench, client, requestFor(bench, name))
           for (let task = 1; task < 20; task += 1) {
             await work(lease)
             const following = requestFor(bench, name, { line: { fair: false, wake() {} } })
-            const { held, next } = await one.release(lease, following)
+            const { held, next } = await client.release(lease, following)
             check(held, 'no waiter took it from its holder')
-            lease = next?.lease ?? (await waited(bench, one, following))
+            lease = next?.lease ?? (await waitFor(bench, client, following))
           }
           await work(lease)
-          checkEqual(await one.release(lease), { held: true }, 'the release')
+          checkEqual(await client.release(lease), { held: true }, 'the release')
         }
       }
       await Promise.all([store, await another(), await another()].map(process))
@@ -57,13 +57,13 @@ export const waitingCases: readonly LeaseCase[] = [
   {
     name: 'a fair line keeps its order, and passes over a dead waiter within turnMs',
     shows: ['LK-6'],
-    skip: withoutLine,
-    run: fairLine,
+    skip: withoutWaitQueue,
+    run: checkFairOrder,
   },
   {
     name: 'dead waiters lose their places together, and the living keep their order',
     shows: ['LK-6'],
-    skip: (store) => withoutLine(store) ?? withSessions(store),
+    skip: (store) => withoutWaitQueue(store) ?? withSessions(store),
     async run(bench) {
       const { capacityMax, shared } = bench.store.capabilities
       const kinds = [
@@ -72,44 +72,44 @@ export const waitingCases: readonly LeaseCase[] = [
         ...(shared ? [{ shared: false }] : []),
       ]
       const others = await Promise.all(Array.from({ length: 20 }, () => bench.another()))
-      await Promise.all(kinds.map((kind) => deadWaiters(bench, others, kind)))
+      await Promise.all(kinds.map((kind) => checkDeadWaiters(bench, others, kind)))
     },
   },
   {
     name: 'a holder who dies leaves the name to the first waiter, not to a newcomer',
     shows: ['LK-6'],
-    skip: (store) => withoutLine(store) ?? withSessions(store),
+    skip: (store) => withoutWaitQueue(store) ?? withSessions(store),
     async run(bench) {
       const { store, another, passMs, unique } = bench
       const name = unique('lease')
       const other = await another()
       const ttlMs = shortMs(store)
       // It connects now, and not within the short life of the lease.
-      await other.release(await taken(other, requestFor(bench, unique('lease'))))
-      await taken(store, requestFor(bench, name, { ttlMs }))
+      await other.release(await acquire(other, requestFor(bench, unique('lease'))))
+      await acquire(store, requestFor(bench, name, { ttlMs }))
       const first = requestFor(bench, name, { line: { fair: true, wake() {} } })
-      await refused(other, first)
+      await expectBusy(other, first)
       await passMs(ttlMs + 50)
-      await refused(store, requestFor(bench, name))
-      await taken(other, first)
+      await expectBusy(store, requestFor(bench, name))
+      await acquire(other, first)
     },
   },
   {
     name: 'who goes away leaves its place, and the next in line is woken at once',
     shows: ['LK-6'],
-    skip: withoutLine,
+    skip: withoutWaitQueue,
     async run(bench) {
       const { store, another, runtime, unique } = bench
       const name = unique('lease')
       const [one, two] = [await another(), await another()]
-      const held = await taken(store, requestFor(bench, name))
+      const held = await acquire(store, requestFor(bench, name))
       let wakes = 0
       const wake = () => {
         wakes += 1
       }
       const gone = requestFor(bench, name, { line: { fair: true, wake } })
-      await refused(one, gone)
-      const waiter = waited(bench, two, requestFor(bench, name), true)
+      await expectBusy(one, gone)
+      const waiter = waitFor(bench, two, requestFor(bench, name), true)
       await bench.passMs(100)
       await one.withdraw(name, gone.attemptId)
       wakes = 0 // those before it may have been spurious
@@ -124,22 +124,22 @@ export const waitingCases: readonly LeaseCase[] = [
   {
     name: 'waiting costs next to nothing, and 30 processes get their turn soon after the release',
     shows: ['LK-6'],
-    skip: withoutLine,
+    skip: withoutWaitQueue,
     async run(bench) {
       const { store, another, requests, passMs, runtime, unique } = bench
       if (!requests) return
       const name = unique('lease')
-      const held = await taken(store, requestFor(bench, name))
+      const held = await acquire(store, requestFor(bench, name))
       const others = await Promise.all(Array.from({ length: 30 }, () => another()))
       const before = await requests()
       const all = others.map(async (one) => {
-        const lease = await waited(bench, one, requestFor(bench, name))
+        const lease = await waitFor(bench, one, requestFor(bench, name))
         await one.release(lease)
       })
       await eventually(bench, 20_000, 'all are waiting', async () => {
-        const asked = await requests()
+        const attempt = await requests()
         await passMs(500)
-        return asked >= before + 30 && asked === (await requests())
+        return attempt >= before + 30 && attempt === (await requests())
       })
       const quiet = await requests()
       await passMs(1_500)
@@ -154,32 +154,32 @@ export const waitingCases: readonly LeaseCase[] = [
   },
 ]
 
-async function fairLine(bench: LeaseBench): Promise<void> {
+async function checkFairOrder(bench: LeaseContext): Promise<void> {
   const { store, another, passMs, runtime, unique } = bench
   const name = unique('lease')
   const { line, turnMs, ttlScope } = store.capabilities
-  const held = await taken(store, requestFor(bench, name))
+  const held = await acquire(store, requestFor(bench, name))
   if (line === 'leased') {
     const dead = requestFor(bench, name, { line: { fair: true, wake() {} } })
-    await refused(await another(), dead) // and never retries
+    await expectBusy(await another(), dead) // and never retries
   }
   const order: number[] = []
   const waits: Promise<void>[] = []
   for (const index of [0, 1, 2]) {
-    const one = await another()
-    const asked = requestFor(bench, name)
-    await refused(one, { ...asked, line: { fair: true, wake() {} } }) // fixes the queue order
+    const client = await another()
+    const attempt = requestFor(bench, name)
+    await expectBusy(client, { ...attempt, line: { fair: true, wake() {} } }) // fixes the queue order
     const turn = async () => {
-      const lease = await waited(bench, one, asked, true)
+      const lease = await waitFor(bench, client, attempt, true)
       order.push(index)
-      await one.release(lease)
+      await client.release(lease)
     }
     waits.push(turn())
   }
   await passMs(200)
   const startMs = runtime.clock.monotonicMs()
   await store.release(held)
-  await refused(store, requestFor(bench, name))
+  await expectBusy(store, requestFor(bench, name))
   await Promise.all(waits)
   const tookMs = runtime.clock.monotonicMs() - startMs
   checkEqual(order, [0, 1, 2], 'the order')
@@ -187,27 +187,27 @@ async function fairLine(bench: LeaseBench): Promise<void> {
   check(tookMs < soonMs, `the line took ${tookMs} ms`)
 }
 
-async function deadWaiters(
-  bench: LeaseBench,
+async function checkDeadWaiters(
+  bench: LeaseContext,
   others: readonly LeaseStore[],
   kind: Partial<LeaseRequest>,
 ): Promise<void> {
   const { store, runtime, unique } = bench
   const name = unique('lease')
   const request = (): LeaseRequest => requestFor(bench, name, { ...kind, ttlMs: 120_000 })
-  const held = await taken(store, request())
-  if (kind.capacity) await taken(store, request())
+  const held = await acquire(store, request())
+  if (kind.capacity) await acquire(store, request())
   const living = [9, 10, 14]
   const order: number[] = []
   const waits: Promise<unknown>[] = []
-  for (const [index, one] of others.entries()) {
-    const asked = request()
-    await refused(one, { ...asked, line: { fair: true, wake() {} } })
+  for (const [index, client] of others.entries()) {
+    const attempt = request()
+    await expectBusy(client, { ...attempt, line: { fair: true, wake() {} } })
     if (!living.includes(index)) continue
     waits.push(
-      waited(bench, one, asked, true).then((lease) => {
+      waitFor(bench, client, attempt, true).then((lease) => {
         order.push(index)
-        return one.release(lease)
+        return client.release(lease)
       }),
     )
   }

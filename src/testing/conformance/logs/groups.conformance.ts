@@ -16,7 +16,7 @@ import {
 
 const sizes = (members: readonly Member[]): readonly number[] =>
   members.map(({ parts }) => parts.size).sort()
-const rests = (part: Partition): Promise<void> =>
+const untilRevoked = (part: Partition): Promise<void> =>
   new Promise((resolve) => {
     if (part.revoked.aborted) resolve()
     part.revoked.addEventListener('abort', () => resolve(), { once: true })
@@ -66,7 +66,7 @@ export const groupCases: readonly LogCase[] = [
     run: onLog(async ({ append, join, until }, { passMs }) => {
       await append(...spread(8, 'old'))
       await passMs(30)
-      const news = join('news', { begin: 'newest', work: rests })
+      const news = join('news', { begin: 'newest', work: untilRevoked })
       await news.joined
       await until('it has all', () => news.parts.size === partitions)
       await news.leave()
@@ -86,17 +86,17 @@ export const groupCases: readonly LogCase[] = [
     run: onLog(
       async ({ append, join, until }) => {
         await append(entry('a'), entry('b'), entry('c'))
-        const answers: boolean[] = []
+        const results: boolean[] = []
         const first = join('g', {
           async work(part) {
             const [a, b] = (await part.read({ limit: 2, waitMs: 1_000 })).entries
             await part.read({ limit: 2, waitMs: 1_000 })
-            for (const one of [b, b, a]) answers.push(await part.commit(one?.position ?? ''))
-            await rests(part)
+            for (const one of [b, b, a]) results.push(await part.commit(one?.position ?? ''))
+            await untilRevoked(part)
           },
         })
-        await until('it has committed', () => answers.length === 3)
-        checkEqual(answers, [true, true, true], 'its commits')
+        await until('it has committed', () => results.length === 3)
+        checkEqual(results, [true, true, true], 'its commits')
         await first.leave()
         const second = join('g')
         await until('another goes on', () => second.got.length > 0)
@@ -118,7 +118,7 @@ export const groupCases: readonly LogCase[] = [
             failures += 1
             if (failures < 3) throw new Error(`cannot handle ${idsOf(entries)}`)
             await part.commit(next)
-            await rests(part)
+            await untilRevoked(part)
           },
         })
         await until('it was tried again', () => failures === 3)
@@ -166,19 +166,19 @@ export const lossCases: readonly LogCase[] = [
             part.lost.addEventListener('abort', () => {
               stopped = true
             })
-            await rests(part)
+            await untilRevoked(part)
           },
         })
         await until('it has the partition', () => old !== undefined)
         network.cut()
         const beganMs = runtime.clock.monotonicMs()
         let wasStopped: boolean | undefined
-        const heir = join('g', {
+        const successor = join('g', {
           store: await another(),
           ttlMs,
           async work(part) {
             wasStopped ??= stopped
-            await rests(part)
+            await untilRevoked(part)
           },
         })
         await until('another has it', () => wasStopped !== undefined)
@@ -187,13 +187,13 @@ export const lossCases: readonly LogCase[] = [
         network.heal()
         check(old !== undefined, 'there was a partition')
         const late = old
-        let answer: boolean | undefined
+        let result: boolean | undefined
         await until('the late commit is answered', async () => {
-          answer = await late.commit(last).catch(() => undefined)
-          return answer !== undefined
+          result = await late.commit(last).catch(() => undefined)
+          return result !== undefined
         })
-        checkEqual(answer, false, 'the late commit')
-        await Promise.all([cut.leave(), heir.leave()])
+        checkEqual(result, false, 'the late commit')
+        await Promise.all([cut.leave(), successor.leave()])
         const next = join('g')
         await until('nothing was skipped', () => next.got.length === 2)
       },
@@ -236,9 +236,9 @@ export const lossCases: readonly LogCase[] = [
         const last = await append(entry('a'), entry('b'))
         let part: Partition | undefined
         join('g', {
-          async work(given) {
-            part = given
-            await rests(given)
+          async work(assigned) {
+            part = assigned
+            await untilRevoked(assigned)
           },
         })
         await until('it has the partition', () => part !== undefined)
@@ -251,12 +251,12 @@ export const lossCases: readonly LogCase[] = [
         network.reset()
         network.heal()
         await lost
-        let answer: boolean | undefined
+        let result: boolean | undefined
         await until('it is answered', async () => {
-          answer = await part?.commit(last).catch(() => undefined)
-          return answer !== undefined
+          result = await part?.commit(last).catch(() => undefined)
+          return result !== undefined
         })
-        checkEqual(answer, true, 'the repeated commit')
+        checkEqual(result, true, 'the repeated commit')
       },
       { partitions: 1 },
     ),

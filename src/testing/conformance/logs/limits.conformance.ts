@@ -8,7 +8,7 @@ import { entry, type LogCase, onLog, partitions } from './log-fixture.ts'
 
 type Call = (store: LogStore, log: string) => unknown
 
-const refused: Readonly<Record<string, Call>> = {
+const invalidCalls: Readonly<Record<string, Call>> = {
   'an id that is too long': (store, log) => store.append(log, entry('x'.repeat(201))),
   'half a surrogate pair': (store, log) => store.append(log, { id: 'a', body: '\ud800' }),
   'a NUL character': (store, log) => store.append(log, entry('a', 'k\0')),
@@ -25,7 +25,7 @@ const refused: Readonly<Record<string, Call>> = {
     store.join(log, 'g', { ttlMs: 0 }, async () => {}),
 }
 
-export const limitCases: readonly LogCase[] = Object.entries(refused).map(([what, call]) => ({
+export const limitCases: readonly LogCase[] = Object.entries(invalidCalls).map(([what, call]) => ({
   name: `${what} is refused`,
   shows: ['G-11'],
   run: onLog(async ({ log, store }) => {

@@ -13,15 +13,15 @@ import type {
 } from '../../../ports/log-store.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { eventually, type NetworkBench } from '../network-fixture.ts'
+import { eventually, type NetworkContext } from '../network-fixture.ts'
 
-export interface LogBench extends NetworkBench<LogStore> {
+export interface LogContext extends NetworkContext<LogStore> {
   /** Kills the engine and starts it with the same data. Absent: not possible here. */
   restart?(): Promise<void>
 }
 
 export interface LogCase extends Omit<ConformanceCase<LogStore>, 'run'> {
-  run(bench: LogBench): Promise<void>
+  run(bench: LogContext): Promise<void>
 }
 
 export interface LogFixture {
@@ -50,7 +50,7 @@ export interface Member extends Membership {
 }
 
 export const partitions = 4
-const patienceMs = 30_000
+const timeoutMs = 30_000
 
 export const entry = (id: string, key?: string): LogEntry => ({
   id,
@@ -71,8 +71,8 @@ export const shortTtlMs = ({ capabilities }: LogStore): number =>
 
 /** Runs the case on a log of its own, and ends its members afterwards. */
 export const onLog =
-  (run: (fixture: LogFixture, bench: LogBench) => Promise<void>, shape: Partial<LogShape> = {}) =>
-  async (bench: LogBench): Promise<void> => {
+  (run: (fixture: LogFixture, bench: LogContext) => Promise<void>, shape: Partial<LogShape> = {}) =>
+  async (bench: LogContext): Promise<void> => {
     const { store, unique } = bench
     const log = unique('log')
     await store.declare(log, { partitions, ...shape })
@@ -82,25 +82,25 @@ export const onLog =
       store,
       async append(...entries) {
         let last: Position | undefined
-        for (const one of entries) last = await store.append(log, one)
+        for (const item of entries) last = await store.append(log, item)
         check(last !== undefined, 'the engine tells positions')
         return last
       },
-      async readAll(own = store) {
-        const found: StoredEntry[] = []
-        const { partitions: count } = await own.declare(log, {})
+      async readAll(client = store) {
+        const stored: StoredEntry[] = []
+        const { partitions: count } = await client.declare(log, {})
         for (let partition = 0; partition < count; partition += 1) {
-          found.push(...(await readPartition(own, log, partition)))
+          stored.push(...(await readPartition(client, log, partition)))
         }
-        return found
+        return stored
       },
       join(group, options = {}) {
-        const member = memberOf(options.store ?? store, log, group, options)
+        const member = joinGroup(options.store ?? store, log, group, options)
         members.push(member)
         return member
       },
       async until(claim, holds) {
-        await eventually(bench, patienceMs, claim, holds)
+        await eventually(bench, timeoutMs, claim, holds)
       },
     }
     try {
@@ -116,23 +116,23 @@ async function readPartition(
   log: string,
   partition: number,
 ): Promise<readonly StoredEntry[]> {
-  const found: StoredEntry[] = []
+  const stored: StoredEntry[] = []
   let after: Position | 'oldest' = 'oldest'
   for (;;) {
     // An open transaction of another case can briefly delay entries.
     const page = await store.read(log, partition, after, { limit: 3, waitMs: 100 })
     check(after === 'oldest' || page.next >= after, 'a page never goes back')
-    if (page.entries.length === 0) return found
-    found.push(...page.entries)
+    if (page.entries.length === 0) return stored
+    stored.push(...page.entries)
     after = page.next
   }
 }
 
-function memberOf(store: LogStore, log: string, group: string, options: MemberOptions): Member {
+function joinGroup(store: LogStore, log: string, group: string, options: MemberOptions): Member {
   const { ttlMs = 60_000, begin = 'oldest' } = options
   const got: StoredEntry[] = []
   const parts = new Map<number, Partition>()
-  async function readOn(part: Partition): Promise<void> {
+  async function consume(part: Partition): Promise<void> {
     while (!part.revoked.aborted) {
       const { entries, next } = await part.read({ limit: 10, waitMs: 30_000 })
       got.push(...entries)
@@ -142,7 +142,7 @@ function memberOf(store: LogStore, log: string, group: string, options: MemberOp
   const membership = store.join(log, group, { ttlMs, begin }, async (part) => {
     parts.set(part.number, part)
     try {
-      await (options.work ?? readOn)(part)
+      await (options.work ?? consume)(part)
     } finally {
       if (parts.get(part.number) === part) parts.delete(part.number)
     }

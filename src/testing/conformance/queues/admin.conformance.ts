@@ -29,7 +29,7 @@ function adminOf({ admin }: QueueStore): QueueAdmin {
 }
 
 /** Reads in pages of two. */
-async function listed(
+async function listAll(
   store: QueueStore,
   queue: string,
   state: MessageState,
@@ -49,7 +49,7 @@ async function listed(
 const ids = (messages: readonly ListedMessage[]): string =>
   messages.map((one) => one.message.id).join(' ')
 
-const reading: readonly QueueCase[] = [
+const readCases: readonly QueueCase[] = [
   {
     name: 'another client finds the names of declared queues, and reading declares none',
     shows: [],
@@ -92,16 +92,16 @@ const reading: readonly QueueCase[] = [
         dead: 'dies',
       }
       for (const state of ['dead', 'in-flight', 'blocked', 'ready', 'delayed'] as const) {
-        const all = await listed(store, queue, state)
+        const all = await listAll(store, queue, state)
         checkEqual(ids(all), expected[state], state)
         for (const one of all) {
           checkEqual(one.state, state, `the state of ${one.message.id}`)
           checkEqual(await adminOf(store).find(queue, one.message.id), [one], 'found as listed')
         }
       }
-      const [inFlight] = await listed(store, queue, 'in-flight')
+      const [inFlight] = await listAll(store, queue, 'in-flight')
       checkEqual([inFlight?.message, inFlight?.attempts], [held, 1], 'the message in flight')
-      const [letter] = await listed(store, queue, 'dead')
+      const [letter] = await listAll(store, queue, 'dead')
       checkEqual([letter?.reason, letter?.attempts], ['Error: "ä"\n  at pay', 1], 'the dead letter')
       const [delayed] = await adminOf(store).find(queue, 'd1')
       const delayMs = (delayed?.dueAtMs ?? 0) - (delayed?.publishedAtMs ?? 0)
@@ -126,9 +126,9 @@ const reading: readonly QueueCase[] = [
       }
       await publish(message('due', { delayMs: 20 }))
       const expected = victim ? 'abandoned due' : 'due'
-      await until(expected, async () => ids(await listed(store, queue, 'ready')) === expected)
-      checkEqual(await listed(store, queue, 'delayed'), [], 'delayed')
-      checkEqual(await listed(store, queue, 'in-flight'), [], 'in flight')
+      await until(expected, async () => ids(await listAll(store, queue, 'ready')) === expected)
+      checkEqual(await listAll(store, queue, 'delayed'), [], 'delayed')
+      checkEqual(await listAll(store, queue, 'in-flight'), [], 'in flight')
       checkEqual((await adminOf(store).find(queue, 'due'))[0]?.state, 'ready', 'found')
     }),
   },
@@ -149,14 +149,14 @@ const reading: readonly QueueCase[] = [
         return { fromMs: marks[0], toMs: marks[1] }
       }
       const sent = await spread((id) => publish(message(id)))
-      checkEqual(ids(await listed(store, queue, 'ready', sent)), 'b c d', 'published in between')
+      checkEqual(ids(await listAll(store, queue, 'ready', sent)), 'b c d', 'published in between')
       const consumer = consume()
       const died = await spread(async (_, index) =>
         consumer.settle(await consumer.wait(index + 1), dead()),
       )
-      checkEqual(ids(await listed(store, queue, 'dead')), 'e d c b a', 'all')
-      checkEqual(ids(await listed(store, queue, 'dead', died)), 'd c b', 'died in between')
-      checkEqual(ids(await listed(store, queue, 'dead', { toMs: 1 })), '', 'died long ago')
+      checkEqual(ids(await listAll(store, queue, 'dead')), 'e d c b a', 'all')
+      checkEqual(ids(await listAll(store, queue, 'dead', died)), 'd c b', 'died in between')
+      checkEqual(ids(await listAll(store, queue, 'dead', { toMs: 1 })), '', 'died long ago')
     }),
   },
   {
@@ -178,7 +178,7 @@ const reading: readonly QueueCase[] = [
   },
 ]
 
-const changing: readonly QueueCase[] = [
+const writeCases: readonly QueueCase[] = [
   {
     name: 'discard deletes dead letters by id or all at once, and nothing that waits',
     shows: [],
@@ -209,7 +209,7 @@ const changing: readonly QueueCase[] = [
       await consumer.settle(await consumer.wait(1), dead('poison', true))
       await adminOf(store).discard(queue, ['a'])
       await publish(keyed('c'))
-      checkEqual(ids(await listed(store, queue, 'dead')), 'c b', 'still parked')
+      checkEqual(ids(await listAll(store, queue, 'dead')), 'c b', 'still parked')
       await adminOf(store).discard(queue, ['b', 'c'])
       await publish(keyed('d'))
       await consumer.wait(2)
@@ -246,4 +246,4 @@ const changing: readonly QueueCase[] = [
   },
 ]
 
-export const adminCases: readonly QueueCase[] = [...reading, ...changing]
+export const adminCases: readonly QueueCase[] = [...readCases, ...writeCases]

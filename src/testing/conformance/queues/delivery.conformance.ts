@@ -48,8 +48,8 @@ export const deliveryCases: readonly QueueCase[] = [
     name: 'each of many messages goes to one of two consumers, and none is redelivered',
     shows: ['QU-1', 'QU-8'],
     run: onQueue(async ({ queue, store, consume, until }, { another, passMs }) => {
-      const consumers = [store, await another()].map((own) =>
-        consume({ store: own, inFlightMax: 50, answer: () => done }),
+      const consumers = [store, await another()].map((client) =>
+        consume({ store: client, inFlightMax: 50, answer: () => done }),
       )
       const messages = Array.from({ length: 1_000 }, (_, index) => message(`m${index}`))
       const answers = await Promise.all(messages.map((one) => store.publish(queue, one)))

@@ -18,7 +18,7 @@ import {
   shortTtlMs,
 } from './queue-fixture.ts'
 
-const letters: readonly QueueCase[] = [
+const deadLetterCases: readonly QueueCase[] = [
   {
     name: 'a dead letter is found with its message, reason and attempts, page by page',
     shows: ['DL-2'],
@@ -108,7 +108,7 @@ const letters: readonly QueueCase[] = [
 ]
 
 /** Statistics may be a second old. */
-const figures: readonly QueueCase[] = [
+const statsCases: readonly QueueCase[] = [
   {
     name: 'stats tell what is ready and for how long, delayed, in flight, blocked and dead',
     shows: ['QU-9'],
@@ -177,7 +177,7 @@ const figures: readonly QueueCase[] = [
   },
 ]
 
-const limits: readonly QueueCase[] = [
+const limitCases: readonly QueueCase[] = [
   {
     name: 'a full queue says so, and accepts again when it has capacity',
     shows: ['QU-5'],
@@ -227,7 +227,7 @@ const limits: readonly QueueCase[] = [
     name: 'what is out of range is refused before anything is stored',
     shows: ['G-4'],
     run: onQueue(async ({ queue, store }) => {
-      const wrong: readonly Partial<QueueMessage>[] = [
+      const invalid: readonly Partial<QueueMessage>[] = [
         { id: '' },
         { id: 'a\0b' },
         { body: 'a\0b' },
@@ -238,7 +238,7 @@ const limits: readonly QueueCase[] = [
         { delayMs: 0.5 },
         { headers: { long: 'x'.repeat(8_193) } },
       ]
-      for (const part of wrong) {
+      for (const part of invalid) {
         const claim = `${Object.keys(part)[0]} out of range`
         await checkRejects(store.publish(queue, message('a', part)), InvalidArgumentError, claim)
       }
@@ -248,4 +248,8 @@ const limits: readonly QueueCase[] = [
   },
 ]
 
-export const operationCases: readonly QueueCase[] = [...letters, ...figures, ...limits]
+export const operationCases: readonly QueueCase[] = [
+  ...deadLetterCases,
+  ...statsCases,
+  ...limitCases,
+]

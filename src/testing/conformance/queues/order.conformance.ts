@@ -36,7 +36,7 @@ const order: readonly QueueCase[] = [
         finished.push(id)
         return done
       }
-      for (const own of [store, await another()]) consume({ store: own, answer })
+      for (const client of [store, await another()]) consume({ store: client, answer })
       const ids = ['a1', 'a2', 'b1', 'a3', 'a4', 'b2']
       await Promise.all(ids.map((id) => store.publish(queue, keyed(id))))
       await until('all finished', () => finished.length === ids.length)
@@ -92,9 +92,9 @@ const order: readonly QueueCase[] = [
     run: onQueue(async ({ queue, store, consume, until }, { another }) => {
       const stores = [store, await another()]
       const finished = new Map<string, number[]>()
-      for (const own of stores) {
+      for (const client of stores) {
         consume({
-          store: own,
+          store: client,
           answer({ message: { id } }) {
             const [lane = '', number] = id.split(':')
             finished.set(lane, [...(finished.get(lane) ?? []), Number(number)])
@@ -103,10 +103,10 @@ const order: readonly QueueCase[] = [
         })
       }
       const rounds = 150
-      const lanes = stores.flatMap((own, sender) =>
+      const lanes = stores.flatMap((client, sender) =>
         ['a', 'b', `c${sender}`, `d${sender}`, `e${sender}`, `f${sender}`].map(async (key) => {
           for (let round = 0; round < rounds; round++) {
-            await own.publish(queue, message(`${sender}${key}:${round}`, { key }))
+            await client.publish(queue, message(`${sender}${key}:${round}`, { key }))
           }
         }),
       )
@@ -135,7 +135,7 @@ const order: readonly QueueCase[] = [
   },
 ]
 
-const parking: readonly QueueCase[] = [
+const parkingCases: readonly QueueCase[] = [
   {
     name: 'a dead letter lets the next of its key pass',
     shows: ['DL-4'],
@@ -207,4 +207,4 @@ const parking: readonly QueueCase[] = [
   },
 ]
 
-export const orderCases: readonly QueueCase[] = [...order, ...parking]
+export const orderCases: readonly QueueCase[] = [...order, ...parkingCases]

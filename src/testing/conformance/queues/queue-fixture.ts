@@ -12,7 +12,7 @@ import type {
   Settlement,
 } from '../../../ports/queue-store.ts'
 import { CheckFailed, check, checkEqual } from '../assertions.ts'
-import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
+import type { CaseContext, ConformanceCase } from '../conformance.ts'
 
 export type QueueCase = ConformanceCase<QueueStore>
 
@@ -39,7 +39,7 @@ export interface Consumer {
   readonly lost: readonly string[]
   /** Waits for this many deliveries in all. @returns the last of them. */
   wait(count: number): Promise<Delivery>
-  settle(delivery: Delivery, how?: Settlement): Promise<'settled' | 'lost'>
+  settle(delivery: Delivery, settlement?: Settlement): Promise<'settled' | 'lost'>
 }
 
 export const done: Settlement = { outcome: 'done' }
@@ -54,10 +54,10 @@ export const dead = (reason = 'poison', parksKey = false): Settlement => ({
   parksKey,
 })
 
-export const message = (id: string, more: Partial<QueueMessage> = {}): QueueMessage => ({
+export const message = (id: string, overrides: Partial<QueueMessage> = {}): QueueMessage => ({
   id,
   body: `"${id}"`,
-  ...more,
+  ...overrides,
 })
 
 export const idsOf = (deliveries: readonly Delivery[]): readonly string[] =>
@@ -83,21 +83,21 @@ export const shortTtlMs = ({ capabilities }: QueueStore): number =>
 /** Long enough to see that nothing comes. */
 export const quietMs = 300
 const longTtlMs = 60_000
-const patienceMs = 30_000
+const timeoutMs = 30_000
 
 /** Runs the case on a queue of its own, and ends its consumers afterwards. */
 export const onQueue =
   (
-    run: (fixture: QueueFixture, bench: ConformanceBench<QueueStore>) => Promise<void>,
+    run: (fixture: QueueFixture, bench: CaseContext<QueueStore>) => Promise<void>,
     settings: Partial<QueueSettings> = {},
   ) =>
-  async (bench: ConformanceBench<QueueStore>): Promise<void> => {
+  async (bench: CaseContext<QueueStore>): Promise<void> => {
     const { store, passMs, unique, runtime } = bench
     const queue = unique('queue')
     await store.declare(queue, settings)
     const consumers: Consumer[] = []
     const until: QueueFixture['until'] = async (claim, holds) => {
-      const endMs = runtime.clock.monotonicMs() + patienceMs
+      const endMs = runtime.clock.monotonicMs() + timeoutMs
       while (!(await holds())) {
         if (runtime.clock.monotonicMs() > endMs) throw new CheckFailed(`not in time: ${claim}`)
         await passMs(2)
@@ -108,10 +108,10 @@ export const onQueue =
       store,
       until,
       async publish(...messages) {
-        for (const one of messages) checkEqual(await store.publish(queue, one), 'stored', one.id)
+        for (const item of messages) checkEqual(await store.publish(queue, item), 'stored', item.id)
       },
       consume(options = {}) {
-        const consumer = consumerOf(options.store ?? store, queue, options, until)
+        const consumer = startConsumer(options.store ?? store, queue, options, until)
         consumers.push(consumer)
         return consumer
       },
@@ -119,11 +119,11 @@ export const onQueue =
     try {
       await run(fixture, bench)
     } finally {
-      await Promise.all(consumers.map(end))
+      await Promise.all(consumers.map(stopConsumer))
     }
   }
 
-function consumerOf(
+function startConsumer(
   store: QueueStore,
   queue: string,
   { answer, inFlightMax = 10, ttlMs = longTtlMs }: ConsumeOptions,
@@ -154,11 +154,11 @@ function consumerOf(
       check(last !== undefined, 'there is a last delivery')
       return last
     },
-    settle: ({ receipt }, how = done) => inflow.settle(receipt, how),
+    settle: ({ receipt }, settlement = done) => inflow.settle(receipt, settlement),
   }
 }
 
-async function end({ inflow, got }: Consumer): Promise<void> {
+async function stopConsumer({ inflow, got }: Consumer): Promise<void> {
   const stopped = inflow.stop()
   await Promise.all(got.map(({ receipt }) => inflow.settle(receipt, done)))
   await stopped

@@ -17,7 +17,7 @@ import {
 const remembered = message('same', { once: 'remembered' })
 const coalesced = message('same', { once: 'while-waiting' })
 
-const scheduling: readonly QueueCase[] = [
+const delayCases: readonly QueueCase[] = [
   {
     name: 'a delayed message is never early, wakes an idle consumer, and may overtake a longer delay',
     shows: ['QD-2'],
@@ -80,19 +80,19 @@ const scheduling: readonly QueueCase[] = [
   },
 ]
 
-const once: readonly QueueCase[] = [
+const deduplicationCases: readonly QueueCase[] = [
   {
     name: 'an id is remembered: stored once, also when sent twice at a time, and after it was done',
     shows: ['QU-6'],
     skip: needs('onceRemembered'),
     run: onQueue(async ({ queue, store, consume }, { another }) => {
       const other = await another()
-      const answers = await Promise.all([
+      const results = await Promise.all([
         store.publish(queue, remembered),
         store.publish(queue, remembered),
         other.publish(queue, remembered),
       ])
-      checkEqual(answers.toSorted(), ['duplicate', 'duplicate', 'stored'], 'the answers')
+      checkEqual(results.toSorted(), ['duplicate', 'duplicate', 'stored'], 'the answers')
       const consumer = consume()
       await consumer.settle(await consumer.wait(1))
       checkEqual(await store.publish(queue, remembered), 'duplicate', 'after it was done')
@@ -119,8 +119,8 @@ const once: readonly QueueCase[] = [
     run: onQueue(async ({ queue, store, consume }, { another }) => {
       const other = await another()
       const send = () => store.publish(queue, coalesced)
-      const answers = await Promise.all([send(), send(), other.publish(queue, coalesced)])
-      checkEqual(answers.toSorted(), ['duplicate', 'duplicate', 'stored'], 'while it waits')
+      const results = await Promise.all([send(), send(), other.publish(queue, coalesced)])
+      checkEqual(results.toSorted(), ['duplicate', 'duplicate', 'stored'], 'while it waits')
       const consumer = consume({ inFlightMax: 1 })
       const first = await consumer.wait(1)
       checkEqual(await send(), 'stored', 'while the first is in flight')
@@ -139,8 +139,8 @@ const once: readonly QueueCase[] = [
       await other.publish(queue, message('opens the connection'))
       for (let round = 0; round < 40; round++) {
         const one = message(`id ${round}`, { once: 'while-waiting' })
-        const answers = [store.publish(queue, one), other.publish(queue, one)]
-        checkEqual((await Promise.all(answers)).toSorted(), ['duplicate', 'stored'], one.id)
+        const results = [store.publish(queue, one), other.publish(queue, one)]
+        checkEqual((await Promise.all(results)).toSorted(), ['duplicate', 'stored'], one.id)
       }
     }),
   },
@@ -165,7 +165,7 @@ const needsNativeCancel = (store: QueueStore): string | undefined =>
     ? 'a composed cancel knows each id once'
     : needs('cancel')(store)
 
-const cancelling: readonly QueueCase[] = [
+const cancelCases: readonly QueueCase[] = [
   {
     name: 'takes back what is ready or delayed, once, and it is never delivered',
     shows: [],
@@ -252,4 +252,8 @@ const cancelling: readonly QueueCase[] = [
   },
 ]
 
-export const scheduleCases: readonly QueueCase[] = [...scheduling, ...once, ...cancelling]
+export const scheduleCases: readonly QueueCase[] = [
+  ...delayCases,
+  ...deduplicationCases,
+  ...cancelCases,
+]

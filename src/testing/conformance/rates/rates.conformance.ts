@@ -14,21 +14,21 @@ const bucket = (key: string, more: Partial<RateAsk> = {}): RateAsk => ({
 })
 
 /** Makes `count` concurrent requests, and returns how many were allowed. */
-async function takeMany(store: RateStore, ask: RateAsk, count: number): Promise<number> {
-  const answers = await Promise.all(Array.from({ length: count }, () => store.take([ask])))
-  return answers.filter(({ allowed }) => allowed).length
+async function takeMany(store: RateStore, rule: RateAsk, count: number): Promise<number> {
+  const results = await Promise.all(Array.from({ length: count }, () => store.take([rule])))
+  return results.filter(({ allowed }) => allowed).length
 }
 
 /** Requests a whole window's quota until refused, because a window may end between any two requests. */
 async function windowLeftMs(store: RateStore, whole: RateAsk): Promise<number> {
-  for (let asked = 1; ; asked++) {
+  for (let attempt = 1; ; attempt++) {
     const { allowed, limits } = await store.take([whole])
     if (!allowed) return limits[0]?.retryAfterMs ?? 0
-    check(asked < 3, 'three whole windows in a row were allowed')
+    check(attempt < 3, 'three whole windows in a row were allowed')
   }
 }
 
-const limitsOf: readonly (readonly [string, Partial<RateAsk>])[] = [
+const invalidRules: readonly (readonly [string, Partial<RateAsk>])[] = [
   ['no cost below zero', { cost: -1 }],
   ['a cost that could never be met', { cost: 6 }],
   ['an empty key', { key: '' }],
@@ -49,29 +49,29 @@ export const rateStoreCases: readonly RateCase[] = [
     name: 'a bucket gives its burst, and then again when it said it would',
     shows: ['RT-1', 'RT-4'],
     async run({ store, passMs, unique }) {
-      const ask = bucket(unique('key'), { count: 1, everyMs: 400, burst: 3 })
-      const first = await store.take([{ ...ask, cost: 2 }])
+      const rule = bucket(unique('key'), { count: 1, everyMs: 400, burst: 3 })
+      const first = await store.take([{ ...rule, cost: 2 }])
       checkEqual([first.allowed, first.limits], [true, [{ remaining: 1, retryAfterMs: 0 }]], 'two')
-      checkEqual((await store.take([ask])).allowed, true, 'the third')
-      const refused = await store.take([ask])
+      checkEqual((await store.take([rule])).allowed, true, 'the third')
+      const refused = await store.take([rule])
       const [left] = refused.limits
       checkEqual([refused.allowed, left?.remaining], [false, 0], 'the fourth')
       const retryAfterMs = left?.retryAfterMs ?? 0
       check(retryAfterMs > 0 && retryAfterMs <= 400, `it says when: ${retryAfterMs}`)
       await passMs(retryAfterMs)
-      checkEqual((await store.take([ask])).allowed, true, 'the same question then')
+      checkEqual((await store.take([rule])).allowed, true, 'the same question then')
     },
   },
   {
     name: 'many callers together never get more than the burst and what came since',
     shows: ['RT-1', 'RT-3'],
     async run({ store, another, passMs, runtime, unique }) {
-      const ask = bucket(unique('key'), { count: 50, everyMs: 1_000, burst: 20 })
+      const rule = bucket(unique('key'), { count: 50, everyMs: 1_000, burst: 20 })
       const stores = [store, await another()]
       const beganMs = runtime.clock.monotonicMs()
       let got = 0
       for (let round = 0; round < 10; round += 1) {
-        got += (await Promise.all(stores.map((one) => takeMany(one, ask, 30)))).reduce(
+        got += (await Promise.all(stores.map((one) => takeMany(one, rule, 30)))).reduce(
           (a, b) => a + b,
         )
         await passMs(50)
@@ -87,10 +87,10 @@ export const rateStoreCases: readonly RateCase[] = [
     async run({ store, unique }) {
       const [user, tenant] = [unique('user'), unique('tenant')]
       const slow = { count: 1, everyMs: 600_000 }
-      const asks = [bucket(user, { ...slow, burst: 5 }), bucket(tenant, { ...slow, burst: 2 })]
-      checkEqual((await store.take(asks)).allowed, true, 'the first')
-      checkEqual((await store.take(asks)).allowed, true, 'the second')
-      const { allowed, limits } = await store.take(asks)
+      const rules = [bucket(user, { ...slow, burst: 5 }), bucket(tenant, { ...slow, burst: 2 })]
+      checkEqual((await store.take(rules)).allowed, true, 'the first')
+      checkEqual((await store.take(rules)).allowed, true, 'the second')
+      const { allowed, limits } = await store.take(rules)
       checkEqual([allowed, limits.map(({ remaining }) => remaining)], [false, [3, 0]], 'the third')
       checkEqual(limits[0]?.retryAfterMs, 0, 'the user could')
       check((limits[1]?.retryAfterMs ?? 0) > 0, 'the tenant cannot')
@@ -102,32 +102,37 @@ export const rateStoreCases: readonly RateCase[] = [
     name: 'a fixed window gives its count, and again in the next one',
     shows: ['RT-1'],
     async run({ store, passMs, unique }) {
-      const ask = bucket(unique('key'), { algorithm: 'fixed-window', count: 3, everyMs: 2_000 })
+      const rule = bucket(unique('key'), { algorithm: 'fixed-window', count: 3, everyMs: 2_000 })
       // From the beginning of a window on, so that this does not end in the next one.
-      await passMs(await windowLeftMs(store, { ...ask, cost: 3 }))
-      checkEqual(await takeMany(store, ask, 5), 3, 'in one window')
-      const { limits } = await store.take([ask])
+      await passMs(await windowLeftMs(store, { ...rule, cost: 3 }))
+      checkEqual(await takeMany(store, rule, 5), 3, 'in one window')
+      const { limits } = await store.take([rule])
       await passMs(limits[0]?.retryAfterMs ?? 0)
-      checkEqual(await takeMany(store, ask, 5), 3, 'in the next one')
+      checkEqual(await takeMany(store, rule, 5), 3, 'in the next one')
     },
   },
   {
     name: 'a sliding window does not give twice its count around a border',
     shows: ['RT-1', 'RT-4'],
     async run({ store, passMs, unique }) {
-      const ask = bucket(unique('key'), { algorithm: 'sliding-window', count: 10, everyMs: 2_000 })
-      const border = { ...ask, key: unique('border'), algorithm: 'fixed-window', count: 1 } as const
-      await passMs(Math.max(0, (await windowLeftMs(store, border)) - 300))
-      const before = await takeMany(store, ask, 12)
+      const rule = bucket(unique('key'), { algorithm: 'sliding-window', count: 10, everyMs: 2_000 })
+      const boundary = {
+        ...rule,
+        key: unique('border'),
+        algorithm: 'fixed-window',
+        count: 1,
+      } as const
+      await passMs(Math.max(0, (await windowLeftMs(store, boundary)) - 300))
+      const before = await takeMany(store, rule, 12)
       await passMs(500)
-      const after = await takeMany(store, ask, 12)
+      const after = await takeMany(store, rule, 12)
       checkEqual(before, 10, 'before the border')
       check(after <= 4, `${after} just behind it`)
       // The window may have moved on far enough to allow another.
-      let refused = await store.take([ask])
-      for (let more = 0; refused.allowed && more < 10; more++) refused = await store.take([ask])
+      let refused = await store.take([rule])
+      for (let more = 0; refused.allowed && more < 10; more++) refused = await store.take([rule])
       await passMs(refused.limits[0]?.retryAfterMs ?? 0)
-      checkEqual((await store.take([ask])).allowed, true, 'when it said it would')
+      checkEqual((await store.take([rule])).allowed, true, 'when it said it would')
     },
   },
   {
@@ -164,12 +169,12 @@ export const rateStoreCases: readonly RateCase[] = [
       for (const [from, algorithm] of algorithmPairs) {
         const old = monthly(unique(from + algorithm), from, 1_000_000)
         await store.take([{ ...old, cost: 1_000_000 }])
-        const ask = bucket(old.key, { algorithm, count: 2, burst: 1, everyMs: 200 })
-        const { allowed, limits } = await store.take([ask])
+        const rule = bucket(old.key, { algorithm, count: 2, burst: 1, everyMs: 200 })
+        const { allowed, limits } = await store.take([rule])
         const waitMs = limits[0]?.retryAfterMs ?? 0
         check(waitMs <= 300, `${algorithm} after ${from} waits ${waitMs} ms`)
         await passMs(waitMs + 1)
-        check(allowed || (await store.take([ask])).allowed, `${algorithm} after ${from} passes`)
+        check(allowed || (await store.take([rule])).allowed, `${algorithm} after ${from} passes`)
       }
     },
   },
@@ -179,10 +184,10 @@ export const rateStoreCases: readonly RateCase[] = [
     async run({ store, unique }) {
       for (const pair of algorithmPairs) {
         const key = unique(pair.join())
-        const answers: boolean[] = []
+        const results: boolean[] = []
         for (const algorithm of [...pair, ...pair, ...pair])
-          answers.push((await store.take([monthly(key, algorithm, 4)])).allowed)
-        checkEqual(answers, [true, true, true, true, false, false], pair.join(' beside '))
+          results.push((await store.take([monthly(key, algorithm, 4)])).allowed)
+        checkEqual(results, [true, true, true, true, false, false], pair.join(' beside '))
       }
     },
   },
@@ -191,7 +196,7 @@ export const rateStoreCases: readonly RateCase[] = [
     shows: ['G-11'],
     async run({ store, unique }) {
       const key = unique('key')
-      for (const [what, wrong] of limitsOf) {
+      for (const [what, wrong] of invalidRules) {
         await checkRejects(store.take([bucket(key, wrong)]), InvalidArgumentError, what)
       }
       await checkRejects(store.take([]), InvalidArgumentError, 'no limits')

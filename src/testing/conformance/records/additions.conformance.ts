@@ -4,7 +4,7 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
-import { creation, type RecordCase, shortMs, written } from './record-fixture.ts'
+import { creation, mustPut, type RecordCase, shortMs } from './record-fixture.ts'
 
 const max63 = 2n ** 63n - 1n
 
@@ -33,7 +33,7 @@ export const additionCases: readonly RecordCase[] = [
     shows: [],
     async run({ store, unique }) {
       const space = unique('records')
-      const first = await written(store, creation(space, 'n', { value: '7' }))
+      const first = await mustPut(store, creation(space, 'n', { value: '7' }))
       checkEqual(await store.add(space, 'n', { by: 3 }), 10n, 'the sum')
       const record = await store.get(space, 'n')
       check(record !== undefined && record.version > first, 'the version grew')
@@ -42,7 +42,7 @@ export const additionCases: readonly RecordCase[] = [
         undefined,
         'put',
       )
-      await written(store, { space, key: 'n', expected: record.version, expiresInMs: 0 })
+      await mustPut(store, { space, key: 'n', expected: record.version, expiresInMs: 0 })
       checkEqual(await store.add(space, 'n', { by: 5 }), 5n, 'the first addition after a deletion')
       const anew = await store.get(space, 'n')
       check(anew !== undefined && anew.version > record.version, 'versions grow over it')
@@ -56,7 +56,7 @@ export const additionCases: readonly RecordCase[] = [
     async run({ store, passMs, unique }) {
       const space = unique('records')
       const expiresInMs = shortMs(store)
-      await written(store, creation(space, 'n', { value: '7', expiresInMs }))
+      await mustPut(store, creation(space, 'n', { value: '7', expiresInMs }))
       checkEqual(await store.add(space, 'n', { by: 1 }), 8n, 'before its end')
       await passMs(expiresInMs + 100)
       checkEqual(await store.add(space, 'n', { by: 1 }), 1n, 'after it')
@@ -70,7 +70,7 @@ export const additionCases: readonly RecordCase[] = [
     async run({ store, another, unique }) {
       const space = unique('records')
       const other = await another()
-      await written(store, creation(space, 'stock', { value: '20' }))
+      await mustPut(store, creation(space, 'stock', { value: '20' }))
       const takes = Array.from({ length: 30 }, (_, index) =>
         (index % 2 === 0 ? store : other).add(space, 'stock', { by: -1, min: 0 }),
       )
@@ -91,7 +91,7 @@ export const additionCases: readonly RecordCase[] = [
     async run({ store, unique }) {
       const space = unique('records')
       const value = String(max63 - 2n)
-      await written(store, creation(space, 'n', { value }))
+      await mustPut(store, creation(space, 'n', { value }))
       checkEqual(await store.add(space, 'n', { by: 2 }), max63, 'the largest')
       checkEqual(await store.add(space, 'n', { by: 1 }), undefined, 'one more')
       checkEqual(
@@ -100,10 +100,10 @@ export const additionCases: readonly RecordCase[] = [
         'far above the maximum',
       )
       checkEqual((await store.get(space, 'n'))?.value, String(max63), 'after the refusals')
-      await written(store, creation(space, 'low', { value: String(-max63) }))
+      await mustPut(store, creation(space, 'low', { value: String(-max63) }))
       checkEqual(await store.add(space, 'low', { by: -1 }), undefined, 'one less than the least')
       // A double cannot hold 2^53 + 3 and makes it larger.
-      await written(store, creation(space, 'odd', { value: String(2n ** 53n + 3n) }))
+      await mustPut(store, creation(space, 'odd', { value: String(2n ** 53n + 3n) }))
       const max = Number.MAX_SAFE_INTEGER - 3
       checkEqual(await store.add(space, 'odd', { by: -6, max }), undefined, 'one above the maximum')
       checkEqual(await store.add(space, 'odd', { by: -7, max }), BigInt(max), 'on the maximum')
@@ -157,7 +157,7 @@ export const additionCases: readonly RecordCase[] = [
     async run({ store, unique }) {
       const space = unique('records')
       for (const value of ['{}', '"1"', '1.5', '1e3', '007', '-0', '9223372036854775808']) {
-        await written(store, creation(space, value, { value }))
+        await mustPut(store, creation(space, value, { value }))
         const addition = store.add(space, value, { by: 1, id: 'once' })
         await checkRejects(addition, InvalidArgumentError, `adding to ${value}`)
         checkEqual((await store.get(space, value))?.value, value, 'the record')

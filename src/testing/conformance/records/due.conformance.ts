@@ -5,7 +5,7 @@ import { CapabilityMissingError } from '../../../errors.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
-import { creation, type RecordCase, shortMs, withoutDue, written } from './record-fixture.ts'
+import { creation, mustPut, type RecordCase, shortMs, withoutDue } from './record-fixture.ts'
 
 export const dueCases: readonly RecordCase[] = [
   {
@@ -15,7 +15,7 @@ export const dueCases: readonly RecordCase[] = [
     async run({ store, another, passMs, unique }) {
       const space = unique('records')
       const keys = Array.from({ length: 400 }, (_, index) => `k${index}`)
-      await Promise.all(keys.map((key) => written(store, creation(space, key, { dueInMs: 0 }))))
+      await Promise.all(keys.map((key) => mustPut(store, creation(space, key, { dueInMs: 0 }))))
       const takers = [store, await another(), await another(), await another()]
       const taken: StoredRecord[] = []
       const work = async (taker: typeof store) => {
@@ -42,7 +42,7 @@ export const dueCases: readonly RecordCase[] = [
       const { store, another, unique } = bench
       const space = unique('records')
       const other = await another()
-      const born = await written(store, creation(space, 'k', { dueInMs: 0 }))
+      const born = await mustPut(store, creation(space, 'k', { dueInMs: 0 }))
       const [old] = (await store.take(space, { limit: 1, holdMs: shortMs(store) })).records
       check(old !== undefined && old.version > born, 'a taken record has a new version')
       checkEqual(
@@ -59,7 +59,7 @@ export const dueCases: readonly RecordCase[] = [
       checkEqual(await store.put({ ...late, value: 'late' }), undefined, 'a late write')
       checkEqual(await store.put({ ...late, dueInMs: 0 }), undefined, 'a late heartbeat')
       const end = { space, key: 'k', value: 'done', dueInMs: 'never' } as const
-      await written(other, { ...end, expected: next.version })
+      await mustPut(other, { ...end, expected: next.version })
       checkEqual(await other.take(space, { limit: 1, holdMs: 60_000 }), { records: [] }, 'the end')
     },
   },
@@ -73,13 +73,13 @@ export const dueCases: readonly RecordCase[] = [
       const options = { limit: 5, holdMs: 60_000 }
       const soonMs = shortMs(store)
       const value = JSON.stringify('v'.repeat(50_000))
-      const first = await written(store, creation(space, 'k', { value, dueInMs: soonMs }))
+      const first = await mustPut(store, creation(space, 'k', { value, dueInMs: soonMs }))
       const early = await store.take(space, options)
       const { nextInMs = -1 } = early
       check(nextInMs > 0 && nextInMs <= soonMs, `next in ${nextInMs} ms, due in ${soonMs}`)
       checkEqual(early.records, [], 'taken early')
       const alive = { space, key: 'k', expected: first, dueInMs: soonMs * 4 }
-      const second = await written(store, alive)
+      const second = await mustPut(store, alive)
       check(second > first, 'the version grew')
       await passMs(soonMs * 2)
       checkEqual((await store.take(space, options)).records, [], 'taken from a living owner')
@@ -96,8 +96,8 @@ export const dueCases: readonly RecordCase[] = [
     async run(bench) {
       const { store, unique } = bench
       const space = unique('records')
-      const first = await written(store, creation(space, 'k', { dueInMs: shortMs(store) }))
-      await written(store, { space, key: 'k', value: '"second"', expected: first })
+      const first = await mustPut(store, creation(space, 'k', { dueInMs: shortMs(store) }))
+      await mustPut(store, { space, key: 'k', value: '"second"', expected: first })
       const record = await eventually(bench, 10_000, 'the record is due', async () => {
         return (await store.take(space, { limit: 1, holdMs: 60_000 })).records[0]
       })
@@ -112,9 +112,9 @@ export const dueCases: readonly RecordCase[] = [
       const space = unique('records')
       const stepMs = Math.max(20, 2 * store.capabilities.dueStepMs)
       for (const [index, key] of ['c', 'a', 'b'].entries()) {
-        await written(store, creation(space, key, { dueInMs: index * stepMs }))
+        await mustPut(store, creation(space, key, { dueInMs: index * stepMs }))
       }
-      await written(store, creation(space, 'never'))
+      await mustPut(store, creation(space, 'never'))
       await passMs(4 * stepMs)
       const first = await store.take(space, { limit: 2, holdMs: 60_000 })
       const keys = first.records.map(({ key }) => key)
@@ -125,7 +125,7 @@ export const dueCases: readonly RecordCase[] = [
       const next = second.nextInMs ?? -1
       check(next > 30_000 && next <= 60_000, `those taken come back in ${next} ms`)
       for (const { key, version } of [...first.records, ...second.records]) {
-        await written(store, { space, key, expected: version, dueInMs: 'never' })
+        await mustPut(store, { space, key, expected: version, dueInMs: 'never' })
       }
       checkEqual(await store.take(space, { limit: 2, holdMs: 60_000 }), { records: [] }, 'the end')
     },

@@ -6,34 +6,34 @@ import { outcomeOf } from '../../../errors.ts'
 import type { RecordStore, Taken } from '../../../ports/record-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
-  checkDoubt,
+  checkLostReply,
   eventually,
   type FaultyNetwork,
-  type NetworkBench,
+  type NetworkContext,
 } from '../network-fixture.ts'
-import { creation, type RecordCase, shortMs, withoutDue, written } from './record-fixture.ts'
+import { creation, mustPut, type RecordCase, shortMs, withoutDue } from './record-fixture.ts'
 
 /** Clients prepare a statement when they first use it, which needs a reply: so each connection of a pool does it now. */
-async function prepared(call: (round: number) => Promise<unknown>): Promise<void> {
+async function warmUp(call: (round: number) => Promise<unknown>): Promise<void> {
   for (let round = 0; round < 10; round += 1) await call(round)
 }
 
 /** Lets a call take effect but drops its reply. Returns the value or outcome that the caller saw. */
 async function withoutReply(
-  bench: NetworkBench<RecordStore>,
+  bench: NetworkContext<RecordStore>,
   network: FaultyNetwork,
   call: () => Promise<unknown>,
   done: () => Promise<unknown>,
 ): Promise<unknown> {
   network.hold('replies')
-  const heard = call().then((value) => ({ value }), outcomeOf)
+  const observed = call().then((value) => ({ value }), outcomeOf)
   try {
     await eventually(bench, 5_000, 'the engine has done it', done)
     network.reset()
   } finally {
     network.heal()
   }
-  return heard
+  return observed
 }
 
 export const faultCases: readonly RecordCase[] = [
@@ -44,11 +44,11 @@ export const faultCases: readonly RecordCase[] = [
       const { store, restart, unique } = bench
       if (!restart || store.capabilities.forgets === 'on-restart') return
       const space = unique('records')
-      const gone = await written(store, creation(space, 'gone'))
+      const gone = await mustPut(store, creation(space, 'gone'))
       const end = { space, key: 'gone', expected: gone, expiresInMs: 0 }
-      const last = await written(store, end)
+      const last = await mustPut(store, end)
       const keys = Array.from({ length: 50 }, (_, index) => `k${index}`)
-      const versions = await Promise.all(keys.map((key) => written(store, creation(space, key))))
+      const versions = await Promise.all(keys.map((key) => mustPut(store, creation(space, key))))
       const payment = { by: 5, id: 'payment' }
       checkEqual(await store.add(space, 'n', payment), 5n, 'the sum')
       await restart()
@@ -61,7 +61,7 @@ export const faultCases: readonly RecordCase[] = [
       const found = await Promise.all(keys.map((key) => store.get(space, key)))
       const kept = found.map((record) => record?.version)
       checkEqual(kept, versions, 'their versions')
-      check((await written(store, creation(space, 'gone'))) > last, 'a new life has a larger one')
+      check((await mustPut(store, creation(space, 'gone'))) > last, 'a new life has a larger one')
     },
   },
   {
@@ -72,15 +72,15 @@ export const faultCases: readonly RecordCase[] = [
       if (!network) return
       const space = unique('records')
       const other = await another()
-      let expected = await written(store, creation(space, 'k'))
-      await prepared(async () => {
-        expected = await written(store, { space, key: 'k', value: '1', expected })
+      let expected = await mustPut(store, creation(space, 'k'))
+      await warmUp(async () => {
+        expected = await mustPut(store, { space, key: 'k', value: '1', expected })
       })
       const mine = async () => (await other.get(space, 'k'))?.value === 'mine'
       const write = () => store.put({ space, key: 'k', value: 'mine', expected })
       const before = expected
-      const heard = await withoutReply(bench, network, write, mine)
-      checkDoubt(heard, (version: bigint) => version > before, 'what the writer heard')
+      const observed = await withoutReply(bench, network, write, mine)
+      checkLostReply(observed, (version: bigint) => version > before, 'what the writer heard')
       const record = await eventually(bench, 10_000, 'the store is back', () =>
         store.get(space, 'k').catch(() => undefined),
       )
@@ -95,12 +95,12 @@ export const faultCases: readonly RecordCase[] = [
       if (!network) return
       const space = unique('records')
       const other = await another()
-      await prepared(() => store.add(space, 'n', { by: 1 }))
+      await warmUp(() => store.add(space, 'n', { by: 1 }))
       const add = () => store.add(space, 'n', { by: 10, id: 'once' })
-      const heard = await withoutReply(bench, network, add, async () => {
+      const observed = await withoutReply(bench, network, add, async () => {
         return (await other.get(space, 'n'))?.value === '20'
       })
-      checkDoubt(heard, (sum: bigint) => sum === 20n, 'what the caller heard')
+      checkLostReply(observed, (sum: bigint) => sum === 20n, 'what the caller heard')
       const again = await eventually(bench, 10_000, 'the store is back', () =>
         add().catch(() => 0n),
       )
@@ -117,13 +117,13 @@ export const faultCases: readonly RecordCase[] = [
       if (!network) return
       const space = unique('records')
       const other = await another()
-      const first = await written(store, creation(space, 'k', { dueInMs: 0 }))
+      const first = await mustPut(store, creation(space, 'k', { dueInMs: 0 }))
       const take = () => store.take(space, { limit: 1, holdMs: shortMs(store) })
-      await prepared(() => store.take(unique('other'), { limit: 1, holdMs: 60_000 }))
-      const heard = await withoutReply(bench, network, take, async () => {
+      await warmUp(() => store.take(unique('other'), { limit: 1, holdMs: 60_000 }))
+      const observed = await withoutReply(bench, network, take, async () => {
         return (await other.get(space, 'k'))?.version !== first
       })
-      checkDoubt(heard, ({ records }: Taken) => records.length === 1, 'what the taker heard')
+      checkLostReply(observed, ({ records }: Taken) => records.length === 1, 'what the taker heard')
       await eventually(bench, 10_000, 'the record comes back', async () => {
         return (await other.take(space, { limit: 1, holdMs: 60_000 })).records[0]
       })
@@ -141,11 +141,14 @@ export const faultCases: readonly RecordCase[] = [
       const stop = store.watch(space, () => {
         wakes += 1
       })
-      await written(store, creation(space, 'k'))
+      await mustPut(store, creation(space, 'k'))
       network.cut()
       await passMs(100)
-      const heard = await store.get(space, 'k').then(() => 'a record', outcomeOf)
-      check(heard === 'not-applied' || heard === 'unknown', `while unavailable it said ${heard}`)
+      const observed = await store.get(space, 'k').then(() => 'a record', outcomeOf)
+      check(
+        observed === 'not-applied' || observed === 'unknown',
+        `while unavailable it said ${observed}`,
+      )
       network.heal()
       await eventually(bench, 10_000, 'the store is back', () =>
         store.get(space, 'k').catch(() => undefined),
@@ -154,7 +157,7 @@ export const faultCases: readonly RecordCase[] = [
       let writes = 0
       await eventually(bench, 10_000, 'a wake', async () => {
         writes += 1
-        await written(other, creation(space, `w${writes}`, { wakes: true }))
+        await mustPut(other, creation(space, `w${writes}`, { wakes: true }))
         await passMs(50)
         return wakes > before
       })

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
 import { checkEqual, checkRejects } from '../assertions.ts'
-import { creation, type RecordCase, written } from './record-fixture.ts'
+import { creation, mustPut, type RecordCase } from './record-fixture.ts'
 
 export const limitCases: readonly RecordCase[] = [
   {
@@ -41,7 +41,7 @@ export const limitCases: readonly RecordCase[] = [
       checkEqual(await store.list(space, { limit: 10 }), [], 'nothing was written')
       const long = 's'.repeat(100 - space.length) + space
       const value = `"${'v'.repeat(Math.min(valueMaxBytes, 1_000_000) - 2)}"`
-      await written(store, creation(long, '漢'.repeat(512), { value }))
+      await mustPut(store, creation(long, '漢'.repeat(512), { value }))
       checkEqual((await store.get(long, '漢'.repeat(512)))?.value, value, 'the longest record')
     },
   },

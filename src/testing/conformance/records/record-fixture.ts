@@ -4,26 +4,26 @@
 import type { RecordStore, RecordWrite } from '../../../ports/record-store.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import type { NetworkBench } from '../network-fixture.ts'
+import type { NetworkContext } from '../network-fixture.ts'
 
-export interface RecordBench extends NetworkBench<RecordStore> {
+export interface RecordContext extends NetworkContext<RecordStore> {
   /** Kills the engine and starts it with the same data. Absent: not possible here. */
   restart?(): Promise<void>
 }
 
 export interface RecordCase extends Omit<ConformanceCase<RecordStore>, 'run'> {
-  run(bench: RecordBench): Promise<void>
+  run(bench: RecordContext): Promise<void>
 }
 
-type More = Partial<Omit<RecordWrite, 'space' | 'key'>>
+type Overrides = Partial<Omit<RecordWrite, 'space' | 'key'>>
 
-export const creation = (space: string, key: string, more: More = {}): RecordWrite => ({
+export const creation = (space: string, key: string, extra: Overrides = {}): RecordWrite => ({
   ...{ space, key, value: '{}', expected: 'absent' },
-  ...more,
+  ...extra,
 })
 
 /** Writes a record, checks that the write was accepted, and returns the new version. */
-export async function written(store: RecordStore, write: RecordWrite): Promise<bigint> {
+export async function mustPut(store: RecordStore, write: RecordWrite): Promise<bigint> {
   const version = await store.put(write)
   check(version !== undefined, `"${write.key}" could be written`)
   return version

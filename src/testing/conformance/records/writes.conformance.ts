@@ -3,16 +3,16 @@
  */
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
-import { creation, type RecordCase, shortMs, written } from './record-fixture.ts'
+import { creation, mustPut, type RecordCase, shortMs } from './record-fixture.ts'
 
-const conflicts: readonly RecordCase[] = [
+const conflictCases: readonly RecordCase[] = [
   {
     name: 'a record reads back as written, and an absent one as undefined',
     shows: [],
     async run({ store, unique }) {
       const space = unique('records')
       const value = JSON.stringify({ text: 'zoë 🐙 \u2028 \\ \' "', zero: '\0', big: 2 ** 53 })
-      const version = await written(store, creation(space, 'a', { value }))
+      const version = await mustPut(store, creation(space, 'a', { value }))
       checkEqual(await store.get(space, 'a'), { key: 'a', value, version }, 'the record')
       checkEqual(await store.get(space, 'b'), undefined, 'an absent record')
       checkEqual(await store.get(unique('other'), 'a'), undefined, 'the key in another space')
@@ -24,7 +24,7 @@ const conflicts: readonly RecordCase[] = [
     async run({ store, another, unique }) {
       const space = unique('records')
       const other = await another()
-      const expected = await written(store, creation(space, 'k'))
+      const expected = await mustPut(store, creation(space, 'k'))
       const write = (index: number) => {
         const value = String(index)
         return (index % 2 === 0 ? store : other).put({ space, key: 'k', value, expected })
@@ -57,7 +57,7 @@ const conflicts: readonly RecordCase[] = [
       let expected: bigint | 'absent' = 'absent'
       for (const length of [20_000, 20_001, 1, 20_002]) {
         const value = JSON.stringify('v'.repeat(length))
-        expected = await written(store, { space, key: 'a', value, expected })
+        expected = await mustPut(store, { space, key: 'a', value, expected })
         checkEqual((await store.get(space, 'a'))?.value.length, value.length, 'the length')
       }
     },
@@ -67,8 +67,8 @@ const conflicts: readonly RecordCase[] = [
     shows: [],
     async run({ store, unique }) {
       const space = unique('records')
-      const first = await written(store, creation(space, 'a', { value: '1' }))
-      const version = await written(store, { space, key: 'a', value: '2', expected: first })
+      const first = await mustPut(store, creation(space, 'a', { value: '1' }))
+      const version = await mustPut(store, { space, key: 'a', value: '2', expected: first })
       const late = { space, value: '3', expected: first }
       checkEqual(await store.put({ ...late, key: 'a' }), undefined, 'by an old version')
       checkEqual(await store.put({ ...late, key: 'a', expiresInMs: 0 }), undefined, 'a deletion')
@@ -80,7 +80,7 @@ const conflicts: readonly RecordCase[] = [
   },
 ]
 
-const ends: readonly RecordCase[] = [
+const expiryCases: readonly RecordCase[] = [
   {
     name: 'expiresInMs 0 deletes at once; versions grow over deletion and re-creation',
     shows: ['G-4'],
@@ -88,9 +88,9 @@ const ends: readonly RecordCase[] = [
       const space = unique('records')
       const other = await another()
       const seen: bigint[] = []
-      for (let life = 0; life < 4; life += 1) {
-        const born = await written(life % 2 === 0 ? store : other, creation(space, 'a'))
-        const died = await written(store, { space, key: 'a', expected: born, expiresInMs: 0 })
+      for (let round = 0; round < 4; round += 1) {
+        const born = await mustPut(round % 2 === 0 ? store : other, creation(space, 'a'))
+        const died = await mustPut(store, { space, key: 'a', expected: born, expiresInMs: 0 })
         checkEqual(await other.get(space, 'a'), undefined, 'a deleted record')
         checkEqual(await store.list(space, { limit: 10 }), [], 'the list without it')
         for (const expected of [...seen, born, died]) {
@@ -109,8 +109,8 @@ const ends: readonly RecordCase[] = [
       const space = unique('records')
       const due = store.capabilities.due ? { dueInMs: 0 } : {}
       const expiresInMs = shortMs(store)
-      const old = await written(store, creation(space, 'a', { expiresInMs, ...due }))
-      await written(store, creation(space, 'b', { expiresInMs: 600_000 }))
+      const old = await mustPut(store, creation(space, 'a', { expiresInMs, ...due }))
+      await mustPut(store, creation(space, 'b', { expiresInMs: 600_000 }))
       checkEqual((await store.get(space, 'a'))?.version, old, 'before its end')
       await passMs(expiresInMs + 100)
       checkEqual(await store.get(space, 'a'), undefined, 'get')
@@ -122,7 +122,7 @@ const ends: readonly RecordCase[] = [
       }
       const late = await store.put({ space, key: 'a', value: '1', expected: old })
       checkEqual(late, undefined, 'put by its version')
-      const anew = await written(store, creation(space, 'a'))
+      const anew = await mustPut(store, creation(space, 'a'))
       check(anew > old, 'the new version is larger')
       await passMs(expiresInMs + 100)
       check(await store.get(space, 'a'), 'the new record has no end')
@@ -135,13 +135,13 @@ const ends: readonly RecordCase[] = [
       const space = unique('records')
       const expiresInMs = shortMs(store)
       const [a, b] = [creation(space, 'a', { expiresInMs }), creation(space, 'b', { expiresInMs })]
-      await written(store, {
+      await mustPut(store, {
         ...a,
         value: '2',
-        expected: await written(store, a),
+        expected: await mustPut(store, a),
         expiresInMs: 60_000,
       })
-      await written(store, { space, key: 'b', value: '2', expected: await written(store, b) })
+      await mustPut(store, { space, key: 'b', value: '2', expected: await mustPut(store, b) })
       await passMs(expiresInMs + 100)
       checkEqual((await store.get(space, 'a'))?.value, '2', 'the one with a later end')
       checkEqual(await store.get(space, 'b'), undefined, 'the one with its first end')
@@ -149,7 +149,7 @@ const ends: readonly RecordCase[] = [
   },
 ]
 
-const many: readonly RecordCase[] = [
+const listAndWatchCases: readonly RecordCase[] = [
   {
     name: 'list gives pages in order of key by UTF-8 bytes',
     shows: ['G-11'],
@@ -157,7 +157,7 @@ const many: readonly RecordCase[] = [
       const space = unique('records')
       // By UTF-16 units the octopus would come before the full-width letter.
       const keys = ['B', 'a', 'a/1', 'a/10', 'a/2', 'b', 'ä', '漢', 'ａ', '🐙']
-      await Promise.all(keys.toReversed().map((key) => written(store, creation(space, key))))
+      await Promise.all(keys.toReversed().map((key) => mustPut(store, creation(space, key))))
       const seen: string[] = []
       for (let page = await store.list(space, { limit: 3 }); page.length > 0; ) {
         check(page.length <= 3, `${page.length} with a limit of 3`)
@@ -181,7 +181,7 @@ const many: readonly RecordCase[] = [
       let writes = 0
       const write = (more: { wakes?: boolean }) => {
         writes += 1
-        return written(store, creation(space, `k${writes}`, more))
+        return mustPut(store, creation(space, `k${writes}`, more))
       }
       // The first writes may happen before the watch is established.
       await eventually(bench, 5_000, 'a wake', async () => {
@@ -204,4 +204,8 @@ const many: readonly RecordCase[] = [
   },
 ]
 
-export const writeCases: readonly RecordCase[] = [...conflicts, ...ends, ...many]
+export const writeCases: readonly RecordCase[] = [
+  ...conflictCases,
+  ...expiryCases,
+  ...listAndWatchCases,
+]

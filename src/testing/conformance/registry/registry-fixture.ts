@@ -4,15 +4,15 @@
  */
 import type { Registry, RegistryEntry, Session } from '../../../ports/registry.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { eventually, type NetworkBench } from '../network-fixture.ts'
+import { eventually, type NetworkContext } from '../network-fixture.ts'
 
-export interface RegistryBench extends NetworkBench<Registry> {
+export interface RegistryContext extends NetworkContext<Registry> {
   /** Kills the engine and starts it with the same data. Absent: not possible here. */
   restart?(): Promise<void>
 }
 
 export interface RegistryCase extends Omit<ConformanceCase<Registry>, 'run'> {
-  run(bench: RegistryBench): Promise<void>
+  run(bench: RegistryContext): Promise<void>
 }
 
 /** The shortest TTL that is reliable on a busy machine. */
@@ -31,21 +31,21 @@ export interface Follower {
   stop(): Promise<void>
 }
 
-export function follow(bench: RegistryBench, registry: Registry, prefix: string): Follower {
-  const over = new AbortController()
+export function follow(bench: RegistryContext, registry: Registry, prefix: string): Follower {
+  const controller = new AbortController()
   const entries = new Map<string, RegistryEntry>()
   const kinds: string[] = []
   let state: 'going' | 'ended' | { readonly error: unknown } = 'going'
   bench.runtime.tasks.spawn('conformance-watch', async () => {
     try {
-      for await (const news of registry.watch(prefix, over.signal)) {
-        kinds.push(news.kind)
-        if (news.kind === 'silence') continue
-        if (news.kind === 'snapshot') entries.clear()
-        for (const entry of news.kind === 'snapshot' ? news.entries : news.put) {
+      for await (const update of registry.watch(prefix, controller.signal)) {
+        kinds.push(update.kind)
+        if (update.kind === 'silence') continue
+        if (update.kind === 'snapshot') entries.clear()
+        for (const entry of update.kind === 'snapshot' ? update.entries : update.put) {
           entries.set(entry.key, entry)
         }
-        for (const key of news.kind === 'changes' ? news.gone : []) entries.delete(key)
+        for (const key of update.kind === 'changes' ? update.gone : []) entries.delete(key)
       }
       state = 'ended'
     } catch (error) {
@@ -54,10 +54,10 @@ export function follow(bench: RegistryBench, registry: Registry, prefix: string)
   })
   const shows = (): string => {
     if (typeof state === 'object') throw state.error
-    const words = [...entries.values()].map(
+    const pairs = [...entries.values()].map(
       ({ key, value }) => `${key.slice(prefix.length)}=${value}`,
     )
-    return words.toSorted().join(' ')
+    return pairs.toSorted().join(' ')
   }
   return {
     kinds,
@@ -66,7 +66,7 @@ export function follow(bench: RegistryBench, registry: Registry, prefix: string)
       await eventually(bench, withinMs, `the watch shows "${expected}"`, () => shows() === expected)
     },
     async stop() {
-      over.abort()
+      controller.abort()
       await eventually(bench, 5_000, 'the watch ends', () => {
         shows()
         return state === 'ended'

@@ -10,9 +10,9 @@ import type {
   ShardQuery,
 } from '../../../ports/search/search-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
-import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
+import type { CaseContext, ConformanceCase } from '../conformance.ts'
 
-type SearchBench = ConformanceBench<SearchStore> & { restart?(): Promise<void> }
+type SearchContext = CaseContext<SearchStore> & { restart?(): Promise<void> }
 
 const definitionOf = (index: string): ShardDefinition => ({
   index,
@@ -24,11 +24,11 @@ const definitionOf = (index: string): ShardDefinition => ({
 })
 
 /** Without text it is a tombstone. */
-function written(id: string, body: string, more: Partial<IndexedDocument> = {}): IndexedDocument {
+function makeDoc(id: string, body: string, more: Partial<IndexedDocument> = {}): IndexedDocument {
   return { id, version: 1, body, words: body.match(/\S+/g) ?? [], values: {}, ...more }
 }
 
-function asked(text: string, more: Partial<ShardQuery> = {}): ShardQuery {
+function makeQuery(text: string, more: Partial<ShardQuery> = {}): ShardQuery {
   const words = text.match(/\S+/g) ?? []
   const ranking = { weights: words.map((_, index) => index + 2), base: 1, slope: 1 }
   return {
@@ -43,8 +43,8 @@ function asked(text: string, more: Partial<ShardQuery> = {}): ShardQuery {
   }
 }
 
-async function filled(
-  { store, unique }: SearchBench,
+async function createShard(
+  { store, unique }: SearchContext,
   documents: readonly IndexedDocument[],
 ): Promise<SearchShard> {
   const shard = await store.open(definitionOf(unique('Index')))
@@ -52,17 +52,17 @@ async function filled(
   return shard
 }
 
-const idsOf = async (shard: SearchShard, ...query: Parameters<typeof asked>): Promise<string> =>
-  (await shard.query(asked(...query))).hits.map(({ id }) => id).join()
+const idsOf = async (shard: SearchShard, ...query: Parameters<typeof makeQuery>): Promise<string> =>
+  (await shard.query(makeQuery(...query))).hits.map(({ id }) => id).join()
 
 const unlessDistributed = ({ capabilities }: SearchStore): string | undefined =>
   capabilities.distributes ? 'distributes: the engine ranks and replicates by itself' : undefined
 
 const soaps = [
-  written('long', 'kelp soap with salt'),
-  written('short', 'kelp soap'),
-  written('twice', 'kelp soap kelp soap'),
-  written('other', 'kelp 肥皂 not constructor'),
+  makeDoc('long', 'kelp soap with salt'),
+  makeDoc('short', 'kelp soap'),
+  makeDoc('twice', 'kelp soap kelp soap'),
+  makeDoc('other', 'kelp 肥皂 not constructor'),
 ]
 
 export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
@@ -70,11 +70,11 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     name: 'a match has all words, and ranks higher if it is short or repeats them',
     shows: ['SE-1'],
     async run(bench) {
-      const shard = await filled(bench, soaps)
+      const shard = await createShard(bench, soaps)
       checkEqual(await idsOf(shard, 'kelp soap'), 'twice,short,long', 'the order')
       checkEqual(await idsOf(shard, '肥皂 not constructor'), 'other', 'no word is an operator')
       checkEqual(await idsOf(shard, 'kel'), '', 'a part of a word')
-      checkEqual(await idsOf(await filled(bench, []), ''), '', 'another index')
+      checkEqual(await idsOf(await createShard(bench, []), ''), '', 'another index')
     },
   },
   {
@@ -82,13 +82,13 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     shows: ['SE-1'],
     async run(bench) {
       const documents = [
-        written('broken', 'kelp soap', { breaks: [1] }),
-        written('other', 'alga soap'),
-        written('plain', 'salt kelp soap'),
-        written('reversed', 'soap kelp'),
-        written('variant', 'soap or kelp', { breaks: [1, 2], variants: ['or kelp', 'kelp soap'] }),
+        makeDoc('broken', 'kelp soap', { breaks: [1] }),
+        makeDoc('other', 'alga soap'),
+        makeDoc('plain', 'salt kelp soap'),
+        makeDoc('reversed', 'soap kelp'),
+        makeDoc('variant', 'soap or kelp', { breaks: [1, 2], variants: ['or kelp', 'kelp soap'] }),
       ]
-      const shard = await filled(bench, documents)
+      const shard = await createShard(bench, documents)
       const sorted = async (more: Partial<ShardQuery>) =>
         (await idsOf(shard, 'kelp soap', more)).split(',').sort().join()
       checkEqual(await sorted({ phrases: [['kelp soap']] }), 'plain,variant', 'a phrase')
@@ -113,15 +113,15 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     shows: ['SE-1', 'SE-5'],
     skip: unlessDistributed,
     async run(bench) {
-      const shard = await filled(bench, soaps)
-      const { hits } = await shard.query(asked('kelp soap'))
+      const shard = await createShard(bench, soaps)
+      const { hits } = await shard.query(makeQuery('kelp soap'))
       checkEqual(
         hits.map(({ score }) => score),
         [3.5, 4, 6].map((divisor) => 2 / divisor + 3 / divisor),
         'the scores',
       )
-      await shard.apply(written('long', 'rope', { version: 2 }))
-      await shard.apply(written('short', '', { version: 2 }))
+      await shard.apply(makeDoc('long', 'rope', { version: 2 }))
+      await shard.apply(makeDoc('short', '', { version: 2 }))
       const { documents, length, frequencies } =
         (await shard.statistics?.(['soap', 'salt', 'kelp', 'rope'])) ?? {}
       checkEqual([documents, length, frequencies], [3, 9, [1, 0, 2, 1]], 'the statistics')
@@ -132,14 +132,14 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     shows: ['SE-2', 'SE-3'],
     async run(bench) {
       const ids = ['"\\', '10', '9', 'B', 'NULL', 'a', '\uff21', '😀']
-      const shard = await filled(
+      const shard = await createShard(
         bench,
-        ids.toReversed().map((id) => written(id, 'soap')),
+        ids.toReversed().map((id) => makeDoc(id, 'soap')),
       )
       for (const text of ['soap', '']) {
         let after: ShardQuery['after']
         for (const id of [...ids, undefined]) {
-          const { hits, total } = await shard.query(asked(text, { limit: 1, after }))
+          const { hits, total } = await shard.query(makeQuery(text, { limit: 1, after }))
           after = hits[0]
           checkEqual([after?.id, total], [id, ids.length], `a page of "${text}"`)
         }
@@ -151,18 +151,18 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     name: 'filters compare exactly, and facets count all matches',
     shows: ['SE-6'],
     async run(bench) {
-      const shard = await filled(bench, [
-        written('a', 'soap', { values: { tag: ['Sea "salt"', '7'], price: [0.1] } }),
-        written('b', 'soap', { values: { tag: ['sea "salt"', '7'], price: [2 ** 60] } }),
-        written('c', 'rope', { values: { tag: ['7'], price: [-1] } }),
-        written('d', 'soap'),
+      const shard = await createShard(bench, [
+        makeDoc('a', 'soap', { values: { tag: ['Sea "salt"', '7'], price: [0.1] } }),
+        makeDoc('b', 'soap', { values: { tag: ['sea "salt"', '7'], price: [2 ** 60] } }),
+        makeDoc('c', 'rope', { values: { tag: ['7'], price: [-1] } }),
+        makeDoc('d', 'soap'),
       ])
       checkEqual(await idsOf(shard, '', { equal: [['tag', 'Sea "salt"']] }), 'a', 'a keyword')
       checkEqual(await idsOf(shard, '', { equal: [['price', -1]] }), 'c', 'a number')
       checkEqual(await idsOf(shard, '', { ranges: [['price', -1, 0.1]] }), 'a,c', 'a range')
       checkEqual(await idsOf(shard, '7'), '', 'a keyword is no word')
       const { facets } = await shard.query(
-        asked('soap', { facets: ['tag', 'price', 'none'], limit: 1 }),
+        makeQuery('soap', { facets: ['tag', 'price', 'none'], limit: 1 }),
       )
       const counts = facets.map((facet) => facet.toSorted().flat())
       checkEqual(
@@ -177,19 +177,19 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     shows: ['SE-7'],
     async run(bench) {
       const version = 1_800_000_000_000_001
-      const shard = await filled(bench, [
-        written('a', 'first'),
-        written('a', 'new', { version }),
-        written('b', '', { version }),
+      const shard = await createShard(bench, [
+        makeDoc('a', 'first'),
+        makeDoc('a', 'new', { version }),
+        makeDoc('b', '', { version }),
       ])
       for (const id of ['a', 'b']) {
         checkEqual(
-          await shard.apply(written(id, 'old', { version: version - 1 })),
+          await shard.apply(makeDoc(id, 'old', { version: version - 1 })),
           version,
           `what stands of ${id}`,
         )
       }
-      checkEqual(await shard.apply(written('a', 'new', { version })), undefined, 'a repetition')
+      checkEqual(await shard.apply(makeDoc('a', 'new', { version })), undefined, 'a repetition')
       checkEqual(await shard.fetch(['a', 'b']), [{ id: 'a', version, body: 'new' }], 'fetched')
       checkEqual([await idsOf(shard, 'first'), await idsOf(shard, '')], ['', 'a'], 'found')
     },
@@ -199,19 +199,19 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
     shows: ['SE-7'],
     skip: unlessDistributed,
     async run(bench) {
-      const larger = written('a', 'soap soap', { values: { tag: ['x'] } })
-      const shard = await filled(bench, [
-        written('a', 'Zinc', { words: [] }),
-        written('b', ''),
+      const larger = makeDoc('a', 'soap soap', { values: { tag: ['x'] } })
+      const shard = await createShard(bench, [
+        makeDoc('a', 'Zinc', { words: [] }),
+        makeDoc('b', ''),
         larger,
-        written('a', 'rope'),
+        makeDoc('a', 'rope'),
       ])
       const { replication } = shard
       check(replication, 'it has replication')
       const changes = await replication.changes(0, 10)
       checkEqual(
         changes.map(({ position: _, ...rest }) => rest),
-        [written('b', ''), larger],
+        [makeDoc('b', ''), larger],
         'the changes',
       )
       checkEqual(
@@ -223,7 +223,7 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
         [9, 'b,a,c'],
         [11, 'a,c'],
       ] as const) {
-        await shard.apply(written('c', 'later', { version: days * 86_400_000_000 }))
+        await shard.apply(makeDoc('c', 'later', { version: days * 86_400_000_000 }))
         checkEqual(
           (await replication.changes(0, 10)).map(({ id }) => id).join(),
           expected,
@@ -238,11 +238,11 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
   {
     name: 'what two processes have written outlives the engine, and so does the layout',
     shows: ['SE-1', 'SE-7'],
-    async run({ store, another, unique, restart }: SearchBench) {
+    async run({ store, another, unique, restart }: SearchContext) {
       const definition = definitionOf(unique('index'))
       const writing = [store, await another()].map(async (one, index) => {
         const shard = await one.open(definition)
-        for (const { id, body } of soaps) await shard.apply(written(id + index, body))
+        for (const { id, body } of soaps) await shard.apply(makeDoc(id + index, body))
       })
       await Promise.all(writing)
       await restart?.()
@@ -252,7 +252,7 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
         ConfigurationError,
         'another layout',
       )
-      checkEqual((await (await later.open(definition)).query(asked('kelp'))).total, 8, 'found')
+      checkEqual((await (await later.open(definition)).query(makeQuery('kelp'))).total, 8, 'found')
     },
   },
 ]
