@@ -37,22 +37,17 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   let removed = false
   let lostError: Error | undefined
 
-  const requests = pendingRequests(runtime, limits, () => eventLoop.wake())
-  const eventLoop = createEventLoop({
-    runtime,
-    state,
-    gather: requests.gather,
-    handleOutputs,
-    failed: onFault,
-  })
+  const requests = pendingRequests(runtime, limits, () => loop.wake())
+  const { gather } = requests
+  const loop = createEventLoop({ runtime, state, gather, handleOutputs, failed: onFault })
   const disk: Writer = createWriter({
     tasks: runtime.tasks,
     storage,
     send: (message) => peers?.send(message),
-    written: (ticket) => eventLoop.push({ kind: 'written', ticket }),
+    written: (ticket) => loop.push({ kind: 'written', ticket }),
     failed: onDiskError,
   })
-  const commitApplier: Applier = createApplier({
+  const applier: Applier = createApplier({
     timers: runtime.timers,
     machine: context.machine,
     index: state.emitted,
@@ -65,13 +60,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     failed: onFault,
   })
   const snapshots = createSnapshotManager({
-    ...{
-      ...context,
-      writer: disk,
-      applier: commitApplier,
-      transport: getTransport,
-      push: eventLoop.push,
-    },
+    ...{ ...context, writer: disk, applier, transport: getTransport, push: loop.push },
     silentMs: Math.max(1_000, 4 * state.settings.electionMs),
     markAt: (index) => snapshotMark(state, index),
     replaced({ index, configuration }) {
@@ -83,7 +72,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   const observers = stateObservers({ ...requests, state, observer, runtime, status: currentStatus })
   const bootstrap = createBootstrap(context, {
     greet: (peer) => peers?.connect(peer),
-    allowed: () => void (isSoleVoter(state) && eventLoop.push({ kind: 'campaign' })),
+    allowed: () => void (isSoleVoter(state) && loop.push({ kind: 'campaign' })),
   })
 
   function getTransport(): Transport {
@@ -97,8 +86,8 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     if (outputs.write !== undefined) disk.write(outputs.write)
     for (const { ticket, message } of outputs.sendAfter) disk.sendAfter(ticket, message)
     requests.beforeApply(outputs)
-    commitApplier.push(outputs.committed)
-    requests.afterApply(outputs, commitApplier.index)
+    applier.push(outputs.committed)
+    requests.afterApply(outputs, applier.index)
     for (const { to, term } of outputs.sendSnapshot) snapshots.send(to, term)
     if (outputs.install !== undefined) snapshots.install(outputs.install)
     observers.afterTick()
@@ -113,7 +102,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   }
 
   function currentStatus(): RaftHostStatus {
-    const local = { applied: commitApplier.index, snapshotIndex: snapshots.index }
+    const local = { applied: applier.index, snapshotIndex: snapshots.index }
     return { ...status(state), ...local, ...peers?.moved(), logBytes: storage.sizeBytes() }
   }
 
@@ -146,7 +135,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     else if (error instanceof RefusedByPeer && error.reason === 'disk' && isNewOrSoleVoter()) {
       lostError ??= lostFolderError(self.id, context.folder)
       void stop({ kind: 'disk', error: lostError })
-    } else eventLoop.push({ kind: 'unreachable', member: peer })
+    } else loop.push({ kind: 'unreachable', member: peer })
   }
 
   let settle: (reason: StopReason) => void = () => {}
@@ -161,9 +150,9 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
 
   async function shutDown(reason: StopReason): Promise<void> {
     const text = `member "${self.id}" has stopped: ${reason.kind}`
-    eventLoop.stop()
+    loop.stop()
     bootstrap.stop()
-    commitApplier.stop()
+    applier.stop()
     observers.stop()
     snapshots.stop()
     requests.end(text)
@@ -180,7 +169,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     return createTransport(runtime, {
       ...transportOptions(context),
       receive(messages) {
-        for (const message of messages) eventLoop.push({ kind: 'message', message })
+        for (const message of messages) loop.push({ kind: 'message', message })
       },
       unreachable,
       connected(peer) {
@@ -204,7 +193,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
       throw error
     }
     onConfiguration(storage.restored.snapshot.configuration)
-    eventLoop.start()
+    loop.start()
     bootstrap.start()
     if (isSoleVoter(state)) await bootstrap.decided
     if (lostError === undefined) return
@@ -216,7 +205,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   await begin()
   const internals: MemberInternals = {
     ground: context,
-    loop: eventLoop,
+    loop,
     desk: requests,
     snapshots,
     notices: observers,
