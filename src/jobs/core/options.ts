@@ -50,6 +50,7 @@ export const sharedAliases = {
   globalConcurrency: 'permits',
 } as const
 
+/** The options of `begin` that both jobs and workflows accept. */
 export const beginNames = {
   id: true,
   priority: true,
@@ -75,6 +76,7 @@ export const beginAliases = {
   labels: 'tags',
   searchAttributes: 'tags',
 } as const
+/** The options that a job accepts in `begin`, in `consume` and in its schedules. */
 export const attemptNames = { attemptsMax: true, backoff: true, timeoutMs: true } as const
 export const attemptAliases = {
   attempts: 'attemptsMax',

@@ -205,6 +205,7 @@ export function prepareJob(
       : Math.max(0, dueAtMs - nowMs())
   const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
+  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options.
   const hasAttemptOptions = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,

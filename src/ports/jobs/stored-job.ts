@@ -48,7 +48,10 @@ export interface StoredJob {
   readonly priority: number
   /** Absent if it has none. */
   readonly tags?: JobTags | undefined
-  /** Grows by one with each lease. A write may set any signed 32-bit integer. */
+  /**
+   * Grows by one with each lease, up to the take's `countedAttemptsMax`. A write may set any signed 32-bit integer. Workers
+   * refund attempts, as after `runLater`, so 1 does not imply that this is the first lease.
+   */
   readonly attempt: number
   /** While it is `running`. */
   readonly lease: string | undefined
@@ -63,6 +66,7 @@ export interface StoredJob {
   readonly startedAtMs: number | undefined
   /** When it got its status. */
   readonly changedAtMs: number
+  /** Depends on the `JobState`. For a leased job it is the lease's expiry, and `readyAtMs` is when the job became due. */
   readonly dueAtMs: number
   /**
    * Set only on a job that this call has leased: its `dueAtMs` before the lease. A `delayed` job keeps that time when it

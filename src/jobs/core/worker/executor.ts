@@ -269,6 +269,7 @@ export class JobExecutor implements LeaseHolder {
   async #run(job: LeasedJob): Promise<void> {
     const { node, kind, name } = this.client.options
     const { id } = job.job
+    /** From crash isolation, and unrelated to the option `permits`. Without it the work does not start. */
     let permit: { end(): void } | undefined
     let delayMs = 0
     try {

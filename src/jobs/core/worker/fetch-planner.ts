@@ -17,6 +17,7 @@ import { isLimited } from './limits.ts'
 export type FetchRequest = Omit<Exchange, 'writes'>
 
 export interface FetchPlanner {
+  /** Requests a take and maintenance, because a job may be waiting or have a new due time. */
   markJobsAvailable(): void
   /** Called when this process has added a job without a delay, which needs a take but no maintenance. */
   onLocalAdd(): void
@@ -67,6 +68,7 @@ export function createFetchPlanner(
   const limits = isLimited(options) ? createLimitPlanner(options, nextLease) : undefined
   const notifications = createNotificationBackoff(runtime)
   let lastGroup = ''
+  /** 0 if jobs may be waiting, and infinity if the last take has left none. Limits can set a time in between. */
   let nextTakeAtMs = 0
   let lastTakeAtMs = Number.NEGATIVE_INFINITY
   let nextMaintenanceAtMs = 0
@@ -74,17 +76,18 @@ export function createFetchPlanner(
   let hasMoreDue = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
   let takeLimit = takeMax
-  let isMarkedSinceRequest = false
+  /** Set if jobs may have arrived since the last take was sent, so that its response cannot postpone the next one. */
+  let mustTakeAgain = false
   let respondedAtMs = clock.monotonicMs()
   /**
    * No worker could renew a lease or store a result during an outage. So after a long one, expired leases are left alone until
-   * their holders have had time to retry.
+   * their holders have had time to retry. This is infinity during the outage.
    */
   let reclaimFromMs = 0
   const isInOutage = (): boolean => reclaimFromMs === Number.POSITIVE_INFINITY
 
   function requestTake(): void {
-    isMarkedSinceRequest = true
+    mustTakeAgain = true
     nextTakeAtMs = 0
   }
 
@@ -129,7 +132,7 @@ export function createFetchPlanner(
         return { tends: runsMaintenance }
       }
       if (!runsMaintenance && !releasesLeases && nowMs < nextTakeAtMs) return {}
-      isMarkedSinceRequest = false
+      mustTakeAgain = false
       const limit = Math.min(freeSlots, takeLimit)
       // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
       const request = limits?.nextRequest(lastGroup, limit) ?? {
@@ -165,7 +168,7 @@ export function createFetchPlanner(
         if (taken.length === take.limit || taken.some(({ group }) => group !== lastGroup))
           pauseMs = 0
       }
-      nextTakeAtMs = isMarkedSinceRequest || response.isTruncated ? 0 : nowMs + pauseMs
+      nextTakeAtMs = mustTakeAgain || response.isTruncated ? 0 : nowMs + pauseMs
     },
   }
 }
@@ -205,7 +208,8 @@ interface NotificationBackoff {
 
 function createNotificationBackoff({ clock, random }: Runtime): NotificationBackoff {
   let isPending = false
-  let isFetching = false
+  /** Whether only a notification caused the current fetch. No other empty fetch counts as a miss. */
+  let isNotifiedFetch = false
   let misses = 0
   let notBeforeMs = 0
   let echoUntilMs = 0
@@ -222,18 +226,18 @@ function createNotificationBackoff({ clock, random }: Runtime): NotificationBack
     consume(nowMs, takesAnyway) {
       if (!isPending || (nowMs < dueAtMs() && !takesAnyway)) return false
       isPending = false
-      isFetching = !takesAnyway
+      isNotifiedFetch = !takesAnyway
       return true
     },
     onFetched(hasFoundJobs) {
       if (hasFoundJobs) {
         misses = 0
         notBeforeMs = 0
-      } else if (isFetching && ++misses > missesBeforeBackoff) {
+      } else if (isNotifiedFetch && ++misses > missesBeforeBackoff) {
         const waitMs = Math.min(waitMsMax, (misses - missesBeforeBackoff) * waitMsPerMiss)
         notBeforeMs = clock.monotonicMs() + waitMs * (1 - random.fraction('job-hint') / 2)
       }
-      isFetching = false
+      isNotifiedFetch = false
     },
   }
 }

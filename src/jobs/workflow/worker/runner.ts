@@ -6,7 +6,7 @@
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { childSpanOptions } from '../../../observability/tracing/propagation.ts'
-import { createDeadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
+import { createDeadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobClient } from '../../core/internal-types.ts'
 import { toJobError, versionOf } from '../../core/values.ts'
 import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'
@@ -43,7 +43,7 @@ export function createRunner(
 ): Runner {
   const { node, name: workflow } = client.options
   const { observer, runtime } = node
-  const deadlines = deadlinesOf(runtime.clock, runtime.timers)
+  const deadlines = createDeadlines(runtime.clock, runtime.timers)
   const transactions = createTransactionSteps(client)
   const cache = createExecutionCache(client)
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
@@ -119,6 +119,7 @@ export function createRunner(
           throw new UnreadableRun('its input cannot be read', { cause })
         }
       }
+      // An orderly exit resets a run's attempt count to 0, so a count above 1 means that an earlier lease was interrupted.
       const wasInterrupted = job.attempt > 1
       const context = {
         node,

@@ -1,5 +1,14 @@
 /**
- * The part of an exchange that leases waiting jobs.
+ * The part of an exchange that leases waiting jobs. `offered` picks the groups of each take and locks their first jobs, `ranked`
+ * interleaves the groups and sums the input sizes, and `leased` updates the jobs that fit in the response.
+ *
+ * | in SQL | meaning |
+ * | --- | --- |
+ * | `t` | a `Take`, as `encodeTake` sends it |
+ * | `scope` | the namespace and job name. It ends with `:`, so the same text ending with `;` is the upper bound of its keys |
+ * | `most` | `limit`. It is null for a take with permits or rate limits, which has `groups` and `counts` instead |
+ * | `counted` | `countedAttemptsMax` |
+ * | `place`, `turn` | the position of a group within its take, and of a job within its group |
  */
 import { takeLengthMax } from '../../../../ports/jobs/job-exchange.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
@@ -66,6 +75,7 @@ const fromIndexStart: JobSearch = {
 }
 
 const ranges = "p_positions -> t.scope -> 'ranges'"
+/** Starts at remembered index positions, to skip the dead rows that a long transaction keeps from being vacuumed. */
 const fromPositions: JobSearch = {
   name: 'holdfast_job_lease_from',
   groups: `case when ${selectNameColumn('paused')} then null else holdfast_job_groups_in(t.scope, t.after, t.most, ${ranges}) end`,
