@@ -54,7 +54,7 @@ const discarded: unique symbol = Symbol('nothing')
  * @throws HistoryFormatError
  */
 export function* readEdn(chunks: Iterable<string>): Generator<EdnForm, void, undefined> {
-  const source = characters(chunks)
+  const source = createScanner(chunks)
   let closer: string | undefined
   let hasStarted = false
   for (;;) {
@@ -88,7 +88,7 @@ interface Scanner {
   run(pattern: RegExp): string
 }
 
-function characters(chunks: Iterable<string>): Scanner {
+function createScanner(chunks: Iterable<string>): Scanner {
   const rest = chunks[Symbol.iterator]()
   let chunk = ''
   let at = 0
@@ -153,7 +153,7 @@ function readForm(source: Scanner, depth: number): EdnValue | typeof discarded {
     source.take()
     return source.take() + source.run(wordRun)
   }
-  return parseAtom(word(source), syntaxError)
+  return parseAtom(readToken(source), syntaxError)
 }
 
 /** Reads a form that starts with `#`: a set, a discarded form or a tagged value. */
@@ -163,7 +163,7 @@ function readDispatch(source: Scanner, depth: number): EdnValue | typeof discard
     source.take()
     return new Set(readItems(source, '}', depth))
   }
-  const tag = word(source)
+  const tag = readToken(source)
   // No space is needed between `#_` and the token that it discards.
   if (tag.startsWith('_') && tag !== '_') return discarded
   skipSpace(source)
@@ -230,7 +230,7 @@ function readEscape(source: Scanner): string {
   return String.fromCharCode(Number.parseInt(code, 16))
 }
 
-function word(source: Scanner): string {
+function readToken(source: Scanner): string {
   const characters = source.run(wordRun)
   if (characters !== '') return characters
   throw new HistoryFormatError(source.line, `"${source.peek()}" does not belong here`)

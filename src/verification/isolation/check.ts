@@ -8,9 +8,9 @@
  * `ok` means that no anomaly can be inferred from the observations, not that none occurred. Neither model has predicate reads,
  * so phantoms (G2) are not detected.
  */
-import { type Budget, createBudget as budgetOf, exhaustedLimit } from './budget.ts'
+import { type Budget, createBudget, exhaustedLimit } from './budget.ts'
 import { classifyCycles } from './classify-cycles.ts'
-import { type Anomaly, type Findings, createFindings as findingsOf } from './findings.ts'
+import { type Anomaly, createFindings, type Findings } from './findings.ts'
 import { nameText } from './formatting.ts'
 import { createGraphBuilder, type GraphBuilder, processOrder, realtimeOrder } from './graph.ts'
 import {
@@ -100,8 +100,8 @@ export function checkIsolation(
 ): IsolationReport {
   const { model, level = 'strict-serializable', stepsMax = 1_000_000_000 } = options
   const { nowMs, timeoutMs } = options
-  const budget = budgetOf({ stepsMax, nowMs, timeoutMs })
-  const findings = findingsOf(options.anomaliesMax ?? 8)
+  const budget = createBudget({ stepsMax, nowMs, timeoutMs })
+  const findings = createFindings(options.anomaliesMax ?? 8)
   let analysis: Analysis
   try {
     analysis = analyze(history, options, findings, budget)

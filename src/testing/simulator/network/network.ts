@@ -151,7 +151,7 @@ export function createNetwork(
             const stream = tcp.stream(near)
             if (!open || result instanceof Error) stream.destroy()
             if (result instanceof Error) settle(() => reject(result))
-            else settle(() => resolve(named(stream, result)))
+            else settle(() => resolve(withNames(stream, result)))
           })
         }
         if (presented === undefined) connected()
@@ -162,7 +162,7 @@ export function createNetwork(
             ({ client, server }) => {
               if (!listener.owner.alive) return
               if (presented !== undefined) connected(client)
-              if (!(server instanceof Error)) return listener.accept(named(stream, server))
+              if (!(server instanceof Error)) return listener.accept(withNames(stream, server))
               stream.destroy()
               listener.refused?.(from, server)
             },
@@ -172,11 +172,9 @@ export function createNetwork(
     })
   }
 
-  function send(
-    { owner, from, source, host, target, kind, draws: words }: Route,
-    bytes: Uint8Array,
-  ) {
-    const draws = createDraws(words.word())
+  function send(route: Route, bytes: Uint8Array): void {
+    const { owner, from, source, host, target, kind } = route
+    const draws = createDraws(route.draws.word())
     const copies = draws.happens(weather.datagramCopies) ? 2 : 1
     const copy = bytes.slice()
     for (let sent = 0; sent < copies; sent++) {
@@ -234,14 +232,8 @@ export function createNetwork(
       async connect(address, options) {
         const presented = options.tls && (await loadCredentials(options.tls, wallMs))
         if (!owner.alive) return never()
-        return connect(
-          owner,
-          host,
-          address,
-          options,
-          link(`stream to ${address}`).word(),
-          presented,
-        )
+        const word = link(`stream to ${address}`).word()
+        return connect(owner, host, address, options, word, presented)
       },
       resolve: createResolver(scheduler, names, owner),
       request: httpClient(scheduler, receivers, owner),
@@ -299,7 +291,7 @@ function register<Entry>(
   }
 }
 
-function named(stream: ByteStream, peerNames: readonly string[] | undefined): ByteStream {
+function withNames(stream: ByteStream, peerNames: readonly string[] | undefined): ByteStream {
   return peerNames === undefined ? stream : { ...stream, peerNames }
 }
 
