@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import process from 'node:process'
 import { getInspector } from '../../console/peers/inspectable.ts'
 import { createPeerViews } from '../../console/peers/peer-views.ts'
-import { consoleAccess, consoleOf } from '../../console/server/index.ts'
+import { createAccess, createConsole } from '../../console/server/index.ts'
 import { createStoredWork } from '../../console/work/stored-work.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
@@ -31,14 +31,14 @@ const idleMs = 3_600_000
 export async function serveConsole(request: ConsoleRequest): Promise<number> {
   const { host, port, names = [], isReadOnly } = request
   const token = resolveToken(host, process.env.HOLDFAST_TOKEN)
-  const access = consoleAccess({ listensOn: host, names, token: token.value })
+  const access = createAccess({ listensOn: host, names, token: token.value })
   const node = await openNode(request)
   // The node is never started, so it queries other processes without registering itself.
   const inspector = getInspector(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
   const views = node.hasEngine('registry')
     ? createPeerViews(node, inspector)
     : { name: node.namespace, processes: () => [], snapshots: async () => ({}) }
-  const pages = consoleOf({
+  const pages = createConsole({
     ...{ ...views, access, idleMs, ask: inspector.ask, work: createStoredWork(node) },
     outage: trackOutage(node, { task: 'the console', signal: inspector.signal }),
     role: isReadOnly ? 'view' : 'act',

@@ -2,7 +2,7 @@
  * The public HTTP server of `holdfast up` serves the process API and the console. It proxies all other requests to the front
  * service, so the port stays open while instances restart.
  */
-import { type Access, consoleOf } from '../../console/server/index.ts'
+import { type Access, createConsole } from '../../console/server/index.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { tellAll } from '../../observability/observer.ts'
 import { httpServer, type NodeHttpServer } from '../../runtime/nodejs/http/http-server.ts'
@@ -38,7 +38,7 @@ export async function openPublicServer(
   plan: Plan,
   { host, port, access }: { readonly host: string; readonly port: number; readonly access: Access },
 ): Promise<PublicServer> {
-  const console = consoleOf({
+  const console = createConsole({
     name: plan.name,
     page: plan.page,
     access,

@@ -5,7 +5,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { consoleAccess } from '../../console/server/index.ts'
+import { createAccess } from '../../console/server/index.ts'
 import { errorMessage, errorText } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { createProcessLogs } from '../logs/process-logs.ts'
@@ -48,7 +48,7 @@ export async function runUp(request: UpRequest): Promise<void> {
   const token = resolveToken(host, process.env.HOLDFAST_TOKEN)
   // Services inherit this environment, and must not get operator access to each other.
   delete process.env.HOLDFAST_TOKEN
-  const access = consoleAccess({ listensOn: host, names, token: token.value })
+  const access = createAccess({ listensOn: host, names, token: token.value })
 
   const path = resolve(request.plan)
   const drivers: DriverNames = {

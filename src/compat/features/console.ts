@@ -63,7 +63,8 @@ export function consoleOf({ view, beatMs = 500 }: ConsoleOptions): Console {
     },
   })
   return {
-    ...inner,
+    refresh: inner.refresh,
+    close: inner.close,
     answer: (request, response) => request.method === 'GET' && inner.handle(request, response),
   }
 }
