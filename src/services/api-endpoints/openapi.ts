@@ -2,8 +2,8 @@
  * OpenAPI 3.1 for the HTTP endpoints: a JSON document, and an HTML page without scripts.
  */
 
-import { httpPath } from '../doors/http-endpoint.ts'
 import type { ExposedProcedure } from './exposed-procedure.ts'
+import { httpPath } from './http-endpoint.ts'
 import type { JsonSchema } from './json-schema.ts'
 
 const failures =

@@ -23,7 +23,7 @@ export async function nodeGateway(
     ...{ runtime, observer, serveHttp, isServed: hostCheck(options) },
     backends: discoveredPools(node, options),
     serviceEndpoints: async (...args) =>
-      (await import('../doors/service-endpoints.ts')).createServiceEndpoints(node, ...args),
+      (await import('../api-endpoints/service-endpoints.ts')).createServiceEndpoints(node, ...args),
   }
   return gatewayServer(context, name, options)
 }

@@ -5,19 +5,19 @@
 
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
-import { loadConnectPackages } from '../api-endpoints/connect-packages.ts'
+import { type Problem, problem } from '../http/problem.ts'
+import { registeredName } from '../rpc/service.ts'
+import { loadConnectPackages } from './connect-packages.ts'
 import {
   createAuthorizer,
   type ExposedProcedure,
   exposedProcedure,
   toEndpointProblem,
-} from '../api-endpoints/exposed-procedure.ts'
-import { openApiDocument, openApiPage } from '../api-endpoints/openapi.ts'
-import { protoFile, protoText } from '../api-endpoints/proto-file.ts'
-import type { ServiceRoute } from '../api-endpoints/service-route.ts'
-import { type Problem, problem } from '../http/problem.ts'
-import { registeredName } from '../rpc/service.ts'
+} from './exposed-procedure.ts'
 import { handleHttpCall, httpPath } from './http-endpoint.ts'
+import { openApiDocument, openApiPage } from './openapi.ts'
+import { protoFile, protoText } from './proto-file.ts'
+import type { ServiceRoute } from './service-route.ts'
 
 export interface EndpointOptions {
   /** The name of the gateway. */

@@ -6,12 +6,12 @@ import type { DescMethod, Message } from '@bufbuild/protobuf'
 import type { ContextKey, HandlerContext } from '@connectrpc/connect'
 import type { UniversalHandler } from '@connectrpc/connect/protocol'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
-import type { ConnectPackages } from '../api-endpoints/connect-packages.ts'
-import { type ExposedProcedure, toEndpointProblem } from '../api-endpoints/exposed-procedure.ts'
-import { jsonText } from '../api-endpoints/json-schema.ts'
-import { type ProtoFile, type ProtoMethod, protoDescriptor } from '../api-endpoints/proto-file.ts'
-import { plainValue } from '../api-endpoints/proto-messages.ts'
 import { grpcStatusOf } from '../http/rpc-problem.ts'
+import type { ConnectPackages } from './connect-packages.ts'
+import { type ExposedProcedure, toEndpointProblem } from './exposed-procedure.ts'
+import { jsonText } from './json-schema.ts'
+import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'
+import { plainValue } from './proto-messages.ts'
 
 export interface ConnectMethod {
   readonly path: string

@@ -2,13 +2,9 @@
  * The HTTP endpoint: `POST /inventory/v1/reserve` with JSON in and out. A stream has one line of JSON for each item.
  */
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
-import {
-  type ExposedProcedure,
-  Rejected,
-  toEndpointProblem,
-} from '../api-endpoints/exposed-procedure.ts'
-import { jsonText } from '../api-endpoints/json-schema.ts'
 import { problem } from '../http/problem.ts'
+import { type ExposedProcedure, Rejected, toEndpointProblem } from './exposed-procedure.ts'
+import { jsonText } from './json-schema.ts'
 
 const notJson = problem(400, 'invalid-argument', 'invalid', 'The body is not JSON in UTF-8.')
 const wrongType = problem(415, 'invalid-argument', 'invalid', 'Send application/json.')
