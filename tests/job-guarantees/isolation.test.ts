@@ -154,6 +154,27 @@ describe('a worker', () => {
     expect([events('jobWriteRefused'), events('backgroundFailed').length]).toEqual([[], 1])
   })
 
+  test('sends merged writes one by one after a refusal, so that only the bad value fails', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const worker = await deploy((own) =>
+      job(own, 'a').consume((_, { log }) => {
+        void log('a good line')
+        return 'poison'
+      }),
+    )
+    await onExchange(worker.node, async (requests, _options, send) => {
+      await pass(1)
+      if (JSON.stringify(requests).includes('poison')) throw new InvalidArgumentError('bad value')
+      return send()
+    })
+    const { id } = await job(node, 'a').begin(1)
+    await pass(2_000)
+    expect(await job(node, 'a').find(id)).toMatchObject({ status: 'failed' })
+  })
+
   test('keeps the lease of a job whose own writes lock its row', async (fixture) => {
     const { node, deploy, pass, events } = fixture
     const worker = await deploy((own) =>

@@ -236,7 +236,7 @@ export class LeasedJob implements Claim {
     const parts = this.#inFlight?.parts ?? []
     this.#inFlight = undefined
     if (parts.length > 1) {
-      this.#pending.unshift(...parts.map((part) => ({ ...part, isSuspect: true as const })))
+      this.#pending.unshift(...parts.map((part): typeof part => ({ ...part, mustSendAlone: true })))
       return
     }
     const { node, kind, name } = this.#holder.client.options
