@@ -76,3 +76,17 @@ it(
     expect(handled).toContain('remote')
   }),
 )
+
+it(
+  'starts each of a stream of briefly delayed jobs on time',
+  withWorkflows(async (fixture) => {
+    const handled = []
+    await workers(fixture, 1, (input) => void handled.push(input))
+    const mail = job(fixture.node, 'mail')
+    for (let number = 0; number < 10; number++) {
+      await mail.begin(number, { delayMs: 10 })
+      await fixture.pass(45)
+      expect(handled).toHaveLength(number + 1)
+    }
+  }),
+)

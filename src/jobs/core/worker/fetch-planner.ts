@@ -43,8 +43,8 @@ export const retryMaxMs = (ttlMs: number): number => Math.min(5_000, ttlMs / 6)
 
 /** The minimum interval between maintenance runs, unless more jobs are due than one run can handle. */
 const maintenanceEveryMs = 20
-/** The same after a notification, which is rarely about a delayed job. */
-const notifiedMaintenanceEveryMs = 100
+/** The same after a notification that is probably the echo of a job that this process has added. */
+const echoMaintenanceEveryMs = 100
 /**
  * The interval between takes while a backlog of due jobs is being promoted. Some groups are not visible yet, so frequent takes
  * would be unfair to them.
@@ -74,6 +74,7 @@ export function createFetchPlanner(
   let nextMaintenanceAtMs = 0
   let lastMaintenanceAtMs = Number.NEGATIVE_INFINITY
   let hasMoreDue = false
+  let hasAddedLocally = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
   let takeLimit = takeMax
   /** Set if jobs may have arrived since the last take was sent, so that its response cannot postpone the next one. */
@@ -102,6 +103,7 @@ export function createFetchPlanner(
     },
     onLocalAdd() {
       requestTake()
+      hasAddedLocally = true
       notifications.expectEcho()
     },
     onNotification: notifications.onNotification,
@@ -120,7 +122,8 @@ export function createFetchPlanner(
       const takesAnyway = releasesLeases || nowMs >= nextTakeAtMs
       if (notifications.consume(nowMs, takesAnyway)) {
         requestTake()
-        requestMaintenance(notifiedMaintenanceEveryMs)
+        requestMaintenance(hasAddedLocally ? echoMaintenanceEveryMs : maintenanceEveryMs)
+        hasAddedLocally = false
       }
       const runsMaintenance = hasMoreDue || nowMs >= Math.max(nextMaintenanceAtMs, reclaimFromMs)
       if (runsMaintenance) {
