@@ -76,7 +76,7 @@ begin
         delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
       else
         update holdfast_job set state = 'waiting', receipt = coalesce(lease, receipt), lease = null, debounce = null,
-          status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
+          status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else greatest(changed, p_now) end
         where ${isDue};
       end if;
       select due into v_due from holdfast_job where scope || state = p_scope || v_state and due between v_due and greatest(v_next, p_now)
