@@ -159,7 +159,7 @@ describe('RF-10: rot', () => {
   })
 
   it('planted: a torn tail accepted anywhere shortens the log without a word', async () => {
-    vi.doMock('./torn-tail.ts', () => ({ proofBehind: async () => undefined }))
+    vi.doMock('./torn-tail.ts', () => ({ findDurabilityProof: async () => undefined }))
     vi.resetModules()
     const careless: { openLog: typeof openLog } = await import('./log.ts')
     vi.doUnmock('./torn-tail.ts')

@@ -88,9 +88,9 @@ describe('planted bugs are found', () => {
   it('anything whole behind the damage counts as proof: an honest crash is refused', async () => {
     vi.doMock('../../../protocol-hosts/wal/torn-tail.ts', async (original) => {
       const real = await original<typeof import('../../../protocol-hosts/wal/torn-tail.ts')>()
-      const proofBehind: typeof real.proofBehind = (file, size, from, sequence) =>
-        real.proofBehind(file, size, from, sequence - 4)
-      return { proofBehind }
+      const findDurabilityProof: typeof real.findDurabilityProof = (file, size, from, sequence) =>
+        real.findDurabilityProof(file, size, from, sequence - 4)
+      return { findDurabilityProof }
     })
     const changed: { openLog: typeof openLog } = await import('../../../protocol-hosts/wal/log.ts')
     expect((await found({ open: changed.openLog }))?.name).toBe('refused')
