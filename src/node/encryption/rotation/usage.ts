@@ -40,8 +40,8 @@ export function parseUsageKey(key: string): Usage {
   return { kind, engine, name: name.join('\n') }
 }
 
-/** A rotation finds these kinds without a usage record, or can ignore them. */
-const untrackedKinds = ['record', 'reason', 'cache', 'peer']
+/** A rotation finds these kinds without a usage record, or can ignore them. `currentKeyId` encrypts with the empty kind. */
+const untrackedKinds = ['record', 'reason', 'cache', 'peer', '']
 /** At this size the cache is cleared, and usage is recorded again. */
 const recordedMax = 10_000
 const retryMs = 60_000
