@@ -9,13 +9,13 @@ import {
   driverBases,
   driversInWorlds,
   filesMax,
-  floors,
   importTesting,
+  layers,
   machineFiles,
   machineFolders,
   packagesOf,
   pageFolders,
-} from './house.mjs'
+} from './layers.mjs'
 import { finish, importsOf, isTest, sourceFiles } from './sources.mjs'
 
 const startsWithAny = (path, folders) => folders.some((folder) => path.startsWith(folder))
@@ -23,7 +23,7 @@ const driverOf = (path) => /^src\/drivers\/([^/]+)/.exec(path)?.[1]
 
 function problemsOf(path) {
   const area = areaOf(path)
-  if (area === undefined) return [`${path}: this area has no row in scripts/house.mjs`]
+  if (area === undefined) return [`${path}: this area has no row in scripts/layers.mjs`]
   return importsOf(path).flatMap((found) => {
     const where = `${path}:${found.line}`
     if (isTest(path)) return []
@@ -87,14 +87,14 @@ function fullFolders(paths) {
 }
 
 /** The table itself: no arrow of the drawn house runs back up. */
-const upward = Object.entries(areas).flatMap(([name, { floor, imports }]) =>
+const upward = Object.entries(areas).flatMap(([name, { layer, imports }]) =>
   imports
     .map((target) => target.replace(/:types$/, ''))
     .filter((target) => target !== '*')
     .filter(
-      (target) => floors.indexOf(areas[areaOf(`src/${target}`)].floor) < floors.indexOf(floor),
+      (target) => layers.indexOf(areas[areaOf(`src/${target}`)].layer) < layers.indexOf(layer),
     )
-    .map((target) => `scripts/house.mjs: ${name} stands below ${target} and may not import it`),
+    .map((target) => `scripts/layers.mjs: ${name} stands below ${target} and may not import it`),
 )
 
 const publicOnly = sourceFiles('examples', 'bench').flatMap((path) =>

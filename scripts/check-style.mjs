@@ -11,7 +11,7 @@ import {
   machineFolders,
   pageFolders,
   pureFolders,
-} from './house.mjs'
+} from './layers.mjs'
 import { finish, isTest, parse, read, sourceFiles } from './sources.mjs'
 
 const linesMax = 400

@@ -58,7 +58,7 @@ const plants = [
     'check-layers.mjs',
     'src/attic/planted.ts',
     `${opening}export const nowhere = 1\n`,
-    'no row in scripts/house.mjs',
+    'no row in scripts/layers.mjs',
   ],
   [
     'check-style.mjs',

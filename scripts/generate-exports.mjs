@@ -1,5 +1,5 @@
 /**
- * Writes `exports` and `typesVersions` into package.json from the entry points in `house.mjs`; with `--check` only says whether
+ * Writes `exports` and `typesVersions` into package.json from the entry points in `layers.mjs`; with `--check` only says whether
  * they are up to date and built.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

@@ -4,7 +4,7 @@
  */
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isAbsolute, join, posix } from 'node:path'
-import { entryPoints } from '../house.mjs'
+import { entryPoints } from '../layers.mjs'
 import { root } from '../sources.mjs'
 
 /** The name below `dist/esm` and `dist/cjs`, without its extension, for a module below `dist`. */

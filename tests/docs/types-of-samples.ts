@@ -35,7 +35,7 @@ function importsOf({ place, code }: Sample): string {
   const exported = [
     ...read('tests/api/current.txt').matchAll(/^(\S+) (\w+) is a (?:value|type)$/gm),
   ]
-  const old = new Set(read('scripts/house.mjs').match(/(?<='compat\/paths\/)[^']+/g))
+  const old = new Set(read('scripts/layers.mjs').match(/(?<='compat\/paths\/)[^']+/g))
   const current = exported.filter(([, path]) => !old.has(path.replace('holdfast/', '')))
   const isOwn = (path: string): boolean =>
     place.includes(`${path.replace('holdfast', '')}/`) && path !== 'holdfast'

@@ -17,7 +17,7 @@ const foundation = ['errors', 'runtime', 'runtime/lifecycle', 'observability', '
 const underFeatures = [...foundation, 'resilience', 'protocol-hosts', 'primitives']
 
 /** The layers, from the top. An area imports only from its own layer and those below. */
-export const floors = [
+export const layers = [
   'tools',
   'entry',
   'features',
@@ -29,62 +29,62 @@ export const floors = [
 
 /**
  * An area is a folder below `src`, or a file beside them; the longest name that fits a path counts. `:types`
- * means that only types are imported. `floor` is the area's layer.
+ * means that only types are imported.
  */
 export const areas = {
-  errors: { about: 'codes and outcomes', floor: 'foundation', imports: [] },
-  verification: { about: 'checkers of histories', floor: 'foundation', imports: [] },
-  runtime: { about: 'time, network, disk, SQL', floor: 'foundation', imports: ['errors'] },
+  errors: { about: 'codes and outcomes', layer: 'foundation', imports: [] },
+  verification: { about: 'checkers of histories', layer: 'foundation', imports: [] },
+  runtime: { about: 'time, network, disk, SQL', layer: 'foundation', imports: ['errors'] },
   'runtime/lifecycle': {
     about: 'open, retry, stop',
-    floor: 'contracts',
+    layer: 'contracts',
     imports: ['errors', 'runtime', 'ports'],
   },
-  codecs: { about: 'values beyond JSON', floor: 'mechanisms', imports: ['errors', 'ports'] },
+  codecs: { about: 'values beyond JSON', layer: 'mechanisms', imports: ['errors', 'ports'] },
   'runtime/nodejs': {
     about: 'the runtime on Node',
-    floor: 'engines',
+    layer: 'engines',
     imports: ['errors', 'runtime', 'runtime/lifecycle', 'observability'],
   },
   observability: {
     about: 'events, spans',
-    floor: 'contracts',
+    layer: 'contracts',
     imports: ['errors', 'runtime', 'runtime/lifecycle'],
   },
   ports: {
     about: 'interfaces of engines',
-    floor: 'contracts',
+    layer: 'contracts',
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
   protocols: {
     about: 'pure state machines',
-    floor: 'contracts',
+    layer: 'contracts',
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
   'log-collector': {
     about: 'log collection',
-    floor: 'features',
+    layer: 'features',
     imports: [...foundation, 'data/search'],
   },
-  resilience: { about: 'policies around a call', floor: 'mechanisms', imports: foundation },
+  resilience: { about: 'policies around a call', layer: 'mechanisms', imports: foundation },
   'observability/tracing/recorder': {
     about: 'stores traces',
-    floor: 'mechanisms',
+    layer: 'mechanisms',
     imports: foundation,
   },
   'protocol-hosts': {
     about: 'run protocols on disk and network',
-    floor: 'mechanisms',
+    layer: 'mechanisms',
     imports: foundation,
   },
   primitives: {
     about: 'lease, checkpoint, cron',
-    floor: 'mechanisms',
+    layer: 'mechanisms',
     imports: foundation,
   },
   drivers: {
     about: 'ports on engines',
-    floor: 'engines',
+    layer: 'engines',
     imports: [
       ...foundation,
       'resilience',
@@ -109,7 +109,7 @@ export const areas = {
           'jobs, workflows',
           'schedules, MapReduce',
         ][index],
-        floor: 'features',
+        layer: 'features',
         imports: [
           ...underFeatures,
           ...features.slice(0, index),
@@ -124,26 +124,26 @@ export const areas = {
       },
     ]),
   ),
-  'observability/alerts': { about: 'thresholds', floor: 'mechanisms', imports: foundation },
+  'observability/alerts': { about: 'thresholds', layer: 'mechanisms', imports: foundation },
   'observability/profiling': {
     about: 'profiles, inspector',
-    floor: 'engines',
+    layer: 'engines',
     imports: foundation,
   },
   'observability/metrics': {
     about: 'for Prometheus',
-    floor: 'engines',
+    layer: 'engines',
     imports: [...foundation, 'runtime/nodejs'],
   },
   'observability/open-telemetry': {
     about: 'for OpenTelemetry',
-    floor: 'engines',
+    layer: 'engines',
     imports: [...foundation, 'runtime/nodejs', 'observability/metrics'],
   },
-  'observability/index': { about: 'its entry point', floor: 'entry', imports: ['*'] },
+  'observability/index': { about: 'its entry point', layer: 'entry', imports: ['*'] },
   node: {
     about: 'opens ports, starts, stops',
-    floor: 'entry',
+    layer: 'entry',
     imports: [
       'errors',
       'runtime',
@@ -161,23 +161,23 @@ export const areas = {
   },
   index: {
     about: 'main entry point',
-    floor: 'entry',
+    layer: 'entry',
     imports: ['errors', 'node', 'ports'],
   },
   move: {
     about: 'copies a namespace to another engine',
-    floor: 'entry',
+    layer: 'entry',
     imports: foundation,
   },
-  migrations: { about: 'all schemas', floor: 'entry', imports: ['*'] },
+  migrations: { about: 'all schemas', layer: 'entry', imports: ['*'] },
   adapters: {
     about: 'web frameworks',
-    floor: 'entry',
+    layer: 'entry',
     imports: [...underFeatures, ...features, 'node'],
   },
   console: {
     about: 'dashboard',
-    floor: 'entry',
+    layer: 'entry',
     imports: [
       ...underFeatures,
       ...features,
@@ -189,28 +189,28 @@ export const areas = {
   },
   'testing/simulator': {
     about: 'the runtime from a seed',
-    floor: 'engines',
+    layer: 'engines',
     imports: ['errors', 'runtime'],
   },
   'testing/simulator/node': {
     about: 'the simulator on Node',
-    floor: 'engines',
+    layer: 'engines',
     imports: ['errors', 'runtime', 'runtime/nodejs', 'testing/simulator'],
   },
   'compat/data': {
     about: 'the data of 0.1',
-    floor: 'engines',
+    layer: 'engines',
     imports: [...foundation, 'protocol-hosts', 'drivers'],
   },
   'compat/workflows': {
     about: 'replay of runs of 0.3',
-    floor: 'features',
+    layer: 'features',
     imports: ['jobs:types'],
   },
-  compat: { about: 'the API of 0.1', floor: 'tools', imports: ['*'] },
-  testing: { about: 'scenarios, conformance', floor: 'tools', imports: ['*'] },
-  lab: { about: 'protocols in a browser', floor: 'tools', imports: ['*'] },
-  cli: { about: 'commands', floor: 'tools', imports: ['*'] },
+  compat: { about: 'the API of 0.1', layer: 'tools', imports: ['*'] },
+  testing: { about: 'scenarios, conformance', layer: 'tools', imports: ['*'] },
+  lab: { about: 'protocols in a browser', layer: 'tools', imports: ['*'] },
+  cli: { about: 'commands', layer: 'tools', imports: ['*'] },
 }
 
 /** Besides `testing` itself and tests, only these may import it. */

@@ -1,9 +1,9 @@
 /**
- * Draws `docs/images/house.svg` from `house.mjs`: the layers, and the areas in each.
+ * Draws `docs/images/layers.svg` from `layers.mjs`: the layers, and the areas in each.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { areas, floors } from './house.mjs'
+import { areas, layers } from './layers.mjs'
 import { root } from './sources.mjs'
 
 const width = 980
@@ -14,8 +14,8 @@ const columnsMax = 4
 
 const shapes = []
 let y = 10
-for (const layer of floors) {
-  const names = Object.keys(areas).filter((name) => areas[name].floor === layer)
+for (const layer of layers) {
+  const names = Object.keys(areas).filter((name) => areas[name].layer === layer)
   const columns = Math.ceil(names.length / Math.ceil(names.length / columnsMax))
   const cell = (width - label - gap * (columns - 1)) / columns
   shapes.push(`<text class="layer" x="0" y="${y + height / 2 + 5}">${layer}</text>`)
@@ -33,7 +33,7 @@ for (const layer of floors) {
 }
 
 const total = y + 16
-const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="-10 0 ${width + 20} ${total}" role="img" aria-label="The layers of Holdfast: ${floors.join(', ')}">
+const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="-10 0 ${width + 20} ${total}" role="img" aria-label="The layers of Holdfast: ${layers.join(', ')}">
 <style>
   rect { fill: #eaf2fb; stroke: #2b7fd0; stroke-width: 1.2 }
   text { font: 13px system-ui, sans-serif; text-anchor: middle; fill: #17212b }
@@ -45,4 +45,4 @@ ${shapes.join('\n')}
 <text class="note" x="${width / 2}" y="${total - 8}">An area imports only from its own layer and those below.</text>
 </svg>
 `
-writeFileSync(join(root, 'docs/images/house.svg'), svg)
+writeFileSync(join(root, 'docs/images/layers.svg'), svg)
