@@ -6,7 +6,7 @@ export const agreement = [
   ofGroup(
     'command-id-forgotten',
     'src/coordination/consensus/member/result-cache.ts',
-    'this.keep(id, head + answer, sorted === fingerprint ? undefined : sorted)',
+    'this.add(id, head + result, sorted === fingerprint ? undefined : sorted)',
     '',
     'a repeated command takes effect twice',
   ),
@@ -48,7 +48,7 @@ export const agreement = [
   of('mesiFailover')(
     'directory-outlives-its-lease',
     'src/data/cache/mesi/directory-election.ts',
-    'remainingMs: () => right.remainingMs()',
+    'remainingMs: () => held.remainingMs()',
     'remainingMs: () => Infinity',
     'read leases of two directories overlap',
   ),

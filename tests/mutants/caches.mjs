@@ -5,14 +5,14 @@ export const caches = [
   mutant(
     'fill-without-right',
     'src/data/cache/loader.ts',
-    'store.fill(right, text, retainMs)',
+    'store.fill(lease, text, retainMs)',
     'store.put(name, key, text, retainMs).then(() => true)',
     'a load from before a change puts the old value back',
   ),
   mutant(
     'near-copy-outlives-drop',
     'src/drivers/shared/cache/change-log.ts',
-    'return found.keys',
+    'return changes.keys',
     'return []',
     'a near tier does not hear what others change',
   ),

@@ -42,7 +42,7 @@ export const deploys = [
     'refusal-ignored',
     'raftTwoWiped',
     `${host}/member`,
-    "error.reason === 'disk' && isOnItsOwn()",
+    "error.reason === 'disk' && isNewOrSoleVoter()",
     'false',
     'a member is not told that its folder is lost',
   ),
@@ -50,8 +50,8 @@ export const deploys = [
     'addresses-forgotten',
     'raftMoved',
     `${host}/transport/transport`,
-    'met.get(peer), knownAddresses.get(peer),',
-    'met.get(peer),',
+    'advertised.get(peer), knownAddresses.get(peer),',
+    'advertised.get(peer),',
     'members that move one after the other lose each other',
   ),
   mutant(
@@ -65,7 +65,7 @@ export const deploys = [
   mutant(
     'started-before-filled',
     'keyspaceReplaced',
-    'data/keyspace/copies',
+    'data/keyspace/replicated-store',
     '(await open()).filled(stopping)',
     'void (await open())',
     'a keyspace whose members are replaced one at a time is empty',
@@ -73,7 +73,7 @@ export const deploys = [
   mutant(
     'stopped-before-copied',
     'keyspaceReplaced',
-    'data/keyspace/copies-host',
+    'data/keyspace/replica-host',
     'await health.handOver(drainedAtMs)',
     '',
     'the last filled member stops while the new one copies from it',

@@ -10,8 +10,8 @@ export const eventSourcing = [
   [
     'repeat-decides-again',
     'aggregate.ts',
-    'if (seen.repeated)',
-    'if (seen.repeated && !isRefusal(decide(seen.state)))',
+    'if (current.repeated)',
+    'if (current.repeated && !isRefusal(decide(current.state)))',
     'a stored command is refused when it comes again',
   ],
   [
@@ -31,8 +31,8 @@ export const eventSourcing = [
   [
     'wait-one-short',
     'position-waits.ts',
-    '(await looking) >= position',
-    '(await looking) >= position - 1',
+    '(await polling) >= position',
+    '(await polling) >= position - 1',
     'wait returns before the read model has the command',
   ],
 ].map(([id, file, from, to, breaks]) => ({

@@ -8,31 +8,31 @@ const saga = 'src/transactions/saga'
 const composed = 'src/messaging/composed'
 
 /** Both lines: the second, without the first, would go round for ever. */
-const storesIntent = `await own.save(intent, answered)
-      if (next.kind === 'run' && own.requests.length > 0) continue\n`
+const storesIntent = `await ownership.save(intent, answered)
+      if (next.kind === 'run' && ownership.requests.length > 0) continue\n`
 
 export const features = [
   mutant(
     'composed-forgets-other-copies',
     'composed',
-    `${composed}/id-notes.ts`,
-    'dropped: bounded([...dropped, ...others])',
+    `${composed}/dedup-records.ts`,
+    'dropped: keepNewest([...dropped, ...others])',
     'dropped',
     'a message that was sent again after a lost confirmation comes twice',
   ),
   mutant(
     'composed-counts-last-copy-only',
     'composed',
-    `${composed}/id-notes.ts`,
-    'copies: bounded([...copies, copy])',
+    `${composed}/dedup-records.ts`,
+    'copies: keepNewest([...copies, copy])',
     'copies: [copy]',
     'the copy whose confirmation was lost passes for a message of its own',
   ),
   mutant(
     'composed-cancel-is-a-promise',
     'composed',
-    `${composed}/id-notes.ts`,
-    "&& !(counts && state === 'cancelled')",
+    `${composed}/dedup-records.ts`,
+    "&& !(isCandidate && state === 'cancelled')",
     '',
     'what was taken back is delivered',
   ),
@@ -40,15 +40,15 @@ export const features = [
     'outbox-overtakes-in-key',
     'outbox',
     `${outbox}/relay.ts`,
-    "if (end === 'blocked') return",
-    "if (end === 'blocked') continue",
+    "if (result === 'blocked') return",
+    "if (result === 'blocked') continue",
     'after a message that its queue did not take, the next of its key is sent',
   ),
   mutant(
     'outbox-new-id',
     'outbox',
     `${outbox}/stored-message.ts`,
-    '{ ...others, id: row.id,',
+    '{\n      ...others,\n      id: row.id,',
     '{ ...others,',
     'a message that is sent again has another id',
   ),
@@ -56,9 +56,8 @@ export const features = [
     'outbox-deletes-first',
     'outbox',
     `${outbox}/relay.ts`,
-    '      const ends = await Promise.allSettled(',
-    `      if (rows.length > 0) await database.run(deleteRows(path, rows.map(({ seq }) => seq)))
-      const ends = await Promise.allSettled(`,
+    '      const results = await Promise.allSettled(',
+    '      if (rows.length > 0) await database.run(deleteRows(path, rows.map(({ seq }) => seq)))\n      const results = await Promise.allSettled(',
     'messages are deleted before their queue has them',
   ),
   mutant(
@@ -72,7 +71,7 @@ export const features = [
   mutant(
     'half-message-no-tombstone',
     'halfMessage',
-    `${halfMessage}/evidence.ts`,
+    `${halfMessage}/commit-marker.ts`,
     'if (isInserted(dialect, await database.run(tombstone))) {',
     'if (tombstone.text !== "") {',
     'the check-back drops a message and leaves the late transaction free to commit',
@@ -81,9 +80,8 @@ export const features = [
     'half-message-forgets-first',
     'halfMessage',
     `${halfMessage}/marker-sender.ts`,
-    'const outcome = await asked',
-    `const outcome = await asked
-      await forgetEvidence(half)`,
+    'const outcome = await pendingOutcome',
+    'const outcome = await pendingOutcome\n      await removeMarker(half)',
     'the evidence is deleted before its message is sent',
   ),
   mutant(
@@ -106,7 +104,7 @@ export const features = [
     'branch-intent-not-stored',
     'sagaBranches',
     `${saga}/branches.ts`,
-    'if (state.parked === undefined) await own.save(state)',
+    'if (state.parked === undefined) await ownership.save(state)',
     '',
     'a branch is called before its intent is stored',
   ),
@@ -114,8 +112,8 @@ export const features = [
     'branch-left-in-flight',
     'sagaBranches',
     `${saga}/branches.ts`,
-    'flights.busy.size === 0 && starting.length === 0',
-    'ready.length === 0 || flights.busy.size + starting.length === 0',
+    'tasks.busy.size === 0 && starting.length === 0',
+    'ready.length === 0 || tasks.busy.size + starting.length === 0',
     'a saga turns back and forgets the branch that still runs',
   ),
   mutant(
@@ -138,8 +136,8 @@ export const features = [
     'watchdog-never-due',
     'choreography',
     'src/transactions/choreography/watchdog.ts',
-    'own.giveUp({ state, answered, dueInMs })',
-    'own.giveUp({ state, answered })',
+    'ownership.giveUp({ state, answered, dueInMs })',
+    'ownership.giveUp({ state, answered })',
     'a choreography that is stuck raises no alarm',
   ),
   mutant(
@@ -171,19 +169,15 @@ export const features = [
     'saga',
     `${saga}/executor.ts`,
     storesIntent,
-    `const saving = own.save(intent, answered)
-    if (next.kind === 'run') saving.catch(() => {})
-    else await saving\n`,
+    "const saving = ownership.save(intent, answered)\n    if (next.kind === 'run') saving.catch(() => {})\n    else await saving\n",
     'a step is called while the intent to call it is being stored',
   ),
   mutant(
     'saga-undoes-before-turning-back',
     'saga',
     `${saga}/executor.ts`,
-    'await own.save(intent, answered)\n',
-    `const saving = own.save(intent, answered)
-    if (next.kind === 'undo') saving.catch(() => {})
-    else await saving\n`,
+    'await ownership.save(intent, answered)\n',
+    "const saving = ownership.save(intent, answered)\n    if (next.kind === 'undo') saving.catch(() => {})\n    else await saving\n",
     'a compensation is called while the turn back is being stored',
   ),
   mutant(
@@ -199,26 +193,23 @@ export const features = [
     'saga-told-ended-early',
     'saga',
     'src/primitives/decision/decision-ownership.ts',
-    "const decided = await this.#decide('settled', outcome, state, terms)\n",
-    `this.#decide('settled', outcome, state, terms).catch(() => {})
-    this.#document = { ...this.#document, status: 'settled', outcome, state }
-    const decided = { outcome, won: true }\n`,
+    "const decided = await this.#decide('settled', outcome, state, writeOptions)\n",
+    "this.#decide('settled', outcome, state, writeOptions).catch(() => {})\n    this.#document = { ...this.#document, status: 'settled', outcome, state }\n    const decided = { outcome, won: true }\n",
     'the end of a saga is told while it is being stored',
   ),
   mutant(
     'saga-strikes-off-cancel-early',
     'saga',
     `${saga}/executor.ts`,
-    'const intent = begun(',
-    `if (answered.length > 0) await own.save(own.state, answered)
-      const intent = begun(`,
+    'const intent = recordIntent(',
+    'if (answered.length > 0) await ownership.save(ownership.state, answered)\n      const intent = recordIntent(',
     'a cancellation is struck off before the turn back that it asks for is stored',
   ),
   mutant(
     'saga-pivot-overtakes-cancel',
     'saga',
     `${saga}/executor.ts`,
-    "if (next.kind === 'run' && own.requests.length > 0) continue\n",
+    "if (next.kind === 'run' && ownership.requests.length > 0) continue\n",
     '\n',
     'a cancellation that came before the pivot is held to be too late',
   ),
@@ -234,7 +225,7 @@ export const features = [
     'saga-turns-back-after-pivot',
     'saga',
     `${saga}/transitions.ts`,
-    "if (state.direction === 'back' || isCommitted(plan, state)) return state",
+    "if (state.direction === 'back' || isPastPivot(plan, state)) return state",
     "if (state.direction === 'back') return state",
     'a cancellation undoes a saga past its point of no return',
   ),
@@ -242,7 +233,7 @@ export const features = [
     'renewal-outlives-execution',
     'saga',
     'src/primitives/decision/decision-runner.ts',
-    '    limits.remove(own)\n',
+    '    timeouts.remove(ownership)\n',
     '',
     'an executor that gave up on its store holds the saga for a day, doing nothing',
   ),
@@ -250,16 +241,16 @@ export const features = [
     'saga-timeout-is-failure',
     'saga',
     `${saga}/step-attempt.ts`,
-    "error: stepError(error, 'unknown'), isFinal,",
-    "error: { ...stepError(error, 'unknown'), isBeforeCall: limit.over && true }, isFinal,",
+    "error: toStepError(error, 'unknown'), isFinal,",
+    "error: { ...toStepError(error, 'unknown'), isBeforeCall: limit.abortReason && true }, isFinal,",
     'a step that was cut short counts as one that did nothing',
   ),
   mutant(
     'saga-trusts-inner-outcome',
     'saga',
     `${saga}/step-attempt.ts`,
-    "error: stepError(error, 'unknown'), isFinal,",
-    "error: { ...stepError(error, 'unknown'), isBeforeCall: innerOutcomeOf(error) !== 'unknown' }, isFinal,",
+    "error: toStepError(error, 'unknown'), isFinal,",
+    "error: { ...toStepError(error, 'unknown'), isBeforeCall: innerOutcomeOf(error) !== 'unknown' }, isFinal,",
     'a step that failed halfway with not-applied or invalid is not compensated',
   ),
   mutant(
@@ -274,7 +265,7 @@ export const features = [
     'saga-undo-ignores-refusal',
     'saga',
     `${saga}/step-call.ts`,
-    'return isRefusal(answer) ? answer : undefined',
+    'return isRefusal(returned) ? returned : undefined',
     'return undefined',
     'a compensation that returns a refusal counts as done',
   ),
@@ -290,13 +281,8 @@ export const features = [
     'note-outside-transaction',
     'saga',
     'src/transactions/idempotency/idempotent-effect.ts',
-    "const outcome = await db.run({ statements: [notes.insert('applied', result), ...statements] })",
-    `const note = await db.run({ statements: [notes.insert('applied', result)] })
-  const rest = note.refusedAt === undefined ? await db.run({ statements }) : note
-  const outcome = rest === note ? note : {
-    results: [...note.results, ...rest.results],
-    ...(rest.refusedAt === undefined ? {} : { refusedAt: rest.refusedAt + 1 }),
-  }`,
+    "const outcome = await db.run({ statements: [marker.insert('applied', result), ...statements] })",
+    "const note = await db.run({ statements: [marker.insert('applied', result)] })\n  const rest = note.refusedAt === undefined ? await db.run({ statements }) : note\n  const outcome = rest === note ? note : {\n    results: [...note.results, ...rest.results],\n    ...(rest.refusedAt === undefined ? {} : { refusedAt: rest.refusedAt + 1 }),\n  }",
     'the note that deduplicates is written outside the transaction of the effect',
   ),
   mutant(
@@ -352,7 +338,7 @@ export const features = [
     'cancel-is-not-applied',
     'badDay',
     `${rpc}/client/client-session.ts`,
-    'return neverLeft || call.isUnconfirmed\n',
+    'return wasNotSent || call.isUnconfirmed\n',
     'return true\n',
     'a call given up after it had left is reported as one that never happened',
   ),
@@ -408,8 +394,8 @@ export const features = [
     'deregistration-held',
     'catalog',
     `${registration}/membership-list.ts`,
-    'if (!hasLeft) went(name, { entry, life })',
-    'if (here !== undefined) remove(entry.key, 0)',
+    'if (!hasLeft) markGone(name, { entry, id })',
+    'if (presentRow !== undefined) remove(entry.key, 0)',
     'an instance that said goodbye is held like one that vanished',
   ),
   mutant(
@@ -448,8 +434,8 @@ export const features = [
     'limit-doubt-is-yes',
     'sharedLimit',
     'src/resilience/limiter/limiter.ts',
-    "if (typeof answer === 'object') {",
-    "if (typeof answer !== 'object') return allowanceOf([], true, false)\n  if (typeof answer === 'object') {",
+    "if (typeof result === 'object') {",
+    "if (typeof result !== 'object') return toAllowance([], true, false)\n  if (typeof result === 'object') {",
     'what the store did not answer counts as allowed',
   ),
   mutant(
@@ -496,8 +482,8 @@ export const features = [
     'node-leaves-tasks-behind',
     'node',
     'src/node/holdfast.ts',
-    'await tasks.ended(',
-    'void tasks.ended(',
+    'await tasks.waitForIdle(',
+    'void tasks.waitForIdle(',
     'engines are closed while a lock that gave up waiting still stands in line',
   ),
 ]

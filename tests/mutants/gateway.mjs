@@ -17,8 +17,8 @@ export const proxying = [
   ),
   mutant(
     'proxy-denies-lost-request',
-    'this.#lost > 0 ?',
-    'this.#lost > 1 ?',
+    'this.#abandoned > 0\n        ?',
+    'this.#abandoned > 1 ?',
     'a request that an endpoint has got is reported as not applied',
   ),
 ]

@@ -22,14 +22,14 @@ export const epidemics = [
   swim(
     'swim-old-suspicion-counts',
     'protocols/swim/message',
-    'return update[1] > known[1]',
-    "return update[1] > known[1] || update[2] === 'suspect'",
+    'return update[1] > current[1]',
+    "return update[1] > current[1] || update[2] === 'suspect'",
     'a refuted suspicion comes back',
   ),
   swim(
     'swim-believes-any-death',
     'protocols/swim/dissemination',
-    'this.hearOfDeath(update, known)',
+    'this.onDeathReport(update, current)',
     'this.apply(update, true)',
     'a member that was cut off makes healthy ones look dead',
   ),
@@ -50,7 +50,7 @@ export const epidemics = [
   phi(
     'phi-trusts-wall-clock',
     'protocols/phi-accrual/phi-accrual',
-    ' || this.isOverdue(known)',
+    ' || this.isOverdue(existing)',
     '',
     'a member that restarts with an earlier clock stays dead',
   ),
@@ -71,7 +71,7 @@ export const epidemics = [
   gossip(
     'gossip-never-repairs',
     'protocols/gossip/gossip',
-    'else if (!agrees) this.repair(peer, message)',
+    'else if (!agrees) this.sendRepair(peer, message)',
     '',
     'what the rumors have missed never arrives',
   ),

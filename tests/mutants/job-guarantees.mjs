@@ -26,8 +26,8 @@ export const jobGuarantees = [
   mutant(
     'job-rate-saves-up',
     'core/worker/limits',
-    'Math.min(burst, had +',
-    'Math.min(Math.max(100, burst), had +',
+    'Math.min(burst, storedTokens +',
+    'Math.min(Math.max(100, burst), storedTokens +',
     '100 jobs start at once after idling',
   ),
   mutant(
@@ -39,7 +39,7 @@ export const jobGuarantees = [
   ),
   mutant(
     'five-attempts-after-the-pivot',
-    'workflow/worker/attempt',
+    'workflow/worker/step-attempt',
     '!this.isUndo && !history.isPastPivot',
     '!this.isUndo',
     'a run is parked after 5 failures instead of 30',

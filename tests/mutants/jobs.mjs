@@ -11,7 +11,7 @@ const mutant = (id, file, from, to, breaks) => ({
 export const jobs = [
   mutant(
     'ended-task-is-reopened',
-    'jobs/task-table',
+    'tasks/task-table',
     'task.end === undefined ? change(task) : undefined',
     'change({ ...task, end: undefined })',
     'a second copy reopens a task that has ended',
@@ -26,7 +26,7 @@ export const jobs = [
   mutant(
     'lost-maps-do-not-run-again',
     'map-reduce/map-reduce',
-    "await job.reset('map', lost)",
+    "await computation.reset('map', lost)",
     '',
     'a job fails when one block is lost',
   ),
@@ -39,9 +39,9 @@ export const jobs = [
   ),
   mutant(
     'results-stay-for-ever',
-    'jobs/coordinator',
-    "!isSwept && 'output' in ending",
-    "'output' in ending",
+    'tasks/coordinator',
+    "!isSwept && 'output' in result",
+    "'output' in result",
     'the files of finished jobs are never removed',
   ),
   mutant(

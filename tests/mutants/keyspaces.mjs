@@ -69,7 +69,7 @@ export const keyspaces = [
   mutant(
     'early-collection',
     'keyspace',
-    'stable = others.stable()',
+    'stable = peers.stable()',
     'stable = replica.header().vector',
     'a tombstone goes before all have it',
   ),
@@ -84,7 +84,7 @@ export const keyspaces = [
   mutant(
     'sibling-replaced',
     'operations',
-    '!includes(replaces, one)',
+    '!includes(replaces, version)',
     'false',
     'an update replaces a write that it has not seen',
   ),

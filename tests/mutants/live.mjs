@@ -222,7 +222,7 @@ const postgres = [
     'postgres-renewals-wait-in-the-pool',
     'postgresBusyPool',
     'src/drivers/postgres/connection/dispatcher.ts',
-    'lanes: isUrgent ? urgent : usual',
+    'lanes: isUrgent ? urgent : normal',
     'lanes: pool ? [{ ...pool, hasRoom: () => true }] : urgent',
     'a busy pool takes locks away',
   ),

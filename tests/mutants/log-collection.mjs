@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   trial: 'logCollection',
-  file: `src/observability/logs/${file}`,
+  file: `src/log-collector/${file}`,
   from,
   to,
   breaks,

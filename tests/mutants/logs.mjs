@@ -18,10 +18,8 @@ export const logs = [
     'time-found-in-two-looks',
     'logs',
     `${sqlite}/entries.ts`,
-    'return positionOf((await numberOf(atSql, [id, partition, Math.floor(timeMs)])) ?? 0)',
-    `const found = await numberOf(atSql, [id, partition, Math.floor(timeMs)])
-      const last = await numberOf(newestSql, [id, partition])
-      return positionOf(last === found ? last : Math.max(found ?? 0, last ?? 0))`,
+    'return formatPosition((await queryNumber(atSql, [id, partition, Math.floor(timeMs)])) ?? 0)',
+    'const value = await queryNumber(atSql, [id, partition, Math.floor(timeMs)])\n      const last = await queryNumber(newestSql, [id, partition])\n      return formatPosition(last === value ? last : Math.max(value ?? 0, last ?? 0))',
     'what is appended while a reader looks for a time is passed over',
   ),
   mutant(
@@ -36,8 +34,8 @@ export const logs = [
     'lost-partition-not-told',
     'logs',
     `${shared}/held-partitions.ts`,
-    'if (nowMs >= one.untilMs) lose(one)',
-    'if (nowMs >= one.untilMs + 60_000) lose(one)',
+    'if (nowMs >= partition.untilMs) lose(partition)',
+    'if (nowMs >= partition.untilMs + 60_000) lose(partition)',
     'a member that is cut off works on while another has its partition',
   ),
   mutant(
@@ -52,8 +50,8 @@ export const logs = [
     'checkpoint-before-effect',
     'topic',
     `${topic}/partition-worker.ts`,
-    'else if (payloads.knows(entry)) {\n',
-    'else if (payloads.knows(entry)) {\n        commits.done(entry.position)\n',
+    'else if (payloads.canDecode(entry)) {\n',
+    'else if (payloads.canDecode(entry)) {\n        committer.markDone(entry.position)\n',
     'the checkpoint passes a message whose handler has not returned',
   ),
   mutant(

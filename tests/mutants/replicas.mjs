@@ -28,8 +28,8 @@ export const failover = [
   [
     'promotion-without-seal',
     'replication/election',
-    'await seal(group, survey, term)',
-    'survey',
+    'await seal(group, statuses, term)',
+    'statuses',
     'standbys go on confirming to the old primary',
   ],
   [
@@ -68,7 +68,7 @@ onReplicas.push(
   before('splitting')([
     'position-is-ignored',
     'read-write-split/reads',
-    'if (atLeast && ',
+    'if (\n        atLeast &&',
     'if (false && ',
     'a user does not see their own write',
   ]),

@@ -12,8 +12,8 @@ export const logins = [
   mutant(
     'session-conflict-ignored',
     'sessions-part.ts',
-    "if (!(await records.put(claims.handle, record, found.version))) return 'conflict'",
-    'await records.put(claims.handle, record, found.version)',
+    "if (!(await records.put(claims.handle, record, lookup.version))) return 'conflict'",
+    'await records.put(claims.handle, record, lookup.version)',
     'a change that lost against another is confirmed',
   ),
   mutant(

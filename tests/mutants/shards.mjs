@@ -26,8 +26,8 @@ export const shards = [
   mutant(
     'shard-read-unconfirmed',
     'sharding/query/scatter-gather.ts',
-    'confirmed === true || (await confirmed) ? answer : undefined',
-    'answer',
+    'confirmed === true || (await confirmed) ? results : undefined',
+    'results',
     'a query reads where the rows no longer are',
   ),
   mutant(

@@ -26,7 +26,7 @@ export const cuts = [
   mutant(
     'cut-ignores-restart',
     'snapshot-machine',
-    'channel.isStranger(segment)',
+    'channel.isOtherIncarnation(segment)',
     'false',
     'a member that lost its state is taken for the old one',
   ),

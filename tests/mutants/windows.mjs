@@ -3,7 +3,7 @@ export const windows = [
   [
     'aggregator-not-fenced',
     'snapshots.ts',
-    'if (!(await checkpoint.advance(number))) throw replaced()',
+    'if (!(await checkpoint.advance(number))) throw takeoverError()',
     'await checkpoint.advance(number)',
     'a replaced process sends results that it has not committed',
     'aggregation',
@@ -25,7 +25,7 @@ export const windows = [
   [
     'event-ids-not-recalled',
     'source-partition.ts',
-    "if (cursor.after !== 'oldest') await recall()",
+    "if (cursor.after !== 'oldest') await reloadRecentIds()",
     '',
     'an event that is sent again after a takeover counts twice',
   ],

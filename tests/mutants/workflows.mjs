@@ -27,7 +27,7 @@ export const workflows = [
     'completions-in-reverse-order',
     'replay/completions',
     'overdue.at(-1) ?? this.#nextInOrder()',
-    'this.#replay.history.completions.findLast((one) => this.#isDeliverable(one))',
+    'this.#replay.history.completions.findLast((completion) => this.#isDeliverable(completion))',
     'a replay has another winner of a race',
   ),
   mutant(
@@ -40,8 +40,8 @@ export const workflows = [
   mutant(
     'compensation-in-forward-order',
     'worker/compensations',
-    'lastAt(one) - lastAt(other)',
-    'lastAt(other) - lastAt(one)',
+    'lastAt(a) - lastAt(b)',
+    'lastAt(b) - lastAt(a)',
     'the first step is compensated first',
   ),
   mutant(
@@ -54,15 +54,15 @@ export const workflows = [
   mutant(
     'suspension-misses-a-signal',
     'worker/exits',
-    'claim.release(inMs, { ...all, seen: history.length })',
-    'claim.release(inMs, all)',
+    'claim.release(inMs, { ...fullWrite, seen: history.length })',
+    'claim.release(inMs, fullWrite)',
     'a signal or the end of a child that comes during a suspension wakes nobody',
   ),
   mutant(
     'named-child-is-not-begun',
     'worker/planner',
-    'if (!isKnown && this.#doubtsChildren) doubted.push(call)',
-    'if (false) doubted.push(call)',
+    'if (!isKnown && this.#mustVerifyChildren) toVerify.push(call)',
+    'if (false) toVerify.push(call)',
     'after a crash the parent waits for a child that was never added',
   ),
   mutant(

@@ -4,7 +4,7 @@ export const workloads = [
     id: 'stale-agent-given-up',
     trial: 'workload',
     file: 'src/compute/workload/scheduler.ts',
-    from: 'report.silentMs >= report.value.ttlMs && (await giveUp(report))',
+    from: 'report.silentMs >= report.value.ttlMs && (await evictAgent(report))',
     to: 'report.isStale',
     breaks: 'the copies of a silent agent are replaced while it holds its lease',
   },
