@@ -9,7 +9,7 @@ export const deploys = [
   mutant(
     'founders-not-asked',
     'raftTwoWiped',
-    `${host}/founding`,
+    `${host}/bootstrap`,
     'silent.length === 0 || isEnough',
     'true',
     'two members with empty folders begin a second group',
@@ -17,7 +17,7 @@ export const deploys = [
   mutant(
     'registry-not-asked',
     'raftFounderWiped',
-    `${host}/founding`,
+    `${host}/bootstrap`,
     ', ...(directory?.() ?? [])',
     '',
     'the wiped founder of a state machine begins a second group',
@@ -25,7 +25,7 @@ export const deploys = [
   mutant(
     'founder-does-not-listen',
     'raftFounderWiped',
-    `${host}/founding`,
+    `${host}/bootstrap`,
     'reason === undefined && waitedMs >= listenMs',
     'reason === undefined',
     'the wiped founder of a cluster begins a second one',

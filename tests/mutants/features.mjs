@@ -330,8 +330,8 @@ export const features = [
     'deadline-is-not-applied',
     'badDay',
     `${rpc}/client/channel.ts`,
-    "neverLeft ? 'not-applied' : 'unknown',",
-    "neverLeft ? 'not-applied' : 'not-applied',",
+    "const outcome = abandon(this) ? 'not-applied' : 'unknown'",
+    "const outcome = abandon(this) ? 'not-applied' : 'not-applied'",
     'a call whose time ran out is reported as one that never happened',
   ),
   mutant(
