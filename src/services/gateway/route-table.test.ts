@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { procedure, service } from '../rpc/service.ts'
-import { type Route, requireGateway } from './gateway-options.ts'
+import { requireGateway } from './gateway-options.ts'
+import type { Route } from './route-options.ts'
 import { pathOf, routeTable } from './route-table.ts'
 
 const find = routeTable(['/*', '/a/*', '/a/b/*', '/login'].map((path) => [path, path]))
