@@ -168,6 +168,11 @@ local function maintain(sweepsTags, nameKey)
 end
 `
 
+/**
+ * `lease` performs a take. `sharesOf` divides the limit among the groups after the worker's cursor, or accepts the worker's own
+ * shares if `gate` still matches (see `TakeShares`). Jobs then move from `ready:GROUP` to `due:running`, one from each group in
+ * turn, and their score there is the lease's expiry. `prelude.ts` describes the keys.
+ */
 const takeFunctions = `
 local takenLength = 0
 local function groupsAfter(after, count)

@@ -56,6 +56,10 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
   return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
+/**
+ * Appends the entry and wakes a suspended run, in one write. A run whose start is delayed stays delayed. `../worker/exits.ts`
+ * explains why a leased run cannot miss the entry.
+ */
 export const appendMessage = (
   client: JobClient,
   id: string,
