@@ -175,6 +175,22 @@ describe('a worker', () => {
     expect(await job(node, 'a').find(id)).toMatchObject({ status: 'failed' })
   })
 
+  test('reports no failed attempt for a job that its shutdown releases', async ({
+    node,
+    deploy,
+    pass,
+    events,
+  }) => {
+    const handler = (_, { signal }) =>
+      new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+    const worker = await deploy((own) => job(own, 'a').consume(handler))
+    const { id } = await job(node, 'a').begin(1)
+    await pass(1_000)
+    await worker.node.stop({ drainMs: 100 })
+    expect(await job(node, 'a').find(id)).toMatchObject({ status: 'waiting', attempt: 0 })
+    expect(events('jobAttemptFailed')).toEqual([])
+  })
+
   test('keeps the lease of a job whose own writes lock its row', async (fixture) => {
     const { node, deploy, pass, events } = fixture
     const worker = await deploy((own) =>

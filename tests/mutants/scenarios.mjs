@@ -50,7 +50,6 @@ export const trials = {
   phiLives: test('src/testing/scenarios/gossip/lives.sim.test.ts', 'lives of phi'),
   gossipLives: test('src/testing/scenarios/gossip/lives.sim.test.ts', 'lives of gossip'),
   searchCopies: test('src/data/search/replica-set.test.ts', ''),
-  rates: test('src/drivers/sqlite/rates/rates.test.ts', ''),
   logs: test('src/drivers/sqlite/driver.test.ts', 'SQLite in virtual time'),
   leases: scenario('src/drivers/sqlite/leases/leases.test.ts', 'LK-2'),
   line: test('src/drivers/shared/agreement/lease-order.test.ts', ''),

@@ -4,6 +4,7 @@
 
 import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import {
+  ClosedError,
   DeadlineExceededError,
   isRefusal,
   LeaseLostError,
@@ -78,7 +79,7 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
       if ('end' in outcome) {
         await claim.end(outcome.end)
         events.emit('completed', () => ({ ...event(), result: outcome.result }))
-      } else if (!claim.hasLeaseEnded) await storeFailure(config, claim, outcome, startedAtMs)
+      } else if (!isReleased(claim)) await storeFailure(config, claim, outcome, startedAtMs)
     } catch (error) {
       if (!isRefusedValue(error)) throw error
       const [what, final] =
@@ -93,6 +94,10 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
   }
   notifyProbe('stored')
 }
+
+/** A shutdown queues the release before it aborts the handler, so the handler's error is no failed attempt. */
+const isReleased = (claim: Claim): boolean =>
+  claim.hasLeaseEnded || claim.stopReason instanceof ClosedError
 
 /** A handler that obeys its signal after a lost lease must cost no more than one whose process was killed. */
 const isCrash = ({ crashesMax }: ConsumerConfig, claim: Claim, { final }: Failure): boolean =>
