@@ -73,7 +73,7 @@ export function checkLinearizability<State, Input, Output>(
   const totals = { operations: history.length, partitions: parts.length }
   let steps = 0
 
-  function report(
+  function buildReport(
     verdict: Verdict,
     details: Partial<LinearizabilityReport> = {},
   ): LinearizabilityReport {
@@ -85,7 +85,7 @@ export function checkLinearizability<State, Input, Output>(
     for (const { key, state } of parts) {
       if (state !== 'ok' && undecided.push(key) === undecidedMax) break
     }
-    return report('unknown', { spent, undecided })
+    return buildReport('unknown', { spent, undecided })
   }
 
   function advance(part: Partition, slice: number): ReturnType<Search['advance']> {
@@ -104,7 +104,7 @@ export function checkLinearizability<State, Input, Output>(
       // The verdict is known. This short search only produces the evidence.
       part.search = createSearch(model, history, reason, { left: memoryMax })
       part.search.advance(evidenceSteps)
-      return report('violation', { evidence: { ...buildEvidence(part, model), reason } })
+      return buildReport('violation', { evidence: { ...buildEvidence(part, model), reason } })
     }
     if (nowMs !== undefined && timeoutMs !== undefined && nowMs() - startedMs > timeoutMs) {
       return unknown('time')
@@ -115,7 +115,8 @@ export function checkLinearizability<State, Input, Output>(
     for (const part of waiting) {
       if (part.state === 'given up') continue
       const verdict = advance(part, slice)
-      if (verdict === 'violation') return report(verdict, { evidence: buildEvidence(part, model) })
+      if (verdict === 'violation')
+        return buildReport(verdict, { evidence: buildEvidence(part, model) })
       if (verdict === 'ok') {
         part.state = 'ok'
         part.search?.close()
@@ -128,7 +129,7 @@ export function checkLinearizability<State, Input, Output>(
     }
     waiting = waiting.filter(({ state }) => state === 'waiting')
   }
-  return parts.every(({ state }) => state === 'ok') ? report('ok') : unknown('memory')
+  return parts.every(({ state }) => state === 'ok') ? buildReport('ok') : unknown('memory')
 }
 
 /** Runs the model's own check, if it has one, and maps the result to indexes of the full history. */
