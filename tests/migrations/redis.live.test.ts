@@ -30,7 +30,7 @@ const topologies = {
   },
   async 'a Redis Cluster'() {
     const group = await redisCluster()
-    return [group, new Cluster([group.servers[0].url])]
+    return [group, new Cluster([group.servers[0].url], { slotsRefreshTimeout: 30_000 })]
   },
 }
 

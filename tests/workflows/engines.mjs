@@ -48,7 +48,8 @@ export const engines = {
     async connect(url) {
       const { Cluster } = await import('ioredis')
       const { redis } = await import('holdfast/drivers/redis')
-      const cluster = quiet(new Cluster([url]))
+      // By default ioredis waits only a second for the slots, which a loaded machine can exceed.
+      const cluster = quiet(new Cluster([url], { slotsRefreshTimeout: 30_000 }))
       return { driver: redis(cluster), end: () => cluster.disconnect() }
     },
   },
