@@ -74,7 +74,7 @@ function forwardEntries() {
   rmSync(join(dist, 'cjs'), { recursive: true, force: true })
 }
 
-const overwritten = ['index.js', ...programs, scenarioRegistry]
+const overwritten = [...programs, scenarioRegistry]
 const always = !process.argv.includes('--if-stale')
 if (always || stale()) {
   const startedAtMs = Date.now() - 1_000

@@ -1,7 +1,6 @@
 /**
  * Turns the single modules in `dist` into what the package ships: `dist/esm`, `dist/cjs` and the programs.
  */
-import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { buildChunks } from './chunks.mjs'
 import { buildCommonJs } from './commonjs.mjs'
@@ -13,22 +12,6 @@ function redirectToChunk(dist, path) {
   const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
   const shebang = path === 'cli/main.js' ? '#!/usr/bin/env node\n' : ''
   replaceFile(join(dist, path), `${shebang}export * from "${target}";\n`)
-}
-
-/**
- * `dist/index.js` can be imported by its path. In a checkout it must stay with the single modules that tests import
- * beside it, or they would get two copies of the library. The package has only the chunks.
- */
-function redirectIndex(dist) {
-  const code = readFileSync(join(dist, 'index.js'), 'utf8')
-  const names = [...code.matchAll(/^export \{ (.*) \}/gm)].map(([, list]) => list).join(', ')
-  replaceFile(join(dist, 'index.single.js'), code)
-  replaceFile(
-    join(dist, 'index.js'),
-    `import { existsSync } from "node:fs";
-const isCheckout = existsSync(new URL("index.single.js", import.meta.url));
-export const { ${names} } = await import(isCheckout ? "./index.single.js" : "./esm/index.js");\n`,
-  )
 }
 
 export async function assemblePackage(dist) {
@@ -46,5 +29,4 @@ export async function assemblePackage(dist) {
     ...declarations.esm,
   ])
   for (const path of [...programs, scenarioRegistry]) redirectToChunk(dist, path)
-  redirectIndex(dist)
 }

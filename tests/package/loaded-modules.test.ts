@@ -24,7 +24,7 @@ function loadedBy(code: string): string[] {
   const program = ['--import', registered, '--input-type=module', '-e', direct]
   const urls = execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
   // A full build splits the one module `index.js` into two files.
-  return urls.filter((url) => !url.endsWith('/index.single.js'))
+  return urls
 }
 
 it("import 'holdfast' loads fewer than 70 modules", () => {

@@ -91,11 +91,6 @@ it('has the files that are loaded by their path', () => {
   )
   expect(named).toContain('examples/shop/plan.js')
   expect([...named, ...programs].filter((path) => !existsSync(join(dist, path)))).toEqual([])
-  installed.write({
-    'by-path.mjs': `import assert from 'node:assert'
-      assert.deepStrictEqual({ ...await import('./node_modules/holdfast/dist/index.js') }, { ...await import('holdfast') })`,
-  })
-  expect(installed.run('by-path.mjs')).toEqual({ status: 0, stdout: '', stderr: '' })
 })
 
 it('runs through the CommonJS loader, which can load every chunk', () => {
