@@ -22,9 +22,7 @@ function loadedBy(code: string): string[] {
   // The single modules. `package.live.test.ts` counts the chunks that Node loads.
   const direct = code.replace(/(?<=')holdfast[\w/]*(?=')/g, singleModule)
   const program = ['--import', registered, '--input-type=module', '-e', direct]
-  const urls = execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
-  // A full build splits the one module `index.js` into two files.
-  return urls
+  return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
 }
 
 it("import 'holdfast' loads fewer than 70 modules", () => {
