@@ -70,7 +70,7 @@ export const judges = [
     'keys-left-unjudged',
     'searching',
     'linearizability/checker.ts',
-    "if (verdict === 'violation') return buildReport(verdict, { evidence: buildEvidence(part, model) })",
+    "if (verdict === 'violation')\n        return buildReport(verdict, { evidence: buildEvidence(part, model) })",
     "if (verdict === 'violation') part.state = 'ok'",
     'the violation of one key is passed over',
   ),
