@@ -1,7 +1,7 @@
 /**
  * A tamper-evident audit log. Entries are appended in your own transaction, and a hash chain reveals later changes.
  *
- * `verify` detects changed, missing, added and reordered entries, unless whoever made the change had one of the node's
+ * `verify` detects changed, missing, added and reordered entries, unless the person who changed them had one of the node's
  * secrets. It needs a checkpoint that you store elsewhere to detect a log that was emptied or restored from a backup, or a
  * recomputed chain on a node without `secrets`.
  *
