@@ -39,8 +39,9 @@ export async function mariadbServer(options: MariadbServerOptions = {}): Promise
     'bind-address': '127.0.0.1',
     socket: join(folder, 's.sock'),
     'pid-file': join(folder, 'my.pid'),
-    'innodb-buffer-pool-size': '16M',
-    'innodb-flush-log-at-trx-commit': '2', // to the kernel at each commit: enough for `kill`
+    // Written to the kernel at each commit, which is enough for `kill`.
+    'innodb-flush-log-at-trx-commit': '2',
+    'innodb-flush-method': 'nosync',
     ...options.settings,
   }
   const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`)

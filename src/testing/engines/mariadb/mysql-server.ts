@@ -44,7 +44,6 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
     'gtid-mode': 'ON',
     'enforce-gtid-consistency': 'ON',
     'sql-require-primary-key': 'ON',
-    'innodb-buffer-pool-size': '32M',
     // Written to the kernel at each commit, which is enough for `kill`.
     'innodb-flush-log-at-trx-commit': '2',
     'sync-binlog': '0',
