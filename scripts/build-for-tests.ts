@@ -6,6 +6,8 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
 export function setup(): void {
+  // The long tests start Vitest once for each file, and must not rebuild under a file that is running.
+  if (process.env.HOLDFAST_BUILT_CHECKOUT === process.cwd()) return
   execFileSync(
     process.execPath,
     [fileURLToPath(new URL('build.mjs', import.meta.url)), '--if-stale'],

@@ -1,5 +1,5 @@
 /**
- * Runs the steps of CI or of the long tests, and ends with their times and `N passed, N failed`. It counts tests where a step
+ * Runs the steps of CI or of the checks, and ends with their times and `N passed, N failed`. It counts tests where a step
  * reports them, and otherwise the step itself. A step is `[name, command, environment]`.
  */
 import { spawn } from 'node:child_process'
@@ -10,7 +10,7 @@ export const npx = (...command) => ['npx', '--no-install', ...command]
 export const node = (...command) => [process.execPath, ...command]
 export const npmRun = (script) => ['npm', 'run', '--silent', script]
 
-function run(command, environment, onText) {
+export function run(command, environment, onText) {
   const [file, ...parameters] = command
   return new Promise((resolve) => {
     let output = ''
@@ -38,6 +38,8 @@ function counts({ code, output }) {
   return [passed, code !== 0 && failed === 0 ? 1 : failed]
 }
 
+export const failuresIn = (output) => output.match(/^( FAIL .*\n.{0,200}|FAILED .{0,300})/gm) ?? []
+
 let passed = 0
 let failed = 0
 const summary = []
@@ -55,8 +57,7 @@ export async function step([name, command, environment = {}], { isBeside = false
   const seconds = ((Date.now() - startedAt) / 1_000).toFixed(1)
   summary.push(`${bad === 0 ? 'ok    ' : 'FAILED'} ${seconds.padStart(7)} s  ${name}`)
   // Repeated at the end, where people look first.
-  if (bad > 0)
-    summary.push(...(result.output.match(/^( FAIL .*\n.{0,200}|FAILED .{0,300})/gm) ?? []))
+  if (bad > 0) summary.push(...failuresIn(result.output))
 }
 
 export function report() {
