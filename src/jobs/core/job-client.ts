@@ -57,7 +57,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const nameClient = createNameClient(node, openStore, name)
   const poller = createStatusPoller(node, name, subject, closed.signal)
   const localNotifications = subscribers<'added' | 'ready' | 'interrupted'>()
-  const notifyParent = createParentNotifier(node, name, openStore, {
+  const notifyParent = createParentNotifier(options, openStore, {
     values,
     write: nameClient.write,
   })

@@ -7,7 +7,7 @@ import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
+import type { JobClientOptions } from './internal-types.ts'
 import { toStorableError } from './store/refusal.ts'
 import { createNameClient, type NameClient } from './store/store-client.ts'
 import {
@@ -23,9 +23,14 @@ export type ParentNotifier = (
   child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>,
 ) => Promise<void>
 
+/** A parent on release 0.3 recognizes a run's refusal only by `not-applied`. Later releases read `isLateRefusal`. */
+const forOlderParents = (end: ChildEntry['end']): ChildEntry['end'] =>
+  end.status === 'failed' && end.error.isLateRefusal
+    ? { ...end, error: { ...end.error, outcome: 'not-applied' } }
+    : end
+
 export function createParentNotifier(
-  node: HoldfastNode,
-  name: string,
+  { node, name, kind }: Pick<JobClientOptions, 'node' | 'name' | 'kind'>,
   open: () => Promise<JobStore>,
   children: { readonly values: JobValues; readonly write: NameClient['write'] },
 ): ParentNotifier {
@@ -52,7 +57,8 @@ export function createParentNotifier(
           const entry = values.encodeEntry(id, `result of the child "${child.id}"`, ended, key)
           return write({ id, entries: [entry], move: { to: 'wake' } })
         }
-        await append(children.values.decodeEnd(child)).catch((cause: unknown) => {
+        const end = children.values.decodeEnd(child)
+        await append(kind === 'workflow' ? forOlderParents(end) : end).catch((cause: unknown) => {
           if (!isRefusedValue(cause)) throw cause
           const error = toJobError(toStorableError('the result of a child that has ended', cause))
           return append({ status: 'failed', error })

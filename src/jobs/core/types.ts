@@ -14,8 +14,10 @@ export type JobStatus = 'delayed' | 'waiting' | 'running' | 'completed' | 'faile
 
 /** A stored error, with its stack and causes. For a refusal, `code` is `refused` and `details` are those of `refuse`. */
 export interface JobError extends ErrorDescription {
-  /** `not-applied` for a refusal, `invalid` for an input that cannot be read, and otherwise `unknown`. */
+  /** `not-applied` for a refusal, and `invalid` for an input that cannot be read. Otherwise, or if earlier work may have left an effect, `unknown`. */
   readonly outcome: Outcome
+  /** Set on a refusal whose outcome is `unknown`. */
+  readonly isLateRefusal?: true
   readonly details?: Readonly<Record<string, unknown>>
   /** The error's own numbers and booleans, such as `statusCode`. Its other strings are not stored, because they can hold secrets. */
   readonly fields?: Readonly<Record<string, number | boolean>>

@@ -191,7 +191,18 @@ export const versionOf = ({ version = 1 }: JobMeta): number => Math.abs(version)
 export function toJobError(thrown: unknown, outcome: Outcome = 'unknown'): JobError {
   const description = describeError(thrown)
   if (!isRefusal(thrown)) return { ...description, outcome, ...pickErrorFields(thrown) }
-  return { ...description, outcome: 'not-applied', ...boundedDetails(thrown, 8_192) }
+  const error: JobError = {
+    ...description,
+    outcome: 'not-applied',
+    ...boundedDetails(thrown, 8_192),
+  }
+  return thrown.outcome === 'unknown' ? withUnknownOutcome(error) : error
+}
+
+/** For an error that follows work which may have taken effect. */
+export function withUnknownOutcome(error: JobError): JobError {
+  const isRefused = error.outcome === 'not-applied' && error.code?.endsWith('refused')
+  return { ...error, outcome: 'unknown', ...(isRefused && { isLateRefusal: true }) }
 }
 
 const fieldsMax = { count: 20, nameLength: 100 } as const

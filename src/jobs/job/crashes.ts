@@ -10,7 +10,7 @@ import { hasLostLease, parseProcessName } from '../core/worker/lease-format.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { readInput } from './context.ts'
 import { toAttemptEvent } from './events.ts'
-import { claimsWithFreeCrash, failExhaustedJob, lostAttemptError } from './failure.ts'
+import { failExhaustedJob, lostAttemptError } from './failure.ts'
 import { entriesMax, type JobEntry } from './journal.ts'
 
 /** @returns as `WorkerOptions.beforeRetry`. */
@@ -22,7 +22,6 @@ export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise
   if (claim.hasLeaseEnded || job.attempt > attemptsMax) return 0
   if (crashesMax !== undefined) {
     const crashes = countFreeCrashes(await readEntriesSinceRetry(client, job.id))
-    if (crashes > 0) claimsWithFreeCrash.add(claim)
     // With `crashesMax: 1`, every deploy by SIGKILL would otherwise make its jobs run one after another.
     return chooseIsolationMs(crashes, crashes === crashesMax && crashes > 1)
   }

@@ -6,13 +6,13 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isRefusal, LeaseLostError, type Outcome } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { Backoff } from '../../resilience/backoff.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
-import type { JobError } from '../core/types.ts'
-import { toJobError } from '../core/values.ts'
+import { toJobError, withUnknownOutcome } from '../core/values.ts'
 import { shortProcessName } from '../core/worker/lease-format.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { readInput } from './context.ts'
@@ -27,9 +27,6 @@ export interface Failure {
 }
 
 export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
-
-/** Jobs that have had a crash which cost no attempt. */
-export const claimsWithFreeCrash: WeakSet<Claim> = new WeakSet()
 
 export const lostAttemptError = (): Error => new LeaseLostError(crashError.message)
 
@@ -60,7 +57,7 @@ export async function storeFailure(
     error: asError(thrown),
   })
   if (final !== undefined || attempt >= attemptsMax) {
-    const finalError = toFinalError(error, attempt > 1 || claimsWithFreeCrash.has(claim))
+    const finalError = wasLeasedBefore(claim.job) ? withUnknownOutcome(error) : error
     await claim.end(client.values.encodeEnd(id, { status: 'failed', error: finalError }), {
       entries,
     })
@@ -136,13 +133,13 @@ async function readStoredError(client: JobClient, id: string, attempt: number) {
       .map((entry) => client.values.decodeEntry(id, entry) as JobEntry)
       .findLast(({ type }) => type !== 'log' && type !== 'stop')
     if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
-    return toFinalError(last.error, attempt > 1)
+    return last.error
   } catch {
     // The job must still end. `find` reports the entry that cannot be read.
     return undefined
   }
 }
 
-/** `not-applied` describes only the last attempt. An earlier attempt may have taken effect. */
-const toFinalError = (error: JobError, hasRunBefore: boolean): JobError =>
-  hasRunBefore && error.outcome === 'not-applied' ? { ...error, outcome: 'unknown' } : error
+/** The attempt count alone does not tell, because a shutdown, `runLater`, `crashesMax` and `retry` all lower it. */
+const wasLeasedBefore = ({ attempt, receipt, startedAtMs, changedAtMs }: StoredJob): boolean =>
+  attempt > 1 || receipt !== undefined || (startedAtMs ?? changedAtMs) < changedAtMs

@@ -180,7 +180,7 @@ describe('attempts', () => {
     const error = {
       code: 'refused',
       message: 'too large',
-      outcome: 'not-applied',
+      outcome: 'unknown',
       details: { rows: 9 },
     }
     expect(await job(node, 'export').run(1)).toMatchObject({ status: 'failed', error })

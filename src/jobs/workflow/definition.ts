@@ -95,7 +95,10 @@ export async function mustPark(
 ): Promise<boolean> {
   const { history } = replay
   if (replay.stop !== undefined)
-    return replay.isUndoUnsafe() || (run.wasInterrupted && !history.hasCompensations)
+    return (
+      replay.isUndoUnsafe() ||
+      (run.wasInterrupted && !history.hasCompensations && !history.hasCleanup)
+    )
   if (replay.isStrict || replay.matcher.isCleanup || difference === replay.halted) return true
   return !(await hasOnlyAddedSteps(replay, run.definition.run, () => startReplay(run, history)))
 }

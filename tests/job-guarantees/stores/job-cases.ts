@@ -38,6 +38,24 @@ async function answersOf(call: (id: string) => Promise<boolean>): Promise<string
 }
 
 export const jobCases: Cases = {
+  async 'a refusal is not-applied only under the first lease'({ node, expect }) {
+    const [mail, seen] = [job(node, 'mail'), new Set(['first', 'delayed', 'last'])]
+    mail.consume((input, { runLater }) =>
+      seen.size < seen.add(input).size ? runLater(0) : refuse('no'),
+    )
+    await node.start()
+    const ends = await Promise.all([
+      mail.run('first'),
+      mail.run('delayed', { delayMs: 20 }),
+      mail.run('last', { attemptsMax: 1 }),
+      mail.run('again'),
+    ])
+    expect(ends.map(({ error }) => error.outcome)).toEqual([
+      ...Array(3).fill('not-applied'),
+      'unknown',
+    ])
+  },
+
   async 'stats count each status, and the jobs that need a worker'(store) {
     const { expect } = store
     const { mail } = await oneOfEach(store)

@@ -83,7 +83,7 @@ export function createAsk(client: JobClient): Ask {
     if ('history' in result) throw noReplyError(client, result.history, key, details)
     const { value, error } = client.values.decodeEntry(id, result.reply) as ReplyEntry
     if (error === undefined) return value
-    if (error.outcome !== 'unknown') throw restoreError(error)
+    if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details })
   }
 }

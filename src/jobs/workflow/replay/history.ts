@@ -7,7 +7,7 @@
 import { FormatTooNewError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/types.ts'
-import type { ChildEntry, JobValues } from '../../core/values.ts'
+import { type ChildEntry, type JobValues, withUnknownOutcome } from '../../core/values.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import {
   beforeFirstTurn,
@@ -258,7 +258,9 @@ export class History {
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
     if (record.kind === 'step' || record.isUndo) record.attempts += 1
     this.#complete(record, at, entry.status, entry.atMs, entry.error)
-    if (entry.clean) record.hasUnknownOutcome = false
+    if (!entry.clean) return
+    record.hasUnknownOutcome = false
+    record.error = entry.error
   }
 
   /** The end of a child from before `continueAsNew` has no record. */
@@ -274,8 +276,8 @@ export class History {
     record.endAt = at
     record.end = end
     record.endedAtMs = atMs
-    record.error = error
-    record.hasUnknownOutcome ||= error?.outcome === 'unknown'
+    record.hasUnknownOutcome ||= error?.outcome === 'unknown' || error?.isLateRefusal === true
+    record.error = error && record.hasUnknownOutcome ? withUnknownOutcome(error) : error
     if (!record.isUndo) this.completions.push({ at, record })
   }
 

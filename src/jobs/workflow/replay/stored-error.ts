@@ -13,12 +13,12 @@ const builtIn = new Map<string | undefined, ErrorConstructor>(
 
 export function restoreError(stored: JobError): Error {
   const { message, code, outcome, details } = stored
-  if (outcome === 'unknown' || code === undefined)
+  if ((outcome === 'unknown' && !stored.isLateRefusal) || code === undefined)
     return Object.assign(restorePlainError(stored), stored.fields)
   const options = details === undefined ? {} : { details: JSON.parse(JSON.stringify(details)) }
   const error =
-    outcome === 'not-applied' && code.endsWith('refused')
-      ? new Refusal(message, options)
+    outcome !== 'invalid' && code.endsWith('refused')
+      ? Object.assign(new Refusal(message, options), { outcome })
       : new HoldfastError(code, outcome, message, options)
   return withStoredFields(error, stored)
 }

@@ -68,7 +68,7 @@ export class Planner {
   /** After a crash, any step that the function has called and that has no end may have been running. */
   recordInterruptions(nowMs: number): void {
     const { calls, history, matcher } = this.#execution.replay
-    if (history.hasCompensations && !matcher.isCleanup) return
+    if ((history.hasCompensations || history.hasCleanup) && !matcher.isCleanup) return
     for (const call of calls.values()) {
       const { key, plan } = call
       const record = this.#recordOf(call)
@@ -221,7 +221,7 @@ export class Planner {
   }
 
   #recordStart(call: Call, atMs: number): void {
-    const { history } = this.#execution.replay
+    const { history, matcher } = this.#execution.replay
     const { key, plan } = call
     const record = this.#recordOf(call)
     if (plan.child !== undefined) {
@@ -231,6 +231,9 @@ export class Planner {
       this.#journal.add({ type: 'started', key, atMs, child, ...undo })
     } else if (plan.isPivot && (record === undefined || !history.pivots.has(record))) {
       this.#journal.add({ type: 'started', key, atMs, pivot: true })
+    } else if (matcher.isCleanup && !history.hasCleanup) {
+      // After a crash, this shows that none of the function's own steps was running.
+      this.#journal.add({ type: 'started', key, atMs })
     }
   }
 }

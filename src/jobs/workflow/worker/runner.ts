@@ -215,10 +215,14 @@ async function parkAfterRefusal(
 }
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */
-function exitForInvalidInput({ client, about }: RunContext, history: History, thrown: Error): Exit {
-  const error = toJobError(thrown, 'invalid')
+function exitForInvalidInput(
+  { client, about, wasInterrupted }: RunContext,
+  history: History,
+  thrown: Error,
+): Exit {
+  const error = toJobError(thrown, history.continuations > 0 ? 'unknown' : 'invalid')
   const reason = errorText(thrown)
-  if (history.records.size > 0)
+  if (history.records.size > 0 || wasInterrupted)
     return { kind: 'park', parking: { cause: 'code', keys: [], reason, error } }
   return {
     kind: 'end',

@@ -24,6 +24,7 @@ import { conflictsMax, type Exit, exitAtReturn, type Parking, storeExit } from '
 import { type Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { Planner } from './planner.ts'
 import { type RunContext, runDeadlineAtMs } from './run-context.ts'
+import { afterCompensations, toRunError } from './run-error.ts'
 
 /** A shorter wait is spent in the process, because a suspension would cost more. */
 const suspendAfterMs = 100
@@ -302,7 +303,7 @@ export class Segment {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
     if (this.#planner.parking !== undefined || this.#planner.isPausedByDrain) return
-    this.#fail(toJobError(this.#failure.thrown), nowMs)
+    this.#fail(toRunError(this.#failure.thrown, this.#execution.replay, this.#activities), nowMs)
   }
 
   #fail(error: JobError, atMs: number): void {
@@ -353,7 +354,8 @@ export class Segment {
     const next = this.#compensations.next(nowMs, () => this.#unpark(nowMs))
     if (next !== 'done') return next
     if (error !== undefined) {
-      const end = client.values.encodeEnd(about.id, { status: 'failed', error })
+      const finalError = afterCompensations(error, this.#history)
+      const end = client.values.encodeEnd(about.id, { status: 'failed', error: finalError })
       return { kind: 'end', end, error: errorText(restoreError(error)) }
     }
     if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup)

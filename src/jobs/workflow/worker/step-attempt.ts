@@ -332,7 +332,7 @@ export class StepAttempt {
       type: 'ended',
       status: 'failed',
       ...this.#entryFields(),
-      error: isRefused && thrown.outcome === 'unknown' ? { ...error, outcome: 'unknown' } : error,
+      error,
       ...(transaction === 'rolled-back' ? { clean: true } : {}),
     })
     this.#report(thrown, { attemptsMax })
