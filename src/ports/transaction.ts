@@ -49,6 +49,8 @@ export interface PartStatement {
   /** With `?` for each value, in every dialect; there is no other `?` in it. */
   readonly text: string
   readonly values: readonly PartValue[]
+  /** For `DatabaseStore.run`: this read may join a transaction that the user keeps open on a shared SQLite connection. */
+  readonly allowsDirtyRead?: boolean
 }
 
 /** SQLite keeps a boolean as 0 or 1. */

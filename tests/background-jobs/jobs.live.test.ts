@@ -160,6 +160,22 @@ engineSuite(['postgres', 'redis'], 'beginIn on Postgres', () => {
     expect(() => mail.beginIn(pool, 1)).toThrow('expected an open transaction')
   })
 
+  test('a job for Redis can be cancelled right after the commit, by another process', async () => {
+    const [web, other] = [1, 2].map(() =>
+      nodeWith({
+        otherwise: redis(servers.redis.url),
+        database: postgres(pool, { schema: 'own' }),
+      }),
+    )
+    const [sender, receiver] = [web, other].map((node) => job(node, 'reminder'))
+    expect(await receiver.find('a')).toBeUndefined()
+    await transaction('COMMIT', (tx) => sender.beginIn(tx, 1, { id: 'a' }))
+    const cancelled = receiver.cancel('a')
+    expect(await receiver.cancel('b')).toBe(false)
+    await web.start()
+    expect(await cancelled).toBe(true)
+  })
+
   test('reaches Redis through the outbox, also after the process that began it has stopped', async () => {
     const ports = () => ({ otherwise: redis(servers.redis.url), database: postgres(pool) })
     const web = nodeWith(ports())

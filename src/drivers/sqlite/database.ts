@@ -39,6 +39,8 @@ export function databaseFromFile(file: SqlFile): DatabaseStore {
 const pauseMs = 2
 /** A transaction that stays open for this long is assumed to be forgotten. */
 const openMaxMs = 5_000
+/** A transaction that stays open for this long may be awaiting the read. */
+const dirtyReadAfterMs = 10
 
 /** @param topics shared by all nodes of this process that use the connection. */
 export function databaseFromConnection(
@@ -53,6 +55,7 @@ export function databaseFromConnection(
     // be rolled back with it. Kysely and others leave one open while they await.
     for (let waitedMs = 0; isInTransaction(connection) !== false; waitedMs += pauseMs) {
       if (isClosed) throw new ClosedError('the node was stopped')
+      if (statement.allowsDirtyRead && waitedMs >= dirtyReadAfterMs) break
       if (waitedMs >= openMaxMs) {
         throw new StoreBusyError(
           `a transaction has been open on the connection for ${openMaxMs} ms; commit it, or roll it back`,

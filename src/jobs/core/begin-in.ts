@@ -17,12 +17,8 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
 import { findOutboxDatabase, newAliasId } from './outbox/aliases.ts'
-import {
-  getDestination,
-  getExtendedDestination,
-  outboxName,
-  type RelayedJob,
-} from './outbox/destination.ts'
+import { getDestination, getExtendedDestination, type RelayedJob } from './outbox/destination.ts'
+import { newRowId, outboxName } from './outbox/pending-rows.ts'
 
 export interface BegunInTransaction {
   readonly id: string
@@ -144,7 +140,11 @@ function sendThroughOutbox(
   const destination =
     (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
   const deduplication = job.debounce ?? job.unique
-  if (deduplication === undefined) return [job.id, getOutbox(node).send(tx, destination, message)]
+  if (deduplication === undefined)
+    return [
+      job.id,
+      getOutbox(node).send(tx, destination, message, { id: newRowId(node, name, job.id) }),
+    ]
   const delivery = newAliasId(node)
   const id = hasCustomId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
@@ -154,5 +154,5 @@ function sendThroughOutbox(
   // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
   const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }
-  return [id, getOutbox(node).send(tx, destination, aliased, { key })]
+  return [id, getOutbox(node).send(tx, destination, aliased, { key, id: newRowId(node, name, id) })]
 }

@@ -88,7 +88,10 @@ export interface JobClient {
    */
   discard(id: string): Promise<boolean>
 
+  /** Like `write`, it waits for a job that is still in the outbox. */
   get(id: string): Promise<StoredJob | undefined>
+  /** Reads only the store, so it does not depend on the outbox's database. */
+  getStored(id: string): Promise<StoredJob | undefined>
   /** Reads the whole journal except its first `after` entries. Decode them with `values.decodeEntry`. */
   journal(id: string, after?: number): Promise<readonly JournalEntry[]>
   /** The next page of the job's output, which is empty at its end. */

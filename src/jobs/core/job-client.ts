@@ -23,6 +23,7 @@ import type { JobClient, JobClientOptions } from './internal-types.ts'
 import { listMerged, toListedJob, toPageRequests, toSummary } from './listing.ts'
 import { requireAdmin, requireKey, resolveRetainMs } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
+import { getAfterDelivery, withDeliveryWait } from './outbox/delivery.ts'
 import { createParentNotifier } from './parent-notifier.ts'
 import { createRetention } from './retention.ts'
 import { isSameValue } from './same-value.ts'
@@ -40,7 +41,7 @@ export const statusesByKind: Readonly<Record<JobKind, readonly StoredStatus[]>> 
   workflow: [...jobStatuses, 'compensating', 'parked'],
 }
 const journalPageMax = 500
-/** For how long, and for how many jobs, `wait` assumes that a missing job is still in its transaction or in the outbox. */
+/** For how long, and for how many jobs, `wait` assumes that a missing job is still in its transaction. */
 const pendingCommits = { forMs: 60_000, countMax: 10_000 } as const
 
 export function createJobClient(options: JobClientOptions): JobClient {
@@ -55,6 +56,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const open = (): Promise<JobStore> =>
     closed.signal.aborted ? Promise.reject(closed.signal.reason) : openStore()
   const nameClient = createNameClient(node, openStore, name)
+  const delivery = { node, name, open: openStore, signal: closed.signal }
+  const sendWrite = withDeliveryWait(delivery, nameClient.write)
   const poller = createStatusPoller(node, name, subject, closed.signal)
   const localNotifications = subscribers<'added' | 'ready' | 'interrupted'>()
   const notifyParent = createParentNotifier(options, openStore, {
@@ -83,7 +86,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
 
   async function write(change: JobWrite): Promise<WriteResult> {
     requireOpen(change.id)
-    const result = await nameClient.write(change)
+    const result = await sendWrite(change)
     if (result.outcome !== 'applied') return result
     const isQueued = result.state === 'waiting' || change.move?.to === 'reschedule'
     localNotifications.notify(isQueued ? 'ready' : 'interrupted')
@@ -141,7 +144,9 @@ export function createJobClient(options: JobClientOptions): JobClient {
       return result
     },
     discard: async (id) => (await write({ id, move: { to: 'delete' } })).outcome === 'applied',
-    async get(id) {
+    get: async (id) =>
+      (await client.getStored(id)) ?? getAfterDelivery(delivery, id, nameClient.get),
+    async getStored(id) {
       requireOpen(id)
       return nameClient.get(id)
     },
@@ -188,6 +193,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
     timers: runtime.timers,
     closed: closed.signal,
     isExpected,
+    getAfterDelivery: (id, signal) => getAfterDelivery({ ...delivery, signal }, id, nameClient.get),
     keepExpired: retention.keepExpired,
     getExpired: nameClient.getExpired,
     async getIfZeroRetention(id) {

@@ -49,7 +49,7 @@ export interface Beginning<Input, Result, Options = BeginOptions> {
   beginAll(jobs: readonly (Options & { readonly input: Input })[]): Promise<readonly Begun[]>
   /**
    * Stores it in your transaction, so that it exists if and only if you commit. If jobs are on another engine than the node's
-   * `database`, it goes through an outbox, and `find` sees it a moment after the commit. With `unique` or `debounce`, the id may then be
+   * `database`, it goes through an outbox, and calls with its id wait for the relay. With `unique` or `debounce`, the id may then be
    * an alias of the job that it has joined.
    */
   beginIn<Tx extends Transaction>(

@@ -39,7 +39,7 @@ export async function resolveOverlap(
   const { lastId: id } = schedule
   if (overlap === 'allow' || id === undefined) return undefined
   const getUnfinishedJob = async (): Promise<StoredJob | undefined> => {
-    const job = await target.client.get(id)
+    const job = await target.client.getStored(id)
     return job === undefined || hasEnded(job.status) ? undefined : job
   }
   let last = await getUnfinishedJob()

@@ -173,7 +173,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
       requireKey(`key of ${subject}`, key)
       return updateRecord(key, async (stored, records) => {
         if (stored === undefined) return false
-        if (!(await rememberLastJob(records, name, stored, config.target.client.get)))
+        if (!(await rememberLastJob(records, name, stored, config.target.client.getStored)))
           return undefined
         const version = await records.put({ space, key, expected: stored.version, expiresInMs: 0 })
         return version === undefined ? undefined : true

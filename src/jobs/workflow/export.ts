@@ -39,7 +39,7 @@ export async function exportRuns(
   const { values } = client
   const runs = new Map<string, ExportedRun>()
   for await (const { id } of client.list(options)) {
-    const [job, journal] = await Promise.all([client.get(id), client.journal(id)])
+    const [job, journal] = await Promise.all([client.getStored(id), client.journal(id)])
     if (job === undefined) continue
     const meta = parseMeta(job.meta)
     runs.set(id, {

@@ -3,6 +3,7 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { isInvalidId } from '../../../jobs/core/options.ts'
+import { getAfterDelivery } from '../../../jobs/core/outbox/delivery.ts'
 import { createJobValues } from '../../../jobs/core/values.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
@@ -80,14 +81,19 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       return { ...page, entries: await withActivities(context, page.entries) }
     },
     async find(id) {
-      const entries = await readEach(await listContexts(), async (context) =>
-        readEach(await stored(context.store, context.name, [id]), (job) => readEntry(context, job)),
-      )
-      return entries.flat()
+      const contexts = await listContexts()
+      async function search(get: (context: ReadContext) => Promise<readonly StoredJob[]>) {
+        const entries = await readEach(contexts, async (context) =>
+          readEach(await get(context), (job) => readEntry(context, job)),
+        )
+        return entries.flat()
+      }
+      const entries = await search(({ store, name }) => stored(store, name, [id]))
+      return entries.length > 0 ? entries : search((context) => delivered(node, context, [id]))
     },
     async show(name, id) {
       const context = await findContext(name)
-      const [job] = context === undefined ? [] : await stored(context.store, name, [id])
+      const [job] = context === undefined ? [] : await delivered(node, context, [id])
       if (context === undefined || job === undefined) return undefined
       const base = await (kind === 'job'
         ? readJobDetail(context, job)
@@ -117,7 +123,9 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
         isLate,
         list: (query) => scanJobs(context, { ...query, tally: 'count' }, isLate),
         async apply(ids) {
-          const jobs = await stored(context.store, name, ids)
+          const jobs = await (target.filter
+            ? stored(context.store, name, ids)
+            : delivered(node, context, ids))
           const unchanged = jobs.filter((job) => isStillWithin(target.filter, job))
           return applyAction({ node, kind, name, action, target }, unchanged)
         },
@@ -129,6 +137,20 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
 async function stored(store: JobStore, name: string, ids: readonly string[]) {
   const validIds = ids.filter((id) => !isInvalidId(id))
   return validIds.length === 0 ? [] : store.get(name, validIds)
+}
+
+/** Like `stored`, but waits for jobs that are still in the outbox. */
+async function delivered(
+  node: HoldfastNode,
+  { store, name }: ReadContext,
+  ids: readonly string[],
+): Promise<StoredJob[]> {
+  const jobs = await stored(store, name, ids)
+  const context = { node, name, open: async () => store, signal: node.signal }
+  const get = async (id: string) => (await stored(store, name, [id]))[0]
+  const missing = ids.filter((id) => !jobs.some((job) => job.id === id))
+  const late = await Promise.all(missing.map((id) => getAfterDelivery(context, id, get)))
+  return [...jobs, ...late.filter((job) => job !== undefined)]
 }
 
 /** A job can have been retried, and have ended again, since it was listed. */

@@ -59,7 +59,9 @@ export async function resolveAlias(client: JobClient, id: string): Promise<strin
   const stored = await (await node.port('records')).get(space, aliasKey(name, id))
   const to = stored && parseAlias(stored).to
   // A caller's own id may have been given to another job since.
-  return to === undefined || to === id || (await client.get(id)) !== undefined ? undefined : to
+  return to === undefined || to === id || (await client.getStored(id)) !== undefined
+    ? undefined
+    : to
 }
 
 /**

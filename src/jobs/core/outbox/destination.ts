@@ -12,9 +12,8 @@ import { createJobClient, statusesByKind } from '../job-client.ts'
 import { listMerged, toPageRequests } from '../listing.ts'
 import { type JobMeta, parseMeta } from '../values.ts'
 import { type AliasWriter, canStoreAliases, createAliasWriter } from './aliases.ts'
+import { outboxName } from './pending-rows.ts'
 
-/** Stored: the name of the outbox, and of the part that takes its messages. */
-export const outboxName = 'holdfast-jobs'
 /** Stored: the name of the part that takes jobs with tags or a unique key. */
 const extendedName = 'holdfast-jobs-2'
 

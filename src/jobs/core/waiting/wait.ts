@@ -13,21 +13,23 @@ import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../../ports/node.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'
+import { isInOutbox } from '../outbox/delivery.ts'
 import type { JobEnd, JobUpdate } from '../types.ts'
 import { decodeAttempt } from '../worker/lease-format.ts'
 import type { JobSnapshot, StatusListener, StatusPoller } from './status-poller.ts'
 
 export interface WaitContext
-  extends Pick<JobClient, 'subject' | 'values' | 'open' | 'add' | 'get'> {
+  extends Pick<JobClient, 'subject' | 'values' | 'open' | 'add' | 'getStored'> {
   readonly poller: StatusPoller
   readonly timers: Timers
   /** Aborts when the feature has stopped. */
   readonly closed: AbortSignal
-  /** Whether this process has just begun the job in a transaction, so that the store may not show it yet. */
+  /** Whether this process has just begun the job in a transaction, which may still be open. */
   isExpected(id: string): boolean
+  getAfterDelivery(id: string, signal: AbortSignal): ReturnType<JobClient['get']>
   keepExpired(store: JobStore): () => void
   getExpired: JobClient['get']
   /** With a retention of 0, a job can expire between `begin` and `wait`. This finds it then. */
@@ -56,12 +58,14 @@ function subscribe(
   let wasSeen = false
   let isMissing = false
   let isAliasResolved = false
+  let lookupAbort: AbortController | undefined
   const listener: StatusListener = {
     isStored: false,
     onSnapshot(job) {
       if (latest !== undefined && hasEnded(latest.status)) return
       if (job !== undefined) [latest, wasSeen] = [job, true]
       isMissing = job === undefined
+      if (!isMissing) lookupAbort?.abort()
       change.notify()
     },
   }
@@ -70,9 +74,28 @@ function subscribe(
   let unsubscribe = context.poller.subscribe(store, id, listener)
   closed.addEventListener('abort', change.notify, { once: true })
 
+  /** The wait for the outbox ends early if the job appears, the caller aborts, or the feature stops. */
+  async function lookUp(): Promise<JobSnapshot | string | undefined> {
+    lookupAbort = new AbortController()
+    const abort = (): void => lookupAbort?.abort()
+    for (const source of [signal, closed]) source?.addEventListener('abort', abort)
+    try {
+      return (
+        (await untilAborted(
+          context.getAfterDelivery(id, lookupAbort.signal),
+          lookupAbort.signal,
+        )) ??
+        (await context.getIfZeroRetention(id)) ??
+        (await context.resolveAlias(id))
+      )
+    } finally {
+      for (const source of [signal, closed]) source?.removeEventListener('abort', abort)
+    }
+  }
+
   /**
    * Handles a read that found no job.
-   * @throws unless the job has just expired, awaits its commit, or has another id.
+   * @throws unless the job has just expired, awaits its commit or the relay, or has another id.
    */
   async function onMiss(): Promise<void> {
     isMissing = false
@@ -82,13 +105,14 @@ function subscribe(
       if (latest === undefined) throw missingJobError(subject, id, wasSeen)
       return
     }
-    const lookup = async () => (await context.getIfZeroRetention(id)) ?? context.resolveAlias(id)
-    const jobOrId = await lookup().catch((error: unknown) => {
-      // The next poll tries again.
-      if (outcomeOf(error) === 'invalid' || !context.isExpected(id)) throw error
-      return undefined
+    const jobOrId = await lookUp().catch((error: unknown) => {
+      if (lookupAbort?.signal.aborted || isInOutbox(error, 'waiting')) return null
+      const isFinal = outcomeOf(error) === 'invalid' || isInOutbox(error, 'dead')
+      if (isFinal || !context.isExpected(id)) throw error
+      return null
     })
-    if (wasSeen) return
+    // After `null`, the next poll tries again.
+    if (wasSeen || jobOrId === null) return
     if (typeof jobOrId === 'object') return listener.onSnapshot(jobOrId)
     if (jobOrId === undefined) {
       if (!context.isExpected(id)) throw missingJobError(subject, id, false)
@@ -98,7 +122,7 @@ function subscribe(
     storedId = jobOrId
     unsubscribe()
     unsubscribe = context.poller.subscribe(store, jobOrId, listener)
-    const stored = await context.get(jobOrId)
+    const stored = await context.getStored(jobOrId)
     if (!wasSeen) listener.onSnapshot(stored)
   }
 
@@ -149,7 +173,7 @@ async function subscribeAndRead(
   context: WaitContext,
   id: string,
   options: Waiting | undefined,
-  get = context.get,
+  get = context.getStored,
 ): Promise<Subscription> {
   requireOptions('options', options)
   if (options?.signal?.aborted) throw abortedWaitError(options.signal)

@@ -82,6 +82,8 @@ async function updateParkedRun(
   const { node, name: workflow } = client.options
   for (;;) {
     const history = await readHistory(client, id)
+    // An id that is still in the outbox may become an alias of a parked run.
+    if (history.length === 0) await client.get(id)
     const result = history.parked === undefined ? undefined : await write(history)
     if (result?.outcome === 'behind') continue
     if (result?.outcome !== 'applied') return false
@@ -166,7 +168,7 @@ export async function forceRun(client: JobClient, id: string, reason: string): P
   reportEnd(node, { workflow, id }, 'failed', reason)
   node.observer.count('workflowsEnded', { name: workflow, status: 'failed' })
   // If this fails, a worker notifies the parent later.
-  const job = await client.get(id).catch(() => undefined)
+  const job = await client.getStored(id).catch(() => undefined)
   if (job?.state === 'reporting') await client.internals.notifyParent(job)
   return true
 }

@@ -9,6 +9,7 @@ import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../..
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { durationMaxMs } from '../../core/options.ts'
+import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { prepareJob } from '../../core/producer.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type { Entry } from '../replay/entries.ts'
@@ -21,11 +22,13 @@ const chunkLengthMax = 1_000_000
 
 export async function forkRun(
   client: JobClient,
-  id: string,
+  idOrAlias: string,
   options: ForkOptions,
 ): Promise<string> {
   const { node, name: workflow } = client.options
-  const origin = await client.get(id)
+  const stored = await client.get(idOrAlias)
+  const id = stored?.id ?? (await resolveAlias(client, idOrAlias)) ?? idOrAlias
+  const origin = stored ?? (await client.getStored(id))
   if (origin === undefined) {
     throw new InvalidArgumentError(
       `${client.subject} has no id "${id}": it was never begun, or is no longer retained`,

@@ -194,7 +194,7 @@ class ReplyReader {
   async #read(): Promise<void> {
     if (this.#status !== undefined && hasEnded(this.#status)) {
       const history = await readHistory(this.#client, this.#id)
-      const { status = 'completed' } = (await this.#client.get(this.#id)) ?? {}
+      const { status = 'completed' } = (await this.#client.getStored(this.#id)) ?? {}
       this.#deliver(history.stored)
       this.#close(hasEnded(status) ? { history } : { error: new Error('the run was replaced') })
       return

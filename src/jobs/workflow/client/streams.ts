@@ -29,7 +29,7 @@ export async function* readStream(
   let stamp: string | undefined
 
   async function requireSameRun(storedId: string): Promise<void> {
-    const job = await client.get(storedId)
+    const job = await client.getStored(storedId)
     const currentStamp = job && Math.floor(job.createdAtMs).toString(36)
     stamp ??= currentStamp
     if (currentStamp === undefined || currentStamp !== stamp)

@@ -54,7 +54,7 @@ export function createChildren(context: RunContext, history: History, journal: J
       const absent = new Set(calls)
       await inBatches(calls, async (call) => {
         const job = await retryWhileLeased(context, () =>
-          planOf(call).target.client.get(idOf(call)),
+          planOf(call).target.client.getStored(idOf(call)),
         )
         if (job !== undefined) absent.delete(call)
       })

@@ -1,0 +1,124 @@
+/**
+ * Makes a committed job that is still in the outbox visible to calls by id. A call that misses waits for the relay, and is then
+ * repeated. It is repeated even if the outbox has no row, because the relay may have moved the job between the two reads.
+ *
+ * The caller never delivers the row itself. The relay could add the job again after it was cancelled and deleted.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { UnavailableError } from '../../../errors.ts'
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
+import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { exponentialMs } from '../../../runtime/backoff.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { NameClient } from '../store/store-client.ts'
+import { findOutboxDatabase } from './aliases.ts'
+import { findPendingRows, outboxName, outboxPath } from './pending-rows.ts'
+
+/** Longer than the lease of a relay, so that a call outlasts a takeover. */
+const deliveryTimeoutMs = 15_000
+const pollBackoff = { baseMs: 2, capMs: 500 }
+
+export interface DeliveryContext {
+  readonly node: HoldfastNode
+  readonly name: string
+  open(): Promise<JobStore>
+  readonly signal: AbortSignal
+}
+
+interface Delivery {
+  /** Why the job may still be in the outbox. It matters only if the repeated call misses too. */
+  readonly error?: unknown
+}
+
+/** Whether a call has failed because the job is a dead letter, or still waits for the relay. */
+export const isInOutbox = (error: unknown, as: 'waiting' | 'dead'): boolean =>
+  error instanceof UnavailableError && error.details?.outboxStatus === as
+
+/** Never rejects. @returns `undefined` if the node's jobs do not go through an outbox. */
+async function waitForDelivery(
+  context: DeliveryContext,
+  id: string,
+): Promise<Delivery | undefined> {
+  const { node, name, signal } = context
+  try {
+    const database = await findOutboxDatabase(node, await context.open())
+    return database && (await pollOutbox(context, database, id))
+  } catch (cause) {
+    if (signal.aborted) return { error: signal.reason }
+    const message = `"${id}" of "${name}" may be in the outbox "${outboxName}", which could not be read: ${errorMessage(cause)}`
+    return { error: new UnavailableError(message, { cause, details: { id } }) }
+  }
+}
+
+async function pollOutbox(
+  { node, name, signal }: DeliveryContext,
+  database: DatabaseStore,
+  id: string,
+): Promise<Delivery> {
+  const { clock, timers } = node.runtime
+  const deadlineMs = clock.monotonicMs() + deliveryTimeoutMs
+  const fail = (outboxStatus: 'waiting' | 'dead', state: string): Delivery => ({
+    error: new UnavailableError(`"${id}" of "${name}" ${state}`, { details: { id, outboxStatus } }),
+  })
+  let rows = await findPendingRows(node, database, name, id)
+  // Later rows do not extend the wait.
+  const lastSeq = rows.reduce((last, { seq }) => Math.max(last, seq), 0)
+  for (let polls = 1; rows.some((row) => row.seq <= lastSeq && row.reason === undefined); polls++) {
+    if (clock.monotonicMs() >= deadlineMs) {
+      return fail(
+        'waiting',
+        `is still in the outbox "${outboxName}" after ${deliveryTimeoutMs / 1_000} s; start a process that defines a job and has this database, or see its warnings`,
+      )
+    }
+    await sleep(timers, exponentialMs(pollBackoff, polls), { signal })
+    rows = await findPendingRows(node, database, name, id)
+  }
+  const dead = rows.find((row) => row.reason !== undefined)
+  if (dead?.reason === undefined) return {}
+  const reason = node.encryption.decrypt(dead.reason, ['reason', outboxPath(node)])
+  return fail(
+    'dead',
+    `is the dead letter "${dead.id}" of the outbox "${outboxName}"; retry or discard that: ${reason}`,
+  )
+}
+
+/**
+ * Call it after `get` has missed.
+ * @throws {UnavailableError} the job is, or may be, still in the outbox.
+ */
+export async function getAfterDelivery(
+  context: DeliveryContext,
+  id: string,
+  get: NameClient['get'],
+): Promise<StoredJob | undefined> {
+  const delivery = await waitForDelivery(context, id)
+  const job = delivery && (await get(id))
+  if (job === undefined && delivery?.error !== undefined) throw delivery.error
+  return job
+}
+
+/** Wraps `write`. Later writes to a job queue behind one that waits for the relay, so that signals keep their order. */
+export function withDeliveryWait(
+  context: DeliveryContext,
+  write: NameClient['write'],
+): NameClient['write'] {
+  const waits = new Map<string, Promise<unknown>>()
+
+  return async (change: JobWrite): Promise<WriteResult> => {
+    const { id } = change
+    if (waits.has(id)) await waits.get(id)
+    const first = await write(change)
+    if (first.outcome !== 'absent') return first
+    const waiting = Promise.all([waitForDelivery(context, id), waits.get(id)])
+    waits.set(id, waiting)
+    const [delivery] = await waiting
+    if (waits.get(id) === waiting) waits.delete(id)
+    if (delivery === undefined) return first
+    const second = await write(change)
+    if (second.outcome === 'absent' && delivery.error !== undefined) throw delivery.error
+    return second
+  }
+}

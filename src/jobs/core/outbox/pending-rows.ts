@@ -1,0 +1,89 @@
+/**
+ * Finds the outbox rows of a job. A message may be encrypted, so the id of its row starts with a digest of the job's name and id.
+ */
+import { createBatcher } from '../../../drivers/shared/batcher.ts'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { isMissingTable } from '../../../primitives/join/join.ts'
+
+/** Stored: the name of the outbox, and of the part that takes its messages. */
+export const outboxName = 'holdfast-jobs'
+
+export interface PendingRow {
+  readonly seq: number
+  readonly id: string
+  /** Set for a dead letter. It is encrypted like the message. */
+  readonly reason: string | undefined
+}
+
+/** Stored format. The row ids of release 0.3 are hexadecimal. */
+const marker = 'job-'
+const prefixLength = 24
+const hashKey = new Uint8Array(32)
+const batchMax = 64
+const lookups = new WeakMap<HoldfastNode, (prefix: string) => Promise<readonly PendingRow[]>>()
+
+export const outboxPath = (node: HoldfastNode): string => `${node.namespace}/${outboxName}`
+
+const toPrefix = ({ runtime }: HoldfastNode, name: string, id: string): string =>
+  `${marker}${runtime.cryptography.hmac(hashKey, `${name}\0${id}`)}`.slice(0, prefixLength)
+
+export const newRowId = (node: HoldfastNode, name: string, id: string): string =>
+  `${toPrefix(node, name, id)}-${node.runtime.random.id('message').slice(0, 16)}`
+
+/**
+ * The result also has the first and the last waiting row of release 0.3, because any of those rows may hold the job. Row ids have
+ * no index, so a node scans the backlog for many jobs at once, with one statement at a time.
+ */
+export function findPendingRows(
+  node: HoldfastNode,
+  database: DatabaseStore,
+  name: string,
+  id: string,
+): Promise<readonly PendingRow[]> {
+  const lookup =
+    lookups.get(node) ??
+    createBatcher<string, readonly PendingRow[]>({
+      defer: node.runtime.timers.defer,
+      inFlightMax: 1,
+      sizeMax: batchMax,
+      async send(prefixes) {
+        const rows = await selectRows(database, outboxPath(node), prefixes)
+        return prefixes.map((prefix) =>
+          rows.filter((row) => row.id.startsWith(prefix) || !row.id.startsWith(marker)),
+        )
+      },
+    })
+  lookups.set(node, lookup)
+  return lookup(toPrefix(node, name, id))
+}
+
+async function selectRows(
+  database: DatabaseStore,
+  path: string,
+  prefixes: readonly string[],
+): Promise<readonly PendingRow[]> {
+  // Padding limits the number of distinct statements that the database sees.
+  const length = prefixes.length === 1 ? 1 : batchMax
+  const padded = Array.from({ length }, (_, index) => prefixes[index] ?? '')
+  const unmarked = `FROM holdfast_outbox WHERE outbox = ? AND id NOT LIKE '${marker}%'`
+  const text = `SELECT seq, id, reason FROM holdfast_outbox WHERE outbox IN (?, ?) AND (
+    SUBSTR(id, 1, ${prefixLength}) IN (${padded.map(() => '?').join(', ')})
+    OR seq = (SELECT MIN(seq) ${unmarked}) OR seq = (SELECT MAX(seq) ${unmarked}))`
+  const values = [path, `${path}.dead`, ...padded, path, path]
+  try {
+    const { rows } = await database.run({ text, values, allowsDirtyRead: true })
+    return rows.map(({ seq, id, reason }) => ({
+      seq: Number(seq),
+      id: toText(id),
+      reason: reason === null ? undefined : toText(reason),
+    }))
+  } catch (error) {
+    if (isMissingTable(errorMessage(error))) return []
+    throw error
+  }
+}
+
+const toText = (value: unknown): string =>
+  value instanceof Uint8Array ? new TextDecoder().decode(value) : String(value)
