@@ -254,20 +254,30 @@ engineSuite('redis', 'isolation of jobs on Redis', () => {
     return `redis://127.0.0.1:${proxy.address().port}`
   }
 
-  test.for(['arrives', 'is lost'])(
-    'a result above the limit of the server fails only its job, if the refusal %s',
-    async (refusal) => {
+  test.for([
+    ['proto-max-bulk-len', 'arrives'],
+    ['proto-max-bulk-len', 'is lost'],
+    ['client-query-buffer-limit', 'is lost'],
+  ])(
+    'a result above %s fails only its job, if CONFIG is denied and the refusal %s',
+    async ([limit, refusal]) => {
       const { node } = nodeOn('redis', refusal === 'arrives' ? server.url : await withoutRefusal())
       const report = job(node, 'report')
       report.consume((length) => '€'.repeat(length), { concurrency: 4 })
-      await admin().config('SET', 'proto-max-bulk-len', '1mb')
+      const client = admin()
+      await client.config('SET', limit, '1mb')
+      await client.acl('SETUSER', 'default', '-config')
+      onTestFinished(async () => {
+        await client.acl('SETUSER', 'default', '+config')
+        await client.config('SET', limit, '512mb')
+      })
       await node.start()
       const ids = await report.beginAll([1, 500_000, 2].map((input) => ({ input })))
       // Redis closes the connection with its refusal, which fails the reads in flight.
       await expect.poll(() => report.stats()).toMatchObject({ completed: 2, failed: 1 })
       expect(await Promise.all(ids.map(({ id }) => report.wait(id)))).toMatchObject([
         { status: 'completed' },
-        { status: 'failed', error: { message: expect.stringContaining('proto-max-bulk-len') } },
+        { status: 'failed', error: { message: expect.stringContaining(limit) } },
         { status: 'completed' },
       ])
     },

@@ -11,6 +11,7 @@ import { processHold } from '../../shared/connection/process-hold.ts'
 import type { RedisClient, RedisConnectionOptions } from './client-types.ts'
 import { isDemoted, toRedisError, valueTooLongError } from './errors.ts'
 import { type Link, openLink } from './link.ts'
+import { createSizeProbe } from './size-probe.ts'
 
 type Recover = (error: unknown) => Promise<unknown>
 
@@ -46,11 +47,6 @@ const retriesMax = 2
 const graceMs = 20
 /** The timeout doubles after each stalled handshake, up to 8 times this value, because trying several dead Sentinels is slow. */
 const handshakeMsMax = 10_000
-/** The lowest `proto-max-bulk-len` that Redis accepts. */
-const bulkLimitMinBytes = 2 ** 20
-
-const longestBytes = (args: readonly string[]): number =>
-  args.reduce((longest, arg) => Math.max(longest, Buffer.byteLength(arg)), 0)
 
 export function createCommandSender(
   client: RedisClient,
@@ -61,6 +57,7 @@ export function createCommandSender(
   const silentMsMax = (options.silentMsMax ?? 5_000) + blocksMsMax
   const { outage } = listener
   const hold = processHold(timers)
+  const sizeProbe = createSizeProbe(client, options)
   const links = new Set<LinkState>()
   let current: LinkState | undefined
   let reconnectPause: Promise<void> | undefined
@@ -125,16 +122,6 @@ export function createCommandSender(
     listener.onDemoted()
   }
 
-  /**
-   * Redis disconnects when a value exceeds its limit, and the reset can discard the refusal while the client is still writing.
-   * Callers would then resend the value forever, so this reads the limit. If that fails, the outcome stays unknown.
-   */
-  async function explainDisconnect(args: readonly string[], error: Error): Promise<never> {
-    const reply = await send(['config', 'get', 'proto-max-bulk-len']).catch(() => [])
-    const limitBytes = Number(Object.values(Object(reply)).at(-1))
-    throw longestBytes(args) > limitBytes ? valueTooLongError(error) : error
-  }
-
   async function send(args: readonly string[], recover?: Recover, retries = 0): Promise<unknown> {
     const state = open()
     if (!state.link.isReady()) {
@@ -154,8 +141,11 @@ export function createCommandSender(
       if (isDemoted(error) && retries < retriesMax) {
         return leaveReplica(state, error).then(() => send(args, recover, retries + 1))
       }
-      if (error.outcome === 'unknown' && longestBytes(args) > bulkLimitMinBytes) {
-        return explainDisconnect(args, error).catch(recover)
+      const probing = error.outcome === 'unknown' && !isClosed && sizeProbe.isTooLong(args)
+      if (probing) {
+        return probing
+          .then((isTooLong) => Promise.reject(isTooLong ? valueTooLongError(error) : error))
+          .catch(recover)
       }
       if (recover === undefined) throw error
       return recover(error)

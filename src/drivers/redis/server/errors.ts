@@ -71,7 +71,8 @@ function redactLogin(cause: unknown): void {
 }
 
 export function valueTooLongError(cause: unknown): HoldfastError {
-  const remedy = 'store less, or raise `proto-max-bulk-len` of the server'
+  const remedy =
+    'store less, or raise `proto-max-bulk-len` and `client-query-buffer-limit` of the server'
   return new InvalidArgumentError(`Redis refused a value as too long; ${remedy}`, { cause })
 }
 
