@@ -14,7 +14,7 @@ import {
 import { plantedBugs } from '../../testing/scenarios/paxos/protocol/planted-bugs.sim.ts'
 import { explore } from '../../testing/simulator/exploration/explore.ts'
 import type { Configuration } from './entry.ts'
-import { status } from './paxos.ts'
+import { deadlineMs, status } from './paxos.ts'
 import { quorums } from './quorum.ts'
 
 const isLarge = env.HOLDFAST_EXHAUSTIVE === '1'
@@ -266,6 +266,9 @@ describe('its rules, one by one', () => {
     group.silent.add('b')
     group.pass(2_000)
     expect(group.ended.get('a')).toBeUndefined()
+    // It asks to leave at every heartbeat, however far away its election timeout is.
+    const retiring = { ...group.state('a'), electionAtMs: Infinity }
+    expect([retiring.isRetiring, deadlineMs(retiring)]).toEqual([true, retiring.beatAtMs])
     group.silent.delete('d')
     group.pass(5_000)
     expect(group.ended.get('a')).toBe('removed')

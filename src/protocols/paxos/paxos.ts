@@ -193,10 +193,12 @@ export function deadlineMs({
   durable,
   lead,
   download,
+  isRetiring,
   beatAtMs,
   electionAtMs,
 }: PaxosState): number {
-  const needsHeartbeat = lead !== undefined || download !== undefined || !durable.admitted
+  const needsHeartbeat =
+    lead !== undefined || download !== undefined || !durable.admitted || isRetiring
   const electionMs = lead === undefined ? electionAtMs : Number.POSITIVE_INFINITY
   return Math.min(needsHeartbeat ? beatAtMs : Number.POSITIVE_INFINITY, electionMs)
 }
