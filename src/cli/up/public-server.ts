@@ -43,6 +43,7 @@ export async function openPublicServer(
     page: plan.page,
     access,
     ask: supervisor.ask,
+    sendsSignals: true,
     processes: supervisor.statuses,
     snapshots: () => supervisor.snapshots(400),
   })

@@ -59,6 +59,11 @@ it('wants its token for what it shows, and answers only for its own paths', asyn
   expect(await (await fetch(`${url}/api/orders`)).text()).toBe('not the console')
 })
 
+it('offers no Kill or Pause without a supervisor', async () => {
+  const response = await fetch(`${(await start()).url}/api/console/session`)
+  expect(await response.json()).toMatchObject({ guard: 'loopback', sendsSignals: false })
+})
+
 it('takes views often only while somebody looks', async () => {
   const { url, taken } = await start()
   const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))

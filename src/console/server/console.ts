@@ -23,6 +23,8 @@ export interface ConsoleOptions extends LiveViewOptions {
   readonly ask: SendCommand
   /** The role of every authorized user. The default is `act`. */
   readonly role?: 'act' | 'view'
+  /** Whether the same server has the supervisor's route that kills and pauses processes. */
+  readonly sendsSignals?: boolean
   /** Serves the pages that read the store. Default: a process that offers it. */
   readonly work?: StoredWork | undefined
 }
@@ -30,9 +32,9 @@ export interface ConsoleOptions extends LiveViewOptions {
 const apiPrefix = '/api/console/'
 
 export function createConsole(options: ConsoleOptions): Console {
-  const { access, ask, work } = options
+  const { access, ask, work, sendsSignals = false } = options
   const views = createLiveViews(options)
-  const session = { access: options.role ?? 'act', guard: access.guard } as const
+  const session = { access: options.role ?? 'act', guard: access.guard, sendsSignals } as const
   const context = { views, ask, session, isStillAllowed: async () => true }
   const getWork = work === undefined ? createRemoteWork(options, ask) : async () => work
   return {

@@ -39,8 +39,10 @@ export interface Session {
   readonly access: 'view' | 'act'
   /** The user's name, if `allow` returns one. */
   readonly user?: string | undefined
-  /** `allow`: the function of `dashboard()`. The others belong to `holdfast up`, which alone can send signals. */
+  /** `allow`: the function of `dashboard()`. The others belong to `holdfast up` and `holdfast console`. */
   readonly guard: 'loopback' | 'token' | 'allow'
+  /** The route that kills and pauses processes is served. */
+  readonly sendsSignals?: boolean
   /** The routes under `work/` are served. */
   readonly readsStore?: boolean
   /** Requests that `dashboard()` has refused. */

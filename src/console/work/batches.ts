@@ -27,8 +27,11 @@ export async function applyInBatches(
   const { ids, filter, countMax = Number.POSITIVE_INFINITY } = target
   if (ids === undefined && filter === undefined)
     throw new InvalidArgumentError('this action has no target; expected ids or a filter')
-  const counts = { applied: 0, skipped: 0 }
-  let [next, unsearched] = [target.after, 0]
+  const counts: { applied: number; skipped: number; unsearched?: number } = {
+    applied: 0,
+    skipped: 0,
+  }
+  let next = target.after
 
   async function applyTo(batch: readonly string[]): Promise<void> {
     if (batch.length === 0) return
@@ -46,14 +49,15 @@ export async function applyInBatches(
     }
     for (let batch = 0; batch < batchesMax; batch += 1) {
       const page = await list({ ...filter, after: next, limit: batchSize })
-      unsearched += page.progress?.unsearched ?? 0
+      const unsearched = page.progress?.unsearched
+      if (unsearched) counts.unsearched = (counts.unsearched ?? 0) + unsearched
       const remaining = countMax - counts.applied - counts.skipped
       const matches = page.entries.filter(createMatcher(filter)).slice(0, remaining)
       await applyTo(matches.map(({ id }) => id))
       next = matches.length === remaining ? undefined : page.next
       if (next === undefined || isLate?.()) break
     }
-    return { ...counts, next, ...(unsearched > 0 && { unsearched }) }
+    return { ...counts, next }
   } catch (error) {
     if (!(error instanceof BatchFailure)) return { ...counts, failure: commandFailure(error).error }
     const applied = counts.applied + error.applied

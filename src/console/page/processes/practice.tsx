@@ -36,7 +36,7 @@ export function Practice(props: {
   readonly instance?: string
 }): JSX.Element | null {
   // Only a supervisor can kill a process and start it again.
-  if (session.value?.guard === 'allow') return null
+  if (!session.value?.sendsSignals) return null
   const on = isOn()
   const toggle = async (): Promise<void> => {
     const { name } = props.view

@@ -7,6 +7,7 @@ import { holdfast } from '../../../index.ts'
 import { job } from '../../../jobs/job/job.ts'
 import { createJobSource } from '../../work/jobs/source.ts'
 import { createStoredWork } from '../../work/stored-work.ts'
+import { createMergedWork } from './merged-work.ts'
 import { createRemoteWork } from './remote-work.ts'
 
 /** `web` and `mail` share a store, and `order` has its own. Both stores have jobs named `send`. */
@@ -61,6 +62,16 @@ it('counts, lists and finds the work of every store once', async () => {
   for (const id of ['order-42', 's1']) expect((await work.find(id)).entries).toMatchObject([{ id }])
   expect(await work.show('job', 'place', 'order-42')).toMatchObject({ status: 'waiting' })
 })
+
+it.each([{}, { next: 'a' }, { failure: { message: 'down' } }])(
+  'an action reports the inputs that were not searched, with %o',
+  async (end) => {
+    const act = async () => ({ applied: 1, skipped: 0, unsearched: 2, ...end })
+    const work = createMergedWork(() => [{ service: 'web', work: { act } }])
+    const request = { kind: 'job', name: 'send', action: 'cancel', filter: { status: 'waiting' } }
+    expect(await work.act(request)).toMatchObject({ applied: 1, unsearched: 2 })
+  },
+)
 
 it('lists the workers of every store once', async () => {
   const { work, nodes } = await system()

@@ -120,7 +120,10 @@ async function splitByOwner(
 }
 
 async function applyBatches(batches: readonly Batch[]): Promise<WorkActResult> {
-  const counts = { applied: 0, skipped: 0 }
+  const counts: { applied: number; skipped: number; unsearched?: number } = {
+    applied: 0,
+    skipped: 0,
+  }
   for (const { lender, request } of batches) {
     const done = counts.applied + counts.skipped
     const countMax = request.countMax && request.countMax - done
@@ -133,6 +136,7 @@ async function applyBatches(batches: readonly Batch[]): Promise<WorkActResult> {
       })
     counts.applied += result.applied
     counts.skipped += result.skipped
+    if (result.unsearched) counts.unsearched = (counts.unsearched ?? 0) + result.unsearched
     if (result.failure !== undefined) return { ...counts, failure: result.failure }
     if (result.next !== undefined) return { ...counts, next: toCursor(lender, result.next) }
   }
