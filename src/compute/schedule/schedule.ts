@@ -17,7 +17,7 @@ import {
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
+import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
 import { createSchedulePart } from './schedule-part.ts'
 import type { ScheduledRun } from './types.ts'
@@ -104,7 +104,7 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   const { cron, timeZone, run, missed = 'once', overlap = 'forbid' } = options
   const { timeoutMs, ttlMs = 30_000, crashesMax = 5 } = options
   requireText(`cron ${of}`, cron, 200)
-  requireText(`timeZone ${of}`, timeZone, 100)
+  requireTimeZone(`timeZone ${of}`, timeZone)
   requireHandler(`run ${of}`, run)
   requireOneOf(`missed ${of}`, missed, ['skip', 'once', 'all'])
   requireOneOf(`overlap ${of}`, overlap, ['allow', 'forbid', 'replace'])

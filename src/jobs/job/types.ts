@@ -132,7 +132,7 @@ export interface JobContext {
    * `jobProgressDropped`.
    */
   progress(value: unknown): Promise<void>
-  /** Adds a line to the job's log, for `find`. A job keeps its first 1_000 lines, of 2_000 characters each. It need not be awaited. */
+  /** Adds a line to the job's log, for `find`. A job keeps its first 999 lines, of 2_000 characters each. It need not be awaited. */
   log(line: string): Promise<void>
   /** Return this to run the job again after `delayMs`, without spending an attempt. */
   runLater(delayMs: number): RunLater

@@ -20,6 +20,10 @@ function define(node, runs, options = {}, durationMs = 0) {
   return schedules(node, 'digest', { to: digest, ...options })
 }
 
+test('a cron schedule without a time zone is told what to pass', async ({ node }) => {
+  await expect(define(node, []).set('a', { cron: '0 8 * * *' })).rejects.toThrow("such as 'UTC'")
+})
+
 test('begins one job for each due time, in one of several processes, until it is deleted', async ({
   node,
   another,

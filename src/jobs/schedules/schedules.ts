@@ -15,7 +15,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { cursorOf, isBlockedByClockSkew, rewindPosition } from '../../primitives/cron/clock-gaps.ts'
-import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
+import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -232,7 +232,7 @@ export function validateTiming(
   if (everyMs !== undefined) requireInteger(`everyMs of ${subject}`, everyMs, 100, durationMaxMs)
   else {
     requireText(`cron of ${subject}`, cron, 200)
-    requireText(`timeZone of ${subject}`, timeZone, 100)
+    requireTimeZone(`timeZone of ${subject}`, timeZone)
     const ambiguity = describeAmbiguity(cron, timeZone)
     if (ambiguity)
       throw new InvalidArgumentError(`a schedule of ${subject} is refused: ${ambiguity}`)

@@ -1,6 +1,8 @@
 /**
  * Cron dialects and time zone abbreviations, in which the same text means different times.
  */
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
 
 export interface CronPattern {
   /** In Croner's dialect: seconds first if there are six fields, and then the year. */
@@ -71,4 +73,15 @@ export function describeAmbiguity(cron: string, timeZone: string): string | unde
   const mayBeQuartz = !alternativeWeekdays && fields[3] === '?' && /^[^0]*\d[^0]*$/.test(weekdays)
   if (!mayBeQuartz || weekdays.includes('0')) return undefined
   return `the weekdays of "${cron}" are ambiguous, and are read with 1 as Monday. In Quartz, 1 is Sunday; write names, such as MON-FRI`
+}
+
+/** There is no default, because machines with different local zones would disagree about the due times. */
+export function requireTimeZone(subject: string, timeZone: string): void {
+  if (timeZone === undefined) {
+    throw new InvalidArgumentError(
+      `${subject} is missing; expected the IANA time zone in which to read cron, such as 'UTC' or 'Europe/Berlin'`,
+      { details: { subject, value: 'undefined' } },
+    )
+  }
+  requireText(subject, timeZone, 100)
 }
