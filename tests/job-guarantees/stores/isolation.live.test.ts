@@ -1,11 +1,14 @@
 /** Locked rows and refused values on real servers: only the job that they concern waits or fails. */
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { connect as connectSocket, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
 import { holdfast } from 'holdfast'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { mysql } from 'holdfast/drivers/mysql'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
+import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, workflow } from 'holdfast/jobs'
 import {
   engineSuiteWith,
@@ -60,6 +63,27 @@ function serverOf(engine: string): { url: string } {
 for (const engine of ['postgres', 'mariadb', 'mysql']) {
   engineSuite(engine, `isolation of jobs on ${engine}`, () => {
     const server = serverOf(engine)
+
+    test('a job in the outbox holds up only the calls with its id', async () => {
+      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
+      const database = drivers[engine](server.url)
+      const node = holdfast({
+        namespace: 'relayed',
+        otherwise: sqlite(`${folder}/jobs.db`),
+        database,
+      })
+      onTestFinished(() => node.stop().then(() => rmSync(folder, { recursive: true })))
+      const mail = job(node, 'mail')
+      expect(await mail.find('a')).toBeUndefined()
+      const tx = await connect(engine, server.url)
+      await tx.query('begin')
+      await mail.beginIn(tx, 1, { id: 'a' })
+      await tx.query('commit')
+      const cancelled = mail.cancel('a')
+      expect(await mail.cancel('b')).toBe(false)
+      await node.start()
+      expect(await cancelled).toBe(true)
+    })
 
     test('a take that began before its job was added does not date the start earlier', async () => {
       const { node } = nodeOn(engine, server.url)
