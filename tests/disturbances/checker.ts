@@ -7,8 +7,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Disturbance, type OfType, ofType, type Recorded } from './history.ts'
 
 /** A statement can fail, or its reply can be lost. */
-const outages: readonly Disturbance[] = ['table-lock', 'killed-connections']
-/** A longer outage can end a lease. A table lock always is longer, and killed connections only on an overloaded machine. */
+const outages: readonly Disturbance[] = ['table-lock', 'killed-connections', 'failover']
+const deploys: readonly Disturbance[] = ['rolling-deploy', 'code-deploy', 'upgrade']
+/** A longer outage can end a lease. A table lock always is longer, and the others only on an overloaded machine. */
 const shortOutageMs = 4_000
 
 interface Period {
@@ -27,7 +28,7 @@ interface Work {
   readonly to: number
 }
 
-interface Index {
+export interface Index {
   readonly events: readonly Recorded[]
   readonly work: ReadonlyMap<string, Work>
   readonly periods: readonly Period[]
@@ -44,8 +45,9 @@ const timeAt = (events: readonly Recorded[], position: number): number =>
 
 function indexOf(events: readonly Recorded[]): Index {
   const next = (from: number, type: Recorded['type']): number => {
-    const at = events.findIndex((event, position) => position > from && event.type === type)
-    return at < 0 ? events.length : at
+    let at = from
+    while (at < events.length && events[at]?.type !== type) at++
+    return at
   }
   const periods = events.flatMap((event, from) =>
     event.type === 'disturbed'
@@ -176,7 +178,7 @@ function failedCalls(index: Index): string[] {
   })
 }
 
-const keyOf = ({ id, step }: { id: string; step?: string }): string =>
+export const keyOf = ({ id, step }: { id: string; step?: string }): string =>
   step === undefined ? id : `${step} of ${id}`
 
 function repeatedSteps({ events }: Index): string[] {
@@ -188,7 +190,7 @@ function repeatedSteps({ events }: Index): string[] {
 }
 
 /** A handler or step runs again only after it threw, or if its lease could not be kept. */
-function needlessRepeats(index: Index): string[] {
+export function needlessRepeats(index: Index): string[] {
   const latest = new Map<string, { from: number; process: string; how?: string }>()
   return index.events.flatMap((event, at) => {
     if (event.type !== 'started' && event.type !== 'finished') return []
@@ -202,7 +204,7 @@ function needlessRepeats(index: Index): string[] {
     const { from, process, how } = previous
     const isExcused =
       how === 'threw' ||
-      (how === 'aborted' && index.overlaps(['rolling-deploy'], from, at)) ||
+      (how === 'aborted' && index.overlaps(deploys, from, at)) ||
       index.hasCrash(from, at, process) ||
       index.hasLongOutage(from, at) ||
       ['locked', 'refused-result'].includes(index.work.get(event.id)?.submitted.role ?? '')
@@ -272,10 +274,13 @@ export type Rule = keyof typeof rules
 const examplesMax = 5
 
 /** @returns the rules that the history breaks, each with its first examples. */
-export function check(events: readonly Recorded[]): Partial<Record<Rule, string[]>> {
+export function check(
+  events: readonly Recorded[],
+  moreRules: Record<string, (index: Index) => string[]> = {},
+): Partial<Record<Rule, string[]>> {
   const index = indexOf(events)
   return Object.fromEntries(
-    Object.entries(rules).flatMap(([rule, violationsOf]) => {
+    Object.entries({ ...rules, ...moreRules }).flatMap(([rule, violationsOf]) => {
       const found = violationsOf(index)
       const rest = found.length > examplesMax ? [`and ${found.length - examplesMax} more`] : []
       return found.length === 0 ? [] : [[rule, [...found.slice(0, examplesMax), ...rest]]]

@@ -20,15 +20,20 @@ export interface Scene {
 /** Longer than a lease, and than two timeouts of a statement. */
 const longMs = ttlMs + 3_000
 
-const times = (count: number, make: () => Request): Request[] => Array.from({ length: count }, make)
+export const times = (count: number, make: () => Request): Request[] =>
+  Array.from({ length: count }, make)
 
-async function submitUntil(system: System, type: string, requests: Request[]): Promise<void> {
+export async function submitUntil(
+  system: System,
+  type: string,
+  requests: Request[],
+): Promise<void> {
   system.submit(requests)
   await system.until(type, requests)
 }
 
 /** Jobs and steps that run throughout the disturbance, and so depend on their heartbeats. */
-function startBystanders({ system, gate }: Scene): Promise<void> {
+export function startBystanders({ system, gate }: Scene): Promise<void> {
   const names = ['mail', 'mail', 'charge', 'reindex', 'invoice', 'invoice']
   return submitUntil(
     system,
@@ -38,7 +43,7 @@ function startBystanders({ system, gate }: Scene): Promise<void> {
 }
 
 /** Jobs with one attempt that fall due during the disturbance, so that a take meets it. */
-function delayCharges({ system }: Scene): Promise<void> {
+export function delayCharges({ system }: Scene): Promise<void> {
   return submitUntil(
     system,
     'begun',
@@ -96,7 +101,8 @@ async function userTransactions(scene: Scene): Promise<void> {
     let count = 0
     const repeating = setInterval(() => {
       const repeat = { ...repeats[count++ % repeats.length], transaction: undefined }
-      for (const one of [web, ...system.workers]) one.call('beginOnce', repeat).catch(inHistory)
+      for (const one of [web, ...system.allWorkers()])
+        one.call('beginOnce', repeat).catch(inHistory)
     }, 400)
     try {
       await sleep(longMs - 3_000)
@@ -174,26 +180,36 @@ async function busyEventLoop(scene: Scene): Promise<void> {
   const sliceMs = random.between(110, 150)
   await startBystanders(scene)
   await scene.disturb(async () => {
-    for (const worker of system.workers) worker.call('block', sliceMs).catch(inHistory)
+    for (const worker of system.allWorkers()) worker.call('block', sliceMs).catch(inHistory)
     await system.probe()
-    await Promise.all([...system.workers].map((worker) => worker.call('unblock')))
+    await Promise.all(system.allWorkers().map((worker) => worker.call('unblock')))
   })
+}
+
+/** Replaces one worker after the other. `meanwhile` runs while a worker and its replacement are both up. */
+export async function replaceWorkers(
+  system: System,
+  meanwhile: () => Promise<unknown>,
+): Promise<void> {
+  for (const worker of [...system.workers]) {
+    await system.startWorker()
+    await meanwhile()
+    await stop(worker)
+  }
 }
 
 async function rollingDeploy(scene: Scene): Promise<void> {
   const { system, random } = scene
   await startBystanders(scene)
   await scene.disturb(async () => {
-    for (const worker of [...system.workers]) {
-      await system.startWorker()
-      await sleep(random.between(1_000, 3_000))
-      await stop(worker)
-    }
+    await replaceWorkers(system, () => sleep(random.between(1_000, 3_000)))
     await system.probe()
   })
 }
 
-export const disturbances: Record<Disturbance, (scene: Scene) => Promise<void>> = {
+export type Disturbances = Partial<Record<Disturbance, (scene: Scene) => Promise<void>>>
+
+export const disturbances: Disturbances = {
   'table-lock': tableLock,
   'user-transactions': userTransactions,
   'killed-connections': killedConnections,

@@ -13,6 +13,9 @@ export type Disturbance =
   | 'poison-job'
   | 'busy-event-loop'
   | 'rolling-deploy'
+  | 'failover'
+  | 'code-deploy'
+  | 'upgrade'
 
 /** What the test knows about a job or run when it submits it. */
 export interface Expectation {
@@ -35,7 +38,16 @@ export interface Expectation {
 interface Execution {
   readonly id: string
   readonly step?: string
+  /** The idempotency key that it was given. */
+  readonly key?: string
   readonly process: string
+}
+
+/** A measurement that must level off. `of` names a process, a table or a kind of key. */
+export interface Sample {
+  readonly measure: 'heap' | 'RSS' | 'size' | 'entries' | 'connections'
+  readonly of: string
+  readonly value: number
 }
 
 export type Event =
@@ -45,7 +57,8 @@ export type Event =
   | { type: 'call-failed'; id: string; outcome: string; error: string }
   | { type: 'transaction-open'; id: string }
   | ({ type: 'started' } & Execution)
-  | ({ type: 'finished'; how: 'returned' | 'threw' | 'aborted' } & Execution)
+  /** `hasResult` tells whether it returned, which an aborted call can also do. */
+  | ({ type: 'finished'; how: 'returned' | 'threw' | 'aborted'; hasResult?: true } & Execution)
   /** The workflow function got the step's result, so that is stored. */
   | { type: 'step-resolved'; id: string; step: string }
   /** What `wait` gave. */
@@ -59,11 +72,12 @@ export type Event =
       fromMs: number
       toMs: number
     }
-  | { type: 'due'; schedule: string; dueMs: number }
+  | { type: 'due'; schedule: string; dueMs: number; process?: string }
   /** `recovered`: all earlier work has ended, and the schedules have caught up. */
   | { type: 'disturbed' | 'lifted' | 'recovered'; kind: Disturbance }
   | { type: 'exited'; process: string; how: 'stopped' | 'killed' | 'failed'; output?: string }
   | { type: 'connections'; count: number; max: number }
+  | ({ type: 'sample' } & Sample)
 
 export type Recorded = Event & { readonly atMs: number }
 
@@ -80,6 +94,8 @@ export interface History extends Disposable {
   record(event: Event): void
   /** All events so far. */
   read(): readonly Recorded[]
+  /** Whether the last `read` had an event of this type for the id. That of a due time is `schedule@dueMs`. */
+  has(type: string, id: string): boolean
 }
 
 export function openHistory(file: string): History {
@@ -88,14 +104,21 @@ export function openHistory(file: string): History {
   const events: Recorded[] = []
   const decoder = new StringDecoder()
   const chunk = Buffer.alloc(65_536)
+  const seen = new Set<string>()
   let partialLine = ''
+  function add(event: Recorded): void {
+    events.push(event)
+    if ('id' in event) seen.add(`${event.type} ${event.id}`)
+    if (event.type === 'due') seen.add(`due ${event.schedule}@${event.dueMs}`)
+  }
   return {
+    has: (type, id) => seen.has(`${type} ${id}`),
     record: (event) => appendFileSync(file, `${JSON.stringify({ ...event, atMs: Date.now() })}\n`),
     read() {
       for (let size = readSync(descriptor, chunk); size > 0; size = readSync(descriptor, chunk)) {
         const lines = (partialLine + decoder.write(chunk.subarray(0, size))).split('\n')
         partialLine = lines.pop() ?? ''
-        for (const line of lines) events.push(JSON.parse(line))
+        for (const line of lines) add(JSON.parse(line))
       }
       return events
     },

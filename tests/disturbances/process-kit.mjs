@@ -37,7 +37,12 @@ export async function recorded(execution, signal, work) {
   record({ type: 'started', ...execution })
   try {
     const result = await work()
-    record({ type: 'finished', ...execution, how: signal.aborted ? 'aborted' : 'returned' })
+    record({
+      type: 'finished',
+      ...execution,
+      how: signal.aborted ? 'aborted' : 'returned',
+      hasResult: true,
+    })
     return result
   } catch (error) {
     record({ type: 'finished', ...execution, how: signal.aborted ? 'aborted' : 'threw' })

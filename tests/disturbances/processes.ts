@@ -63,7 +63,7 @@ export function deployment(program: URL): Deployment {
     const log = join(folder, `${name}.log`)
     const output = openSync(log, 'a')
     const child = fork(program, [JSON.stringify({ ...settings, folder })], {
-      execArgv: [],
+      execArgv: ['--expose-gc'],
       serialization: 'advanced',
       stdio: ['ignore', output, output, 'ipc'],
     })

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { check } from './checker.ts'
-import { disturbances } from './disturbances.ts'
+import { type Disturbances, disturbances } from './disturbances.ts'
 import type { Disturbance } from './history.ts'
 import type { Engine } from './servers.ts'
 import { type System, startSystem } from './system.ts'
@@ -14,30 +14,31 @@ export const engines: readonly Engine[] = ['postgres', 'mysql', 'redis']
 /** Redis has neither transactions that stay open, nor constraints on values. */
 const needSql: readonly Disturbance[] = ['user-transactions', 'refused-values']
 
-const build = resolve(
+export const build = resolve(
   process.env.HOLDFAST_BUILD ?? fileURLToPath(new URL('../..', import.meta.url)),
 )
 
-function chosenDisturbances(): Disturbance[] {
-  const known = Object.keys(disturbances)
+export function chosenDisturbances(engine: Engine, all: Disturbances): Disturbance[] {
+  const known = Object.keys(all)
   const chosen = process.env.HOLDFAST_DISTURBANCES?.split(',') ?? known
   const unknown = chosen.find((kind) => !known.includes(kind))
   if (unknown !== undefined) throw new Error(`"${unknown}" is none of ${known.join(', ')}`)
-  return chosen as Disturbance[]
+  return (chosen as Disturbance[]).filter((kind) => engine !== 'redis' || !needSql.includes(kind))
 }
 
-/** @returns whether the system has recovered. */
-async function disturbOnce(
+/** Throws if the system does not recover. */
+export async function disturbOnce(
   system: System,
+  all: Disturbances,
   kind: Disturbance,
   seed: number,
   round: number,
-): Promise<boolean> {
+): Promise<void> {
   const { history, deployment } = system
   const gate = `${kind}-${round}`
   const random = seededRandom(seed, gate)
   await sleep(random.between(0, 1_000))
-  await disturbances[kind]({
+  await all[kind]?.({
     system,
     random,
     gate,
@@ -50,20 +51,18 @@ async function disturbOnce(
   })
   const hasRecovered = await system.settle()
   history.record({ type: 'recovered', kind })
-  return hasRecovered
+  if (!hasRecovered) throw new Error(`no recovery from ${kind}`)
 }
 
 /** @returns `{}` if all is well. Otherwise the violations, and the folder with the history and the processes' output. */
 export async function run(engine: Engine, seed: number, rounds: number): Promise<object> {
-  const chosen = chosenDisturbances()
+  const kinds = chosenDisturbances(engine, disturbances)
   await using system = await startSystem({ build, engine, seed })
-  const kinds = chosen.filter((kind) => engine !== 'redis' || !needSql.includes(kind))
   let abortedBy: unknown
   try {
     for (let round = 1; round <= rounds; round++) {
       for (const kind of seededRandom(seed, `round ${round}`).shuffled(kinds)) {
-        if (!(await disturbOnce(system, kind, seed, round)))
-          throw new Error(`no recovery from ${kind}`)
+        await disturbOnce(system, disturbances, kind, seed, round)
       }
     }
   } catch (error) {

@@ -1,8 +1,13 @@
-/** What an operator or another application does to each server. Only this file knows the names of tables. */
+/** What an operator or another application does to each server. */
 import { Redis } from 'ioredis'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { mysqlServer, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
+import {
+  type EngineServer,
+  mysqlServer,
+  postgresServer,
+  redisServer,
+} from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 
 export type Engine = 'postgres' | 'mysql' | 'redis'
@@ -20,7 +25,7 @@ export interface Server extends AsyncDisposable {
   readonly connectionsPerNode: number
   /** Makes the server refuse `cardNumber`. Call it when the tables exist. Absent if the engine has no constraints. */
   startRefusing?(): Promise<void>
-  /** Without those of this object. */
+  /** Without those of this object and of replicas. */
   countConnections(): Promise<number>
   killConnections(): Promise<void>
   lockTables(lock: TableLock): Promise<Release>
@@ -35,8 +40,7 @@ const valueColumns = (schema: string): string => `
   select table_name as "table", column_name as "column" from information_schema.columns
   where table_schema = ${schema} and table_name like 'holdfast_job%' and column_name in ('input', 'result', 'value')`
 
-async function postgres(): Promise<Server> {
-  const server = await postgresServer()
+export async function postgres(server: EngineServer): Promise<Server> {
   const connect = async () => {
     const client = new pg.Client({ connectionString: server.url, application_name: 'operator' })
     await client.on('error', () => {}).connect()
@@ -154,8 +158,7 @@ async function mysqlEngine(): Promise<Server> {
   }
 }
 
-async function redis(): Promise<Server> {
-  const server = await redisServer()
+export async function redis(server: EngineServer): Promise<Server> {
   const operator = new Redis(server.url).on('error', () => {})
   return {
     url: server.url,
@@ -163,7 +166,8 @@ async function redis(): Promise<Server> {
     countConnections: async () =>
       String(await operator.client('LIST'))
         .trim()
-        .split('\n').length - 1,
+        .split('\n')
+        .filter((client) => !client.includes(' flags=S ')).length - 1,
     async killConnections() {
       for (const type of ['normal', 'pubsub']) await operator.call('CLIENT', 'KILL', 'TYPE', type)
     },
@@ -179,7 +183,7 @@ async function redis(): Promise<Server> {
 }
 
 export const startServer: Record<Engine, () => Promise<Server>> = {
-  postgres,
+  postgres: () => postgresServer().then(postgres),
   mysql: mysqlEngine,
-  redis,
+  redis: () => redisServer().then(redis),
 }

@@ -15,6 +15,8 @@ const { job, schedules, workflow } = await load('./jobs')
 const { schedule } = await load('./compute')
 const { tokenBucket } = await load('./resilience')
 const { engine, url, isWorker, ttlMs, poisonAttemptsMax, refused, transactionsMax } = settings
+const { isResident, retainMs, revision } = settings
+const retention = retainMs === undefined ? {} : { retainMs }
 const backoff = { baseMs: 50, capMs: 200 }
 
 /** The input says what a handler or step does. */
@@ -44,10 +46,13 @@ const definitions = {
 }
 const targets = {}
 for (const [name, [options, consumeOptions]] of Object.entries(definitions)) {
-  targets[name] = job(node, name, options)
-  if (!isWorker) continue
+  targets[name] = job(node, name, { ...options, ...retention })
+  if (!isWorker || (isResident && ['thumbnail', 'preview'].includes(name))) continue
   targets[name].consume(
-    (input, context) => recorded({ id: context.id }, context.signal, () => perform(input, context)),
+    (input, context) =>
+      recorded({ id: input.id ?? context.id, key: context.id }, context.signal, () =>
+        perform(input, context),
+      ),
     { concurrency: 8, ttlMs, backoff, ...consumeOptions },
   )
 }
@@ -55,14 +60,15 @@ for (const [name, [options, consumeOptions]] of Object.entries(definitions)) {
 async function step(flow, id, name, input = {}) {
   const result = await flow.step(
     name,
-    (context) => recorded({ id, step: name }, context.signal, () => perform(input, context)),
+    (context) =>
+      recorded({ id, step: name, key: context.id }, context.signal, () => perform(input, context)),
     { backoff },
   )
   record({ type: 'step-resolved', id, step: name })
   return result
 }
 
-const runOptions = { ttlMs, concurrency: isWorker ? 16 : 0 }
+const runOptions = { ttlMs, concurrency: isWorker ? 16 : 0, ...retention }
 targets.invoice = workflow(node, 'invoice', runOptions, async (input, flow) => {
   await step(flow, input.id, 'draft')
   return step(flow, input.id, 'render', input)
@@ -72,14 +78,49 @@ targets.order = workflow(node, 'order', runOptions, async ({ id }, flow) => {
   await flow.sleep('cool off', 200)
   const payment = await flow.waitForSignal('paid')
   const children = await Promise.all([
-    flow.run('ship', targets.shipping, { text: 'parcel' }),
+    flow.run('ship', targets.shipping, { id: `${id}/shipping`, text: 'parcel' }),
     flow.run('bill', targets.invoice, { id: `${id}/invoice`, text: 'pdf' }),
   ])
   await step(flow, id, 'confirm', { failures: 1 })
   return [payment, ...children]
 })
 
-const tick = job(node, 'tick')
+/** A workflow with a step before its signal and one after. It returns their names, which `nameOf` chooses. */
+const twoSteps = (nameOf) => async (input, flow) => {
+  const first = nameOf('before', flow)
+  await step(flow, input.id, first, input)
+  await flow.waitForSignal('paid')
+  const second = nameOf('after', flow)
+  await step(flow, input.id, second)
+  return [first, second]
+}
+
+/** Each revision replaces both steps behind a guard, and removes the guards of the previous revision. */
+function guardedName(name, flow) {
+  const isNew = revision === 1 || flow.patched(`${name}-${revision}`)
+  return `${name}-${isNew ? revision : revision - 1}`
+}
+
+/** Each revision adds a version and keeps the previous one. The web process is not restarted, and adds them as needed. */
+const refunds = []
+function refund(version) {
+  refunds[version] ??= workflow(
+    node,
+    'refund',
+    { ...runOptions, version },
+    twoSteps((name) => `${name}-${version}`),
+  )
+  return refunds[version]
+}
+
+if (revision > 0) {
+  targets.checkout = workflow(node, 'checkout', runOptions, twoSteps(guardedName))
+  if (revision > 1) refund(revision - 1)
+  refund(revision)
+}
+const targetOf = ({ name, version }) => (name === 'refund' ? refund(version) : targets[name])
+
+const tick = job(node, 'tick', retention)
 const sets = {
   all: schedules(node, 'all', { to: tick, missed: 'all', overlap: 'allow' }),
   once: schedules(node, 'once', { to: tick, overlap: 'allow' }),
@@ -165,7 +206,7 @@ function inputOf({ name, id, input = {}, textLength, role }) {
 
 const begin = (request) =>
   request.transaction === undefined
-    ? targets[request.name].begin(inputOf(request), { id: request.id, ...request.options })
+    ? targetOf(request).begin(inputOf(request), { id: request.id, ...request.options })
     : inTurn(() => beginInTransaction(request, inputOf(request)))
 
 /** One call, whose job is waited for elsewhere or must not exist. */
@@ -176,14 +217,16 @@ const beginOnce = (request) =>
   )
 
 async function submit(request) {
-  const { name, id, role } = request
+  const { name, id, role, signalGate } = request
+  const target = targetOf(request)
   if (role === 'refused-input' || role === 'rolled-back') return beginOnce(request)
   const { id: storedId } = await untilApplied(id, () => begin(request))
   record({ type: 'begun', id, storedId })
-  if (name === 'order') {
-    await untilApplied(id, () => targets.order.signal(id, 'paid', id, { id: 'payment' }))
+  if (['order', 'checkout', 'refund'].includes(name)) {
+    if (signalGate !== undefined) await untilOpen(signalGate)
+    await untilApplied(id, () => target.signal(id, 'paid', id, { id: 'payment' }))
   }
-  const { status, result, error } = await untilApplied(id, () => targets[name].wait(storedId))
+  const { status, result, error } = await untilApplied(id, () => target.wait(storedId))
   record({ type: 'ended', id, status, result, error: messagesOf(error) })
 }
 
@@ -192,6 +235,10 @@ await serve({
   /** The requests of one call are begun in one turn of the event loop, so they can share a batch. */
   submit: (requests) => Promise.all(requests.map(submit)),
   beginOnce,
+  memory() {
+    globalThis.gc()
+    return process.memoryUsage()
+  },
   setSchedule: (set, key, cron) => sets[set].set(key, { cron, timeZone: 'UTC', input: key }),
   /** Blocks the event loop in slices, without using the processor. */
   async block(sliceMs) {

@@ -1,7 +1,7 @@
 /** The system under test: a server, a web process, two workers that are restarted after a crash, and steady traffic. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Cutter, cutter } from '../../src/testing/engines/index.ts'
-import { type History, ofType } from './history.ts'
+import { type History, ofType, type Recorded } from './history.ts'
 import { type Deployment, deployment, type TestProcess, within } from './processes.ts'
 import { cardNumber, type Engine, type Server, startServer } from './servers.ts'
 import { type Request, seededRandom, type Workload, workload } from './workload.ts'
@@ -25,6 +25,11 @@ export interface SystemOptions {
   readonly build: string
   readonly engine: Engine
   readonly seed: number
+  /** The system stops it. The default is a new single server. */
+  readonly server?: Server
+  readonly retainMs?: number
+  /** The first revision of the workflows that deploys change. Without it, they are not defined. */
+  readonly revision?: number
 }
 
 export interface System extends Workload, AsyncDisposable {
@@ -35,7 +40,15 @@ export interface System extends Workload, AsyncDisposable {
   readonly history: History
   readonly web: TestProcess
   readonly workers: ReadonlySet<TestProcess>
+  /** What the next process that starts will run. */
+  readonly code: { build: string; revision: number }
+  /** Includes the resident worker. */
+  allWorkers(): TestProcess[]
   startWorker(): Promise<void>
+  /** Starts a worker that is never replaced. It runs neither the poison job nor the workflows that deploys change. */
+  startResident(): Promise<void>
+  /** Sends all further work to a new web process. The caller stops the previous one. */
+  startWeb(name: string): Promise<void>
   submit(requests: readonly Request[]): void
   /** Waits until each of the requests has an event of this type. */
   until(type: string, requests: readonly Request[]): Promise<boolean>
@@ -43,12 +56,57 @@ export interface System extends Workload, AsyncDisposable {
   probe(): Promise<void>
   /** Waits until all work so far has ended, and the schedules have caught up. */
   settle(): Promise<boolean>
+  /** The history for a check before `finish`. It expects only the work and due times that `settle` has waited for. */
+  settledHistory(): Recorded[]
   /** Ends the traffic, settles, and stops the processes gracefully. */
   finish(): Promise<void>
 }
 
-export async function startSystem({ build, engine, seed }: SystemOptions): Promise<System> {
-  const server = await startServer[engine]()
+function have(history: History, type: string, requests: readonly Request[]): boolean {
+  history.read()
+  return requests.every(({ id }) => history.has(type, id))
+}
+
+/** The due times after `fromMs`, up to `toMs`. */
+function dueTimes(everyMs: number, fromMs: number, toMs: number): number[] {
+  const first = Math.floor(fromMs / everyMs) + 1
+  return Array.from(
+    { length: Math.floor(toMs / everyMs) - first + 1 },
+    (_, at) => (first + at) * everyMs,
+  )
+}
+
+/** Whether the schedules that catch up have run every time after `sinceMs`, up to the first after `timeMs`. */
+const haveCaughtUp = (history: History, timeMs: number, sinceMs = timeMs): boolean =>
+  schedules.every(
+    ({ schedule, everyMs, catchesUp }) =>
+      !catchesUp ||
+      dueTimes(everyMs, sinceMs, timeMs + everyMs).every((dueMs) =>
+        history.has('due', `${schedule}@${dueMs}`),
+      ),
+  )
+
+const haveRunAfter = (history: History, timeMs: number): boolean =>
+  schedules.every(({ schedule, everyMs }) =>
+    dueTimes(everyMs, timeMs, Date.now()).some((dueMs) =>
+      history.has('due', `${schedule}@${dueMs}`),
+    ),
+  )
+
+async function startSchedules(web: TestProcess, history: History): Promise<void> {
+  for (const { schedule, everyMs, set } of schedules) {
+    if (set) await web.call('setSchedule', set, schedule, `*/${everyMs / 1_000} * * * * *`)
+  }
+  // Its gaps are not checked. It keeps the runners of both workers competing for the set.
+  await web.call('setSchedule', 'once', 'frequent', '* * * * * *')
+  const isTicking = () =>
+    ofType(history.read(), 'due').some(({ schedule }) => schedule === 'in-code')
+  if (!(await within(patienceMs, isTicking))) throw new Error('the schedule in code does not run')
+}
+
+export async function startSystem(options: SystemOptions): Promise<System> {
+  const { build, engine, seed, retainMs, revision = 0 } = options
+  const server = options.server ?? (await startServer[engine]())
   const network = await cutter(server.url)
   const deployed = deployment(new URL('service.live-child.mjs', import.meta.url))
   const { history } = deployed
@@ -56,6 +114,8 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
   const { request, mix } = workload(seededRandom(seed, 'requests'), server.lockJobs !== undefined)
   const settings = {
     build,
+    revision,
+    retainMs,
     engine,
     ttlMs,
     transactionsMax,
@@ -63,8 +123,10 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
     poisonAttemptsMax: 2 + (seed % 3),
   }
   const workers = new Set<TestProcess>()
+  const residents: TestProcess[] = []
+  const allWorkers = () => [...workers, ...residents]
   const loops: Promise<void>[] = []
-  let [isRunning, workersStarted] = [true, 0]
+  let [isRunning, workersStarted, settledMs] = [true, 0, 0]
   let unsettled: Request[] = []
 
   async function dispose(): Promise<void> {
@@ -102,40 +164,20 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
     web.call('submit', requests).catch(inHistory)
   }
 
-  function have(type: string, requests: readonly Request[]): boolean {
-    const ids = new Set(
-      history.read().map((event) => event.type === type && 'id' in event && event.id),
-    )
-    return requests.every(({ id }) => ids.has(id))
-  }
-
-  /** Whether the schedules that catch up have run every time after `sinceMs`, up to the first after `timeMs`. */
-  function haveCaughtUp(timeMs: number, sinceMs = timeMs): boolean {
-    const due = ofType(history.read(), 'due')
-    return schedules.every(({ schedule, everyMs, catchesUp }) => {
-      const ran = new Set(due.map((event) => event.schedule === schedule && event.dueMs))
-      for (
-        let dueMs = Math.floor(sinceMs / everyMs + 1) * everyMs;
-        catchesUp && dueMs <= timeMs + everyMs;
-        dueMs += everyMs
-      ) {
-        if (!ran.has(dueMs)) return false
-      }
-      return true
-    })
-  }
-
-  function haveRunAfter(timeMs: number): boolean {
-    const due = ofType(history.read(), 'due').filter(({ dueMs }) => dueMs > timeMs)
-    return schedules.every(({ schedule }) => due.some((event) => event.schedule === schedule))
+  async function startWeb(name: string): Promise<void> {
+    web = await deployed.start({ ...settings, name, url: server.url, isWorker: false })
   }
 
   function settle(): Promise<boolean> {
     const [requests, nowMs] = [unsettled, Date.now()]
     unsettled = []
+    settledMs = nowMs
     return within(
       patienceMs,
-      () => have('ended', requests) && haveCaughtUp(nowMs, fromMs) && haveRunAfter(nowMs),
+      () =>
+        have(history, 'ended', requests) &&
+        haveRunAfter(history, nowMs) &&
+        haveCaughtUp(history, nowMs, fromMs),
     )
   }
 
@@ -158,17 +200,10 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
   let web: TestProcess
   let fromMs: number
   try {
-    web = await deployed.start({ ...settings, name: 'web', url: server.url, isWorker: false })
+    await startWeb('web')
     await Promise.all([startWorker(), startWorker()])
-    for (const { schedule, everyMs, set } of schedules) {
-      if (set) await web.call('setSchedule', set, schedule, `*/${everyMs / 1_000} * * * * *`)
-    }
-    // It is not checked. It keeps the runners of both workers competing for the set.
-    await web.call('setSchedule', 'once', 'frequent', '* * * * * *')
+    await startSchedules(web, history)
     await server.startRefusing?.()
-    const isTicking = () =>
-      ofType(history.read(), 'due').some(({ schedule }) => schedule === 'in-code')
-    if (!(await within(patienceMs, isTicking))) throw new Error('the schedule in code does not run')
     fromMs = Date.now()
   } catch (error) {
     await dispose()
@@ -182,19 +217,36 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
     network,
     deployment: deployed,
     history,
-    web,
+    get web() {
+      return web
+    },
     workers,
+    code: settings,
+    allWorkers,
+    startWeb,
+    async startResident() {
+      const resident = { name: 'resident', isWorker: true, isResident: true, revision: 0 }
+      residents.push(await deployed.start({ ...settings, ...resident, url: network.url }))
+    },
+    settledHistory() {
+      const ids = new Set(unsettled.map(({ id }) => id))
+      const period = { type: 'schedule', fromMs, toMs: settledMs, atMs: Date.now() } as const
+      return history
+        .read()
+        .filter((event) => !(event.type === 'submitted' && ids.has(event.id)))
+        .concat(schedules.map((one) => ({ ...one, ...period })))
+    },
     request,
     mix,
     startWorker,
     submit,
     settle,
-    until: (type, requests) => within(patienceMs, () => have(type, requests)),
+    until: (type, requests) => within(patienceMs, () => have(history, type, requests)),
     async probe() {
       const probes = mix().map((one) => ({ ...one, role: 'probe' as const }))
       submit(probes)
       const nowMs = Date.now()
-      await within(patienceMs, () => have('ended', probes) && haveCaughtUp(nowMs))
+      await within(patienceMs, () => have(history, 'ended', probes) && haveCaughtUp(history, nowMs))
     },
     async finish() {
       isRunning = false
@@ -202,7 +254,7 @@ export async function startSystem({ build, engine, seed }: SystemOptions): Promi
       const toMs = Date.now()
       await settle()
       for (const one of schedules) history.record({ type: 'schedule', ...one, fromMs, toMs })
-      await Promise.all([...workers].map(stop))
+      await Promise.all(allWorkers().map(stop))
     },
     [Symbol.asyncDispose]: dispose,
   }

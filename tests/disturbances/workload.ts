@@ -37,6 +37,10 @@ export interface Request extends Expectation {
     readonly hasRefusedResult?: true
   }
   readonly textLength?: number
+  /** The run gets its signal when this gate opens. */
+  readonly signalGate?: string
+  /** The version of the workflow `refund`. */
+  readonly version?: number
   /** The options of `begin`. */
   readonly options?: object
   /** Begins it with `beginIn`, in a transaction that stays open until `gate` opens. */
