@@ -63,6 +63,8 @@ export function deployment(program: URL): Deployment {
     const log = join(folder, `${name}.log`)
     const output = openSync(log, 'a')
     const child = fork(program, [JSON.stringify({ ...settings, folder })], {
+      // Linux divides the processor among sessions first, so in one session the processes starve together on a busy machine.
+      detached: true,
       execArgv: ['--expose-gc'],
       serialization: 'advanced',
       stdio: ['ignore', output, output, 'ipc'],
