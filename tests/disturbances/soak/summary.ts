@@ -34,7 +34,7 @@ export function summary(events: readonly Recorded[]): string[] {
     `processes: ${tally(ofType(events, 'exited').map(({ how }) => how))}`,
     `submitted: ${tally(submitted.map(({ name }) => name))}`,
     `ended: ${tally(ends)}`,
-    `failed calls: ${tally(ofType(events, 'call-failed').map(({ outcome }) => outcome))}`,
+    `failed calls: ${tally(ofType(events, 'call-failed').map(({ outcome }) => outcome ?? 'in a transaction of the application'))}`,
     `effects: ${withRepeats(effects.map(keyOf))}`,
     `due times: ${withRepeats(dueTimes)}`,
     `most connections: ${ofType(events, 'connections').reduce((most, { count }) => Math.max(most, count), 0)}`,
