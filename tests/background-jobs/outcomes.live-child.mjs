@@ -11,7 +11,15 @@ const thrownBy = (call) => {
   }
 }
 
+class Money {
+  #cents = 500
+  toJSON() {
+    return this.#cents
+  }
+}
+
 export const cases = {
+  toJson: () => ({ total: new Money() }),
   fields: fail(() => Object.assign(new Error('slow down'), { status: 429, isFinal: false })),
   aggregate: fail(() => new AggregateError([new TypeError('a'), 'b'], 'both', { cause: 7 })),
   text: fail(() => 'no error'),

@@ -115,7 +115,7 @@ async function handle(
       runLater: (delayMs: number) => new RunLater(delayMs, limits.delayMaxMs),
     })
     if (value instanceof RunLater || isRefusal(value)) throw value
-    post({ call, answer: { result: packValue(value) } })
+    post({ call, answer: { result: packValue(value, { callsToJson: true }) } })
   } catch (thrown) {
     const answer =
       thrown instanceof RunLater ? { laterMs: thrown.delayMs } : { error: packError(thrown) }

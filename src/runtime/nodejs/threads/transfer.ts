@@ -25,13 +25,17 @@ export interface PackedValue {
   readonly specials: ReadonlySet<Placeholder>
 }
 
-export function packValue(value: unknown): PackedValue {
+export function packValue(value: unknown, { callsToJson = false } = {}): PackedValue {
   const specials = new Set<Placeholder>()
-  const packed = deepCopy(value, (member) => {
-    const special = toPlaceholder(member)
-    if (special !== undefined) specials.add(special)
-    return special
-  })
+  const packed = deepCopy(
+    value,
+    (member) => {
+      const special = toPlaceholder(member)
+      if (special !== undefined) specials.add(special)
+      return special
+    },
+    callsToJson,
+  )
   return { value: packed, specials }
 }
 
@@ -74,8 +78,16 @@ function toPlaceholder(value: unknown): Placeholder | undefined {
 
 const clonedTags = new Set(['Object', 'Array', 'Map', 'Set', 'Date', 'RegExp', 'ArrayBuffer'])
 
+/** The methods of an instance do not cross threads, so the receiver could not call this one. */
+const toJson = (value: { toJSON?: unknown }): unknown =>
+  typeof value.toJSON === 'function' ? value.toJSON() : value
+
 /** Copies objects, arrays, maps and sets, with their cycles. @param replace gives `undefined` to keep a member. */
-function deepCopy(root: unknown, replace: (member: unknown) => unknown): unknown {
+function deepCopy(
+  root: unknown,
+  replace: (member: unknown) => unknown,
+  callsToJson = false,
+): unknown {
   const copies = new Map<unknown, unknown>()
   const remember = <Copy>(value: unknown, target: Copy): Copy => {
     copies.set(value, target)
@@ -106,6 +118,8 @@ function deepCopy(root: unknown, replace: (member: unknown) => unknown): unknown
       return list
     }
     if (tagOf(value) !== 'Object') return value
+    const json = callsToJson ? toJson(value as object) : value
+    if (json !== value) return remember(value, copy(json))
     // Without a prototype, `__proto__` is an ordinary key.
     const fields: Record<string, unknown> = remember(value, Object.create(null))
     for (const [key, member] of Object.entries(value as object)) fields[key] = copy(member)
