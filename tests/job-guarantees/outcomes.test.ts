@@ -45,7 +45,10 @@ describe('a job that refuses', () => {
     test(`${when} is ${outcome}`, async ({ node }) => {
       const [child, calls] = [job(node, 'child'), [first, no]]
       child.consume((_, context) => calls.shift()(context), quickly)
+      const outcomes = []
+      child.on('failed', (event) => outcomes.push(event.outcome))
       expect(await asChild(node, child)).toEqual(refusal(outcome))
+      expect(outcomes).toEqual([outcome])
     })
   }
 

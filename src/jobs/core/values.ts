@@ -49,6 +49,7 @@ export interface JobParent {
   readonly name: string
   readonly id: string
   readonly key: string
+  readonly isDetached?: true
 }
 
 export interface ChildEntry {

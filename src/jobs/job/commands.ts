@@ -51,6 +51,12 @@ export async function retryJob(client: JobClient, id: string): Promise<boolean> 
   )
 }
 
+/** Its run may already have compensated or replaced it, so only a retry by id runs it again. */
+export function isAttachedChild({ meta }: StoredJob): boolean {
+  const { parent } = parseMeta(meta)
+  return parent !== undefined && parent.isDetached !== true
+}
+
 async function retry(
   client: JobClient,
   stored: StoredJob,
@@ -131,7 +137,7 @@ export function createBulkMethods(
         method: 'retryAll',
         statuses: retriable,
         defaultStatuses: ['failed'],
-        apply: (job, from) => retry(client, job, from),
+        apply: async (job, from) => !isAttachedChild(job) && retry(client, job, from),
       }),
     discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
     async rescheduleAll(filter, changes) {

@@ -65,7 +65,7 @@ export async function storeFailure(
     const ending = isRefusal(thrown) ? 'refused' : 'failed'
     node.observer.event('jobGivenUp', { ...fields, ending })
     events.emit('attemptFailed', event)
-    events.emit('failed', event)
+    events.emit('failed', () => ({ ...event(), outcome: finalError.outcome }))
     return node.emit('jobFailed', { name, id, reason: error.message })
   }
   const retryMs = Math.round(
@@ -121,6 +121,7 @@ export async function failExhaustedJob(config: ConsumerConfig, claim: Claim): Pr
   config.events.emit('failed', () => ({
     ...toAttemptEvent(config, claim, readInput(config, claim)),
     attempt,
+    outcome: error.outcome,
     error: stored ? Object.assign(new Error(stored.message), stored) : lostAttemptError(),
   }))
   node.emit('jobFailed', { name, id, reason: error.message })

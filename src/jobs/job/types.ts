@@ -56,8 +56,8 @@ export interface JobEvents<Input, Result> {
   readonly completed: AttemptEvent<Input> & { readonly result: Result }
   /** Every attempt that fails, also the last. A crash is reported by the worker that takes the job over, without `retryMs`. */
   readonly attemptFailed: FailedAttemptEvent<Input> & { readonly retryMs?: number }
-  /** The job has failed, and is not retried. */
-  readonly failed: FailedAttemptEvent<Input>
+  /** The job has failed, and is not retried. `outcome` is that of the whole job, while `error` is only the last attempt's. */
+  readonly failed: FailedAttemptEvent<Input> & Pick<JobError, 'outcome'>
   /** This worker has missed its heartbeat, so another may run the job. */
   readonly leaseLost: FailedAttemptEvent<Input>
 }
@@ -254,7 +254,7 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    * @throws {OutcomeUnknownError} it stopped partway, after changing at least `details.count` jobs.
    */
   cancelAll(filter?: ListOptions<JobStatus>): Promise<number>
-  /** `retry` for each failed job that `list` would give, and for cancelled ones if `status` names them. */
+  /** `retry` for each failed job that `list` would give, and for cancelled ones if `status` names them. It leaves children to their runs, unless they are detached. */
   retryAll(filter?: ListOptions<JobStatus>): Promise<number>
   discardAll(filter?: ListOptions<JobStatus>): Promise<number>
   rescheduleAll(

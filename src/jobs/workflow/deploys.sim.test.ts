@@ -84,17 +84,18 @@ describe('a deploy', () => {
   it(
     'that removes the first of two steps of one name never gives its result to the second',
     withWorkflows(async (fixture) => {
-      const rest = async (step, flow) => {
+      const rest = async (step, flow, name = 'balance') => {
         await step('check')
         await flow.waitForSignal('go')
-        return step('balance', 'fresh')
+        return step(name, 'fresh')
       }
       const before = (step, flow) => step('balance', 'stale').then(() => rest(step, flow))
-      const { client } = await deployOver(fixture, before, rest)
+      const { client, current, define } = await deployOver(fixture, before, rest)
       await client.skip('r')
       await fixture.pass(1_000)
-      expect((await client.find('r')).parked.reason).toContain('Another skip() executes it again')
-      await client.skip('r')
+      expect((await client.find('r')).parked.reason).toContain('give it another name')
+      await current.node.stop()
+      await fixture.deploy(define((step, flow) => rest(step, flow, 'new balance')))
       expect((await client.wait('r')).result).toBe('fresh')
     }),
   )

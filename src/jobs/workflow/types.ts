@@ -304,7 +304,7 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
    * @returns `false` if it is unknown, has completed or failed, or is past its pivot. A repeat returns `true`.
    */
   cancel(id: string): Promise<boolean>
-  /** For operators: retries the step or compensation at which the run is parked. Returns `false` if it is not parked. */
+  /** For operators: retries the step or compensation at which the run is parked. Returns `false` if it is not parked, or while its failed child is being retried. */
   retry(id: string): Promise<boolean>
   /**
    * For operators: continues as if the parked step or compensation had succeeded with the result `undefined`, or without a stored

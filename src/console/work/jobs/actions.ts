@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import type { JobClient } from '../../../jobs/core/internal-types.ts'
 import { createJobClient } from '../../../jobs/core/job-client.ts'
 import { parseMeta } from '../../../jobs/core/values.ts'
-import { retryJob } from '../../../jobs/job/commands.ts'
+import { isAttachedChild, retryJob } from '../../../jobs/job/commands.ts'
 import {
   cancelRun,
   forceRun,
@@ -78,7 +78,8 @@ const sharedCommands: Partial<Record<WorkAction, Command>> = {
 const commands: Readonly<Record<JobKind, typeof sharedCommands>> = {
   job: {
     ...sharedCommands,
-    retry: (client, { id }) => retryJob(client, id),
+    retry: async (client, job, { filter }) =>
+      (filter === undefined || !isAttachedChild(job)) && retryJob(client, job.id),
     async reschedule(client, { id }, { dueAtMs: atMs, priority }) {
       const move = { to: 'reschedule', atMs, priority } as const
       return (await client.write({ id, from: ['delayed', 'waiting'], move })).outcome === 'applied'

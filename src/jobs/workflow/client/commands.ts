@@ -2,11 +2,14 @@
  * Commands that cancel a run or resolve a parked one. They append a journal entry and wake the run, and only its worker calls
  * user code. They need no workflow function, so the console uses them too.
  */
+
+import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { BulkCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveRetainMs } from '../../core/options.ts'
 import type { JobError } from '../../core/types.ts'
+import { createJobValues } from '../../core/values.ts'
 import { type Entry, parseCallKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { reportEnd } from '../worker/exits.ts'
@@ -77,7 +80,7 @@ async function updateParkedRun(
   client: JobClient,
   id: string,
   command: string,
-  write: (history: History) => ReturnType<JobClient['write']> | undefined,
+  write: (history: History) => Promise<WriteResult | undefined> | undefined,
 ): Promise<boolean> {
   const { node, name: workflow } = client.options
   for (;;) {
@@ -97,17 +100,44 @@ function resume(
   id: string,
   history: History,
   entry: Entry,
-): ReturnType<JobClient['write']> {
+  later: readonly Entry[] = [],
+): Promise<WriteResult> {
   const status =
     history.stop === undefined && entry.type !== 'rollBack' ? 'running' : 'compensating'
-  const entries = [encodeEntry(client, id, entry)]
+  const entries = [entry, ...later].map((one) => encodeEntry(client, id, one))
   return client.write({ id, from: ['parked'], seen: history.length, entries, status, move: wake })
 }
 
 export function retryRun(client: JobClient, id: string): Promise<boolean> {
-  return updateParkedRun(client, id, 'retry', (history) =>
-    resume(client, id, history, { type: 'retry', atMs: wallMs(client) }),
-  )
+  return updateParkedRun(client, id, 'retry', async (history) => {
+    const adopted = await adoptRetriedChildren(client, history)
+    return adopted && resume(client, id, history, { type: 'retry', atMs: wallMs(client) }, adopted)
+  })
+}
+
+/**
+ * An operator may have retried a failed child by its own id. The run must then take that result, and not begin another child.
+ * @returns `undefined` while such a child has not ended.
+ */
+async function adoptRetriedChildren(
+  client: JobClient,
+  { parked, records }: History,
+): Promise<Entry[] | undefined> {
+  const entries: Entry[] = []
+  if (parked === undefined || parked.cause === 'code') return entries
+  for (const key of parked.keys) {
+    const child = records.get(key)?.child
+    const [job] = child ? await (await client.open()).get(child.name, [child.id], true) : []
+    if (child === undefined || job === undefined) continue
+    if (!hasEnded(job.status)) return undefined
+    const end = createJobValues(client.options.node.encryption, child.name, 'a child').decodeEnd(
+      job,
+    )
+    if (end.status !== 'completed') continue
+    const atMs = wallMs(client)
+    entries.push({ type: 'started', key, atMs, child }, { type: 'ended', key, atMs, ...end })
+  }
+  return entries
 }
 
 export function skipStep(

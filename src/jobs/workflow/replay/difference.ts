@@ -55,7 +55,12 @@ export function lateCall(key: string, after: string, wasSkipped: boolean): Diffe
   const call = describeCall(key)
   const difference = mismatchedCall(key, `${call} before ${after}`, `${call} after it`)
   if (!wasSkipped) return difference
-  return { ...difference, reason: `${difference.reason}. Another skip() executes it again` }
+  // It may be the stored call or a new one, so neither reusing the result nor executing it is safe.
+  return {
+    ...difference,
+    keys: [],
+    reason: `${difference.reason}. If this is a new call, give it another name`,
+  }
 }
 
 export function addedValue(key: string): Difference {

@@ -63,8 +63,7 @@ export class Matcher {
       const key = this.keyOf(kind, name, number)
       const record = records.get(key) ?? values.get(key)
       const isStale = record !== undefined && !isMarker(kind) && this.isTooOld(record)
-      // The first `skip` lets the function get here. The second says that this is another call.
-      if (isStale && (!hasResult(record) || record.skips > 1)) continue
+      if (isStale && !hasResult(record)) continue
       this.#numbers.set(counterKey, number)
       this.#reached.add(key)
       this.#unreached.delete(key)

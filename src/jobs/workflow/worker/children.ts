@@ -34,9 +34,11 @@ export function createChildren(context: RunContext, history: History, journal: J
   const planOf = (call: Call) => call.plan.child as NonNullable<CallPlan['child']>
 
   async function beginOne(call: Call): Promise<void> {
-    const { target, input, options } = planOf(call)
+    const { target, input, options, isDetached } = planOf(call)
     const id = idOf(call)
-    const extras = { parent: { name: about.workflow, id: about.id, key: id } }
+    const extras = {
+      parent: { name: about.workflow, id: about.id, key: id, ...(isDetached && { isDetached }) },
+    }
     try {
       const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
       if (claim.isHeld()) await retryWhileLeased(context, () => target.client.add(job))

@@ -14,18 +14,20 @@ import type { Activities } from './activities.ts'
 export function toRunError(thrown: unknown, replay: Replay, { busy }: Activities): JobError {
   if (!isRefusal(thrown) || !replay.callsByError.has(thrown)) return toJobError(thrown)
   const { records, continuations } = replay.history
-  const leavesEffect = (call: Call): boolean =>
-    (call.kind === 'step' || call.kind === 'child') &&
-    call.plan.compensate === undefined &&
-    (records.get(call.key)?.mayHaveEffect ?? busy.has(call))
+  const applied = [...records.values()].filter(({ mayHaveEffect }) => mayHaveEffect)
+  const running = [...busy.keys()].filter(({ key }) => !records.has(key))
+  const leavesEffect = ({ kind, key }: Pick<Call, 'kind' | 'key'>): boolean =>
+    (kind === 'step' || kind === 'child') && replay.calls.get(key)?.plan.compensate === undefined
   const { isLateRefusal: _, ...description } = toJobError(thrown)
   const error: JobError = { ...description, outcome: 'not-applied' }
-  const hasEffect = continuations > 0 || [...replay.calls.values()].some(leavesEffect)
+  const hasEffect = continuations > 0 || [...applied, ...running].some(leavesEffect)
   return hasEffect ? withUnknownOutcome(error) : error
 }
 
-/** A compensation that an operator has skipped leaves the effect of its step. */
+/** An operator's `skip` of a compensation, or of a step that had one, leaves the step's effect. */
 export const afterCompensations = (error: JobError, { records }: History): JobError =>
-  [...records.values()].some(({ isUndo, end }) => isUndo && end === 'skipped')
+  [...records.values()].some(({ isUndo, end, hasUndo, skips }) =>
+    isUndo ? end === 'skipped' : hasUndo && skips > 0,
+  )
     ? withUnknownOutcome(error)
     : error

@@ -1,0 +1,98 @@
+/** No combination of operator commands repeats finished work, or hides its effect. */
+import { refuse } from 'holdfast'
+import { job, type Workflow, workflow } from 'holdfast/jobs'
+import { describe, expect } from 'vitest'
+import { all, fail } from './helpers.ts'
+import { type Deployed, test } from './virtual-time.ts'
+
+describe('skip', () => {
+  /** Each deploy replaces the process by one whose function runs these steps, and then waits for a signal. */
+  function deploys({ deploy, pass }, last = () => 'done') {
+    const ran = []
+    let current: Deployed<Workflow> | undefined
+    async function to(...names) {
+      await current?.node.stop()
+      current = await deploy((on) =>
+        workflow(on, 'w', {}, async (_, flow) => {
+          for (const name of names) await flow.step(name, () => ran.push(name))
+          await flow.waitForSignal('go')
+          return flow.step('last', last)
+        }),
+      )
+      await current.app.begin(0, { id: 'r' })
+      await pass(1_000)
+      return current.app
+    }
+    return { ran, to }
+  }
+
+  for (const changed of [
+    ['new', 'a', 'b'],
+    ['b', 'a'],
+  ]) {
+    test(`runs no step again after a deploy of ${changed}, and a rollback ends the run`, async (fixture) => {
+      const { ran, to } = deploys(fixture)
+      await to('a', 'b')
+      const made = await to(...changed)
+      await made.signal('r', 'go')
+      const skips = []
+      while (skips.length < 3) skips.push(await fixture.pass(1_000).then(() => made.skip('r')))
+      expect(skips).toEqual([true, false, false])
+      const restored = await to('a', 'b')
+      await restored.retry('r')
+      await fixture.pass(1_000)
+      await restored.skip('r')
+      expect((await restored.wait('r')).result).toBe('done')
+      expect(ran.toSorted()).toEqual(changed.toSorted())
+    })
+  }
+
+  test('of a finished step makes a later refusal unknown', async (fixture) => {
+    const { to } = deploys(fixture, () => refuse('no'))
+    await to('charge')
+    const made = await to()
+    await made.signal('r', 'go')
+    await fixture.pass(1_000)
+    await made.skip('r')
+    expect((await made.wait('r')).error).toMatchObject({ code: 'refused', outcome: 'unknown' })
+  })
+})
+
+describe('a failed child', () => {
+  const calls = {
+    run: (flow, pay) => flow.run('pay', pay, 0),
+    begin: async (flow, pay) => (await flow.begin('pay', pay, 0)).result(),
+  }
+  async function failOnce({ node, pass }, call) {
+    const [pay, ids] = [job(node, 'pay'), []]
+    pay.consume((_, { id }) => (ids.push(id) === 1 ? fail() : pass(500).then(() => 'paid')), {
+      attemptsMax: 1,
+    })
+    const order = workflow(node, 'order', {}, async (_, flow) => {
+      await flow.step('ship', () => 1, { pivot: true })
+      return call(flow, pay)
+    })
+    await order.begin(0, { id: 'r' })
+    await pass(1_000)
+    return { pay, order, ids }
+  }
+
+  for (const [method, call] of Object.entries(calls)) {
+    test(`of flow.${method} that was retried by itself gives its result to the retried run`, async (fixture) => {
+      const { pay, order, ids } = await failOnce(fixture, call)
+      await pay.retry(ids[0])
+      expect(await order.retry('r')).toBe(false)
+      await pay.wait(ids[0])
+      expect(await order.retry('r')).toBe(true)
+      expect((await order.wait('r')).result).toBe('paid')
+      expect(await all(pay.list())).toHaveLength(1)
+    })
+  }
+
+  for (const detached of [false, true]) {
+    test(`is retried by retryAll only if it is detached: ${detached}`, async (fixture) => {
+      const { pay } = await failOnce(fixture, (flow, pay) => flow.run('pay', pay, 0, { detached }))
+      expect(await pay.retryAll()).toBe(Number(detached))
+    })
+  }
+})
