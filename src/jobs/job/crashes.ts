@@ -21,7 +21,7 @@ export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise
   const { job, attemptsMax = config.attemptsMax } = claim
   if (claim.hasLeaseEnded || job.attempt > attemptsMax) return 0
   if (crashesMax !== undefined) {
-    const crashes = countFreeCrashes(await readEntriesSinceRetry(client, job.id))
+    const crashes = countFreeCrashes((await readEntriesSinceRetry(client, job.id)) ?? [])
     // With `crashesMax: 1`, every deploy by SIGKILL would otherwise make its jobs run one after another.
     return chooseIsolationMs(crashes, crashes === crashesMax && crashes > 1)
   }
@@ -43,6 +43,8 @@ async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> 
   const decoded = readInput(config, claim)
   if (attempt === 0 || 'skipReason' in decoded || claim.journalLength >= entriesMax) return
   const earlier = await readEntriesSinceRetry(client, id)
+  // Without the journal, a crash looks like an ordinary failure, so it counts as an attempt.
+  if (earlier === undefined) return
   // The attempt failed with an ordinary error, or an earlier worker has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
   const isFree = crashesMax !== undefined && countFreeCrashes(earlier) < crashesMax
@@ -68,13 +70,13 @@ async function readEntriesSinceRetry(
   client: JobClient,
   id: string,
   after = 0,
-): Promise<JobEntry[]> {
+): Promise<JobEntry[] | undefined> {
   const stored = await client.journal(id, after)
   try {
     const entries = stored.map((entry) => client.values.decodeEntry(id, entry) as JobEntry)
     return entries.slice(entries.findLastIndex(({ type }) => type === 'retried') + 1)
   } catch {
-    return [] // the attempt reports that this process lacks the secret
+    return undefined // `find` reports the entry that cannot be read
   }
 }
 
@@ -88,7 +90,7 @@ async function countConsecutiveCrashes(
 ): Promise<number> {
   if (entries >= entriesMax) return 0
   const after = Math.max(0, entries - tailLength)
-  const tail = entries === 0 ? [] : await readEntriesSinceRetry(client, id, after)
+  const tail = entries === 0 ? [] : ((await readEntriesSinceRetry(client, id, after)) ?? [])
   // A log line of the current attempt means that it ran before and was released, which is no crash.
   if (tail.some((entry) => entry.type === 'log' && entry.attempt >= attempt)) return 0
   return attempt - 1 - (tail.findLast((entry) => entry.type === 'failed')?.attempt ?? 0)
