@@ -3,6 +3,7 @@ import type { Connection } from 'mysql2/promise'
 import { expect, test } from 'vitest'
 import {
   begin,
+  debounced,
   end,
   ids,
   type JobsOnServer,
@@ -85,6 +86,16 @@ function batchCases({ open, connect }: JobsOnServer): void {
     expect(await statusOf(tx, 'global', 'Innodb_row_lock_waits')).toBe(waits)
     await tx.query('rollback')
     expect(await add(jobs.slice(0, 2))).toEqual([joined('1'), added])
+  })
+
+  test('do not return to a debounced job that 0.3 has ended, when it is delayed again', async () => {
+    const jobs = await open()
+    await jobs.add([debounced('1', 'k')])
+    await writeAs03(jobs, endAs03('1', 60_000))
+    const delay = { from: ['delayed', 'waiting'], move: { to: 'reschedule', inMs: 60_000 } }
+    const writes = [{ move: { to: 'retry' } }, delay].map((write) => ({ id: '1', ...write }))
+    expect(outcomes((await jobs.exchange({ writes })).written)).toEqual(['applied', 'applied'])
+    expect(await jobs.add([debounced('2', 'k')])).toEqual([added])
   })
 
   test('follow the moves of release 0.3, and leave no row behind', async () => {

@@ -119,13 +119,17 @@ const changes = jsonRows('appended_json', {
   ...{ new_priority: 'int', new_input: longText, new_meta: longText },
 })
 
-/** `new_due` stays null if the move has no time. */
+/**
+ * `new_due` stays null if the move has no time. A job whose first delay is over loses `latest`, so that it is not debounced
+ * again: if release 0.3 ended that delay, the key still names the job.
+ */
 const reschedule = `
         set appended_json = one.changes;
         select least(${neverMs}, greatest(in_now, coalesce(j.at_ms, in_now + j.ms))), j.new_priority, j.new_input, j.new_meta
           into new_due, given_priority, given_input, given_meta from ${changes.table};
         set new_state = case when new_due > in_now then 'delayed' when new_due = in_now then 'waiting' else its_state end;
         ${updateJob} set due = coalesce(new_due, due), priority = coalesce(given_priority, priority),
+          latest = if(its_state = 'delayed', latest, null),
           negated = coalesce(-given_priority, negated), input = coalesce(given_input, input), meta = coalesce(given_meta, meta) ${whereJob};`
 
 /** Moves the end of the first delay in the job's debounce key. With 0, the next job of the key does not lock this one. */
