@@ -96,6 +96,26 @@ describe.each(Object.entries(scopes))('the rate limit of a %s', (_, scoped) => {
   })
 })
 
+describe.each(Object.entries(scopes))('the permit of a %s', (_, scoped) => {
+  for (const [handlerMs, freedMs] of [
+    [2_300, 2_300],
+    [60_000, 3_100],
+  ]) {
+    test(`stays for ${freedMs} ms with a cancelled handler of ${handlerMs} ms`, async (fixture) => {
+      const { node, pass, nowMs } = fixture
+      const starts = []
+      const work = () => starts.push(nowMs()) && pass(handlerMs)
+      const made = kinds.job(node, scoped({ permits: 1 }), work)
+      await made.begin(0, { id: 'x' })
+      await pass(100)
+      await made.cancel('x')
+      await made.retry('x')
+      await pass(4_000)
+      expect(gapsOf(starts)).toEqual([expect.closeTo(freedMs, -2)])
+    })
+  }
+})
+
 describe.each(Object.entries(kinds))('a %s:', (_, define) => {
   const limits = {
     'no limit': [{}, 90],

@@ -19,6 +19,7 @@ import { writeLength, writesMax } from '../store/store-client.ts'
 import { tryIsolate } from './crash-isolation.ts'
 import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
+import type { LocalHandler } from './limits.ts'
 
 export interface ExecutorContext
   extends Pick<HeartbeatOptions, 'store' | 'storeClient' | 'signal'> {
@@ -27,6 +28,8 @@ export interface ExecutorContext
   onNotStarted(job: StoredJob): void
   /** Called when a job has been released, so that it is due now or later. */
   onReleased(): void
+  /** Called when work that outlived its lease has returned or been abandoned. */
+  onPermitFreed(): void
   /** Called when a write that was sent separately has failed. The next exchange includes it again. */
   onFailure(error: unknown): void
 }
@@ -75,6 +78,11 @@ export class JobExecutor implements LeaseHolder {
 
   get slotsInUse(): number {
     return this.#usingSlot.size
+  }
+
+  /** The work that counts against `permits`. */
+  listHandlers(): readonly LocalHandler[] {
+    return [...this.#usingSlot].filter((job) => !job.isEndingLease)
   }
 
   get isIdle(): boolean {
@@ -250,6 +258,10 @@ export class JobExecutor implements LeaseHolder {
     this.#freeSlotLater(job)
   }
 
+  #freeSlotAndPermit(job: LeasedJob): void {
+    if (this.#usingSlot.delete(job)) this.#context.onPermitFreed()
+  }
+
   #freeSlotLater(job: LeasedJob): void {
     const { node, kind, name } = this.client.options
     const free = (): void => {
@@ -259,7 +271,7 @@ export class JobExecutor implements LeaseHolder {
         this.#freeSlotLater(job)
         return
       }
-      this.#usingSlot.delete(job)
+      this.#freeSlotAndPermit(job)
       node.observer.event('jobHandlerAbandoned', { kind, name, id: job.job.id, afterMs: cleanupMs })
       this.#context.onChange()
     }
@@ -293,7 +305,7 @@ export class JobExecutor implements LeaseHolder {
     }
     permit?.end()
     this.#working.delete(job)
-    if (job.hasLeaseEnded) this.#usingSlot.delete(job)
+    if (job.hasLeaseEnded) this.#freeSlotAndPermit(job)
     else this.#release(job, delayMs, job.job.attempt - (permit === undefined ? 1 : 0))
     this.#context.onChange()
   }

@@ -12,7 +12,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { JobClientOptions, WorkerOptions } from '../internal-types.ts'
 import { createLeaseNamer } from './lease-format.ts'
 import { blockedPollMs, createLimitPlanner, type LeaseTerms } from './limit-planner.ts'
-import { isLimited } from './limits.ts'
+import { isLimited, type LocalHandler } from './limits.ts'
 
 export type FetchRequest = Omit<Exchange, 'writes'>
 
@@ -23,6 +23,8 @@ export interface FetchPlanner {
   onLocalAdd(): void
   /** Called on a store notification that jobs may be available. Other workers get it too. */
   onNotification(): void
+  /** Called when a permit that only this worker counted has become free. */
+  onPermitFreed(): void
   /** Refunds the rate limit for a job of the last take that was released without starting. */
   onNotStarted(job: StoredJob): void
   /**
@@ -61,11 +63,14 @@ export function createFetchPlanner(
   worker: WorkerOptions,
   store: Pick<JobStore, 'pollMs'>,
   workerId: string,
+  listHandlers: () => readonly LocalHandler[] = () => [],
 ): FetchPlanner {
   const { runtime } = options.node
   const { clock } = runtime
   const nextLease = createLeaseTerms(options, worker, workerId)
-  const limits = isLimited(options) ? createLimitPlanner(options, nextLease) : undefined
+  const limits = isLimited(options)
+    ? createLimitPlanner(options, nextLease, listHandlers)
+    : undefined
   const notifications = createNotificationBackoff(runtime)
   let lastGroup = ''
   /** 0 if jobs may be waiting, and infinity if the last take has left none. Limits can set a time in between. */
@@ -107,6 +112,9 @@ export function createFetchPlanner(
       notifications.expectEcho()
     },
     onNotification: notifications.onNotification,
+    onPermitFreed() {
+      if (limits?.hasPermits) requestTake()
+    },
     onNotStarted: (job) => limits?.onNotStarted(job),
     mustWaitForStarts: (starting) =>
       starting > 0 &&

@@ -164,6 +164,11 @@ export class LeasedJob implements Claim {
     for (const { reject } of parts) reject(this.stopReason)
   }
 
+  /** Whether the write that ends the lease has been sent. */
+  get isEndingLease(): boolean {
+    return this.#inFlight?.write.move !== undefined
+  }
+
   get hasWrites(): boolean {
     return this.#inFlight !== undefined || this.#pending.length > 0
   }

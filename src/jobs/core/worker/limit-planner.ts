@@ -9,13 +9,21 @@ import type { Exchange, Share, SurveyResult, TakeShares } from '../../../ports/j
 import type { BatchExchangeResult } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { JobClientOptions } from '../internal-types.ts'
-import { type Admission, admit, type RateStates, rateStateTtlMs } from './limits.ts'
+import {
+  type Admission,
+  admit,
+  type LocalHandler,
+  type RateStates,
+  rateStateTtlMs,
+  withLocalHandlers,
+} from './limits.ts'
 
 export type LeaseTerms = Pick<TakeShares, 'lease' | 'ttlMs' | 'pins' | 'countedAttemptsMax'>
 type LimitRequest = Pick<Exchange, 'take' | 'survey'>
 
 export interface LimitPlanner {
   readonly hasRate: boolean
+  readonly hasPermits: boolean
   nextRequest(after: string, freeSlots: number): LimitRequest
   /** @returns the pause before the next request. */
   onResponse(request: LimitRequest, response: BatchExchangeResult): number
@@ -45,9 +53,11 @@ interface LastTake {
 export function createLimitPlanner(
   options: JobClientOptions,
   nextLease: () => LeaseTerms,
+  listHandlers: () => readonly LocalHandler[],
 ): LimitPlanner {
   const { clock, random } = options.node.runtime
   const hasRate = options.rate !== undefined || options.groups?.rate !== undefined
+  const hasPermits = options.permits !== undefined || options.groups?.permits !== undefined
   const rateMs = rateStateTtlMs(options.groups)
   let latest: { readonly survey: SurveyResult; readonly atMs: number } | undefined
   /**
@@ -60,8 +70,10 @@ export function createLimitPlanner(
   let scan: Scan | undefined
   let conflicts = 0
 
-  const admitNow = (survey: SurveyResult, atMs: number, slots: number): Admission =>
-    admit(options, survey, survey.nowMs + Math.floor(clock.monotonicMs() - atMs), slots)
+  function admitNow(stored: SurveyResult, atMs: number, slots: number): Admission {
+    const survey = hasPermits ? withLocalHandlers(stored, listHandlers()) : stored
+    return admit(options, survey, survey.nowMs + Math.floor(clock.monotonicMs() - atMs), slots)
+  }
 
   function nextRequest(after: string, freeSlots: number): LimitRequest {
     const previous = latest
@@ -132,6 +144,7 @@ export function createLimitPlanner(
 
   return {
     hasRate,
+    hasPermits,
     nextRequest,
     onResponse,
     onNotStarted({ lease, group }) {

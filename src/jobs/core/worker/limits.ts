@@ -33,6 +33,30 @@ export function rateStateTtlMs(limits: JobLimits | undefined): number {
   return Math.min(3_153_600_000_000, Math.ceil(everyMs * Math.max(2, burst / count)) + 1_000)
 }
 
+export interface LocalHandler {
+  readonly job: { readonly group: string }
+  readonly hasLeaseEnded: boolean
+}
+
+/**
+ * Adds this worker's handlers that the store no longer counts, because their jobs were cancelled or lost. The worker may not
+ * have learned that yet, so a count is also never below the number of its handlers.
+ */
+export function withLocalHandlers(
+  survey: SurveyResult,
+  handlers: readonly LocalHandler[],
+): SurveyResult {
+  const byGroup = new Map(survey.groups.map(({ group }) => [group, [] as LocalHandler[]]))
+  for (const handler of handlers) byGroup.get(handler.job.group)?.push(handler)
+  const count = (stored: number, local: readonly LocalHandler[] = []): number =>
+    Math.max(local.length, stored + local.filter(({ hasLeaseEnded }) => hasLeaseEnded).length)
+  const groups = survey.groups.map((counts) => ({
+    ...counts,
+    running: count(counts.running, byGroup.get(counts.group)),
+  }))
+  return { ...survey, running: count(survey.running, handlers), groups }
+}
+
 export function admit(
   options: SharedOptions,
   survey: SurveyResult,

@@ -149,10 +149,13 @@ function runWorker(
   const storeClient = getStoreClient(node, store, name)
   const health = trackOutage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = createFetchPlanner(client.options, options, store, worker.id)
-  const executor = new JobExecutor(client, options, {
+  const planner = createFetchPlanner(client.options, options, store, worker.id, () =>
+    executor.listHandlers(),
+  )
+  const executor: JobExecutor = new JobExecutor(client, options, {
     ...{ store, storeClient, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
+    onPermitFreed: planner.onPermitFreed,
     onReleased: planner.markJobsAvailable,
   })
   let lastRequest: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
