@@ -38,7 +38,7 @@ export interface JobLimits {
   readonly permits?: number
   /**
    * Rate limit on starts, including retries: `tokenBucket(…)`, `leakyBucket(…)`, `fixedWindow(…)` or `slidingWindow(…)` from
-   * `holdfast/resilience`.
+   * `holdfast/resilience`. Each wake-up of a workflow run is a start, even if it is for a timeout, a cancellation or a request.
    * @defaultValue no limit
    */
   readonly rate?: Rate
