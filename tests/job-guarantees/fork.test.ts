@@ -1,7 +1,8 @@
 /** Forks of a workflow run. */
-import { refuse } from 'holdfast'
+import { HoldfastError, refuse } from 'holdfast'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { onExchange, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
 describe('fork', () => {
@@ -40,7 +41,16 @@ describe('fork', () => {
     await ended
     await expect(runs.fork('r', { before: 'ship' })).rejects.toThrow('fork before "charge"')
     const { id } = await runs.fork('r', { before: 'charge' })
+    await runs.signal(id, 'approved', 'ada')
     expect([(await runs.wait(id)).status, new Set(ids.charge).size]).toEqual(['completed', 2])
+  })
+
+  test('waits again for a signal that had arrived before its wait', async ({ node }) => {
+    const { runs, ended } = define(node)
+    await ended
+    const { id } = await runs.fork('r', { before: 'approved' })
+    await runs.signal(id, 'approved', 'bob')
+    expect((await runs.wait(id)).result[1]).toBe('bob')
   })
 
   test('has the tags of that time', async ({ node }) => {
@@ -143,4 +153,69 @@ describe('fork', () => {
     expect(await runs.wait((await runs.fork('r', { before: 'between' })).id)).toEqual(end)
     await expect(runs.fork('open', { before: 'between' })).rejects.toThrow('fork before "child"')
   })
+})
+
+describe('an interrupted fork', () => {
+  /** The original has continued once, and its copy takes two writes. Loses the reply to the fork's `nth` write, counting the add. */
+  async function interrupt(node, nth) {
+    const ran = []
+    const runs = workflow(node, 'w', {}, async (pass, flow) => {
+      if (pass === 0) return flow.continueAsNew(1)
+      if (pass === 2) return 'done'
+      for (const n of range(2))
+        await flow.step(`large ${n}`, () => ran.push('large') && 'x'.repeat(600_000))
+      await flow.step('ship', () => ran.push('ship'))
+      return flow.id === 'r' ? 'done' : flow.continueAsNew(2)
+    })
+    await runs.run(0, { id: 'r' })
+    ran.length = 0
+    let writes = 0
+    function loseReply(reply) {
+      if (++writes === nth) throw new HoldfastError('outcome-unknown', 'unknown', 'no reply')
+      return reply
+    }
+    const { batch } = await node.port('jobs')
+    const { add } = batch
+    batch.add = (...args) => add(...args).then(loseReply)
+    await onExchange(node, (requests, _, send) =>
+      JSON.stringify(requests).includes('"from"') ? send().then(loseReply) : send(),
+    )
+    const fork = () => runs.fork('r', { before: 'ship', id: 'f' })
+    const error = await fork().catch((thrown) => thrown)
+    expect(error).toMatchObject({ outcome: 'unknown', details: { id: 'f' } })
+    expect(error.message).toMatch(/fork again with this id: no reply$/)
+    return { runs, ran, fork }
+  }
+
+  for (const nth of [1, 2, 3, 4]) {
+    test(`is completed by a repeat, after write ${nth}`, async ({ node, pass }) => {
+      const { runs, ran, fork } = await interrupt(node, nth)
+      await fork()
+      await pass(1_000)
+      expect([(await runs.find('f')).status, ran]).toEqual(['completed', ['ship']])
+    })
+
+    test(`ends without a repeat, and runs once with a late one, after write ${nth}`, async (fixture) => {
+      const { runs, ran, fork } = await interrupt(fixture.node, nth)
+      await fixture.pass(65_000)
+      const failed = { error: { code: 'fork-incomplete', outcome: 'not-applied' } }
+      expect(await runs.find('f')).toMatchObject(nth < 3 ? failed : { status: 'completed' })
+      await fork()
+      expect([(await runs.wait('f')).status, ran]).toEqual(['completed', ['ship']])
+    })
+  }
+
+  for (const command of ['signal', 'cancel']) {
+    test(`never runs after a ${command}, and says so`, async ({ node, pass }) => {
+      const { runs, ran, fork } = await interrupt(node, 2)
+      await runs[command]('f', 'early')
+      await expect(fork()).rejects.toMatchObject({
+        code: 'fork-incomplete',
+        outcome: 'not-applied',
+      })
+      await pass(65_000)
+      const status = command === 'signal' ? 'failed' : 'cancelled'
+      expect([(await runs.find('f')).status, ran]).toEqual([status, []])
+    })
+  }
 })

@@ -205,12 +205,13 @@ export function prepareJob(
       : Math.max(0, dueAtMs - nowMs())
   const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
-  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options.
-  const hasAttemptOptions = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options, or run an
+  // incomplete fork.
+  const needsNewWorker = (attemptsMax ?? backoff ?? timeoutMs ?? forkOf) !== undefined
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
-    version: hasAttemptOptions ? -version : version === 1 ? undefined : version,
+    version: needsNewWorker ? -version : version === 1 ? undefined : version,
     isStrict: isRun || undefined,
     attemptsMax,
     backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },

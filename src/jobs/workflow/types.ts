@@ -294,6 +294,8 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
    * Begins a run with the input and history that this run had before one of its calls. That call and the later ones run again,
    * with new step ids. The original run is left as it is, and the new one never compensates the steps that it has copied.
    * @throws {InvalidArgumentError} there is no such run or stored call, or a step before that call was compensated.
+   * @throws {OutcomeUnknownError} the copy was interrupted. Fork again with `details.id`. A fork that stays incomplete for a minute
+   * fails with `fork-incomplete`.
    */
   fork(id: string, options: ForkOptions): Promise<{ readonly id: string }>
   /** The runs that `list` gives, with their histories, for `checkReplay` of `holdfast/testing`. All are held in memory. */

@@ -58,6 +58,20 @@ export const messageCases: Cases = {
     store.expect(await all(web.stream('r', 'n'))).toEqual([])
   },
 
+  async 'a fork past its pivot cannot be cancelled before a worker takes it'(store) {
+    const web = await deployed(store, async (_, flow) => {
+      await flow.step('charge', () => {}, { pivot: true })
+      await flow.step('ship', () => {})
+    })
+    await web.run(0, { id: 'r' })
+    await web.pause()
+    for (const before of ['charge', 'ship']) await web.fork('r', { before, id: before })
+    store.expect(await web.stats()).toMatchObject({ delayed: 0, waiting: 1, running: 1, ready: 2 })
+    store.expect([await web.cancel('charge'), await web.cancel('ship')]).toEqual([true, false])
+    await web.resume()
+    store.expect((await web.wait('ship')).status).toBe('completed')
+  },
+
   async 'a run is found by the tags that it has set, and its fork has them too'(store) {
     const web = await deployed(store, async (_, flow) => {
       const ids = await Promise.all(range(600).map((n) => flow.step(`n${n}`, ({ id }) => id)))

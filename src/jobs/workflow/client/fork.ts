@@ -1,31 +1,89 @@
 /**
  * Implements `fork`: a new run whose journal is a copy of another's, up to one call. The journal is written in chunks, so the
- * run is added with the maximum delay and promoted once the copy is complete. A repeated call with the same id resumes the
- * copy.
+ * run is added with a delay and promoted once the copy is complete. A repeated call with the same id resumes the copy. If the
+ * delay ends first, a worker fails the run, and a repeated call replaces it.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
-import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
+import {
+  InvalidArgumentError,
+  KeyReusedError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../errors.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
+import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import { durationMaxMs } from '../../core/options.ts'
 import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { prepareJob } from '../../core/producer.ts'
+import { isSameValue } from '../../core/same-value.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
+import { formatForkOf, incompleteForkError, isIncompleteFork } from '../fork-origin.ts'
 import type { Entry } from '../replay/entries.ts'
+import { History } from '../replay/history.ts'
 import type { ForkOptions } from '../types.ts'
-import { type CopiedEntry, findForkCall, selectForkEntries, tagsAt } from './fork-history.ts'
+import { findForkCall, selectForkEntries, tagsAt } from './fork-history.ts'
 import { readHistory } from './view.ts'
 
 const chunkEntriesMax = 500
 const chunkLengthMax = 1_000_000
+/** A copy may take a minute, and a second for each million characters. */
+const copyWithinMs = ({ textLength }: History): number => 60_000 + Math.floor(textLength / 1_000)
+const unstarted: readonly StoredStatus[] = ['delayed', 'waiting']
+
+interface Fork {
+  readonly originId: string
+  readonly job: NewJob
+  readonly forkOf: string
+  readonly copy: History
+}
 
 export async function forkRun(
   client: JobClient,
-  idOrAlias: string,
+  id: string,
   options: ForkOptions,
 ): Promise<string> {
   const { node, name: workflow } = client.options
+  const fork = await prepareFork(client, id, options).catch((cause: unknown) => {
+    if (!(cause instanceof OutcomeUnknownError)) throw cause
+    throw new UnavailableError(
+      `run "${id}" could not be read, so it was not forked: ${cause.message}`,
+      { cause },
+    )
+  })
+  const forkId = fork.job.id
+  const { isNew } = await client.add(fork.job).catch((error: unknown) => {
+    throw outcomeOf(error) === 'unknown' ? interruptedError(forkId, error) : error
+  })
+  const result = await completeFork(client, fork, isNew).catch((error: unknown) => {
+    throw outcomeOf(error) === 'invalid' ? error : interruptedError(forkId, error)
+  })
+  if (result === 'blocked')
+    throw incompleteForkError(
+      forkId,
+      'it was signalled, cancelled or taken by a worker during the copy, so fork with another id',
+    )
+  if (result === 'discarded') return forkRun(client, id, { ...options, id: forkId })
+  if (result === 'queued')
+    node.observer.event('workflowOperated', { workflow, id: fork.originId, command: 'fork' })
+  return forkId
+}
+
+function interruptedError(id: string, error: unknown): OutcomeUnknownError {
+  // The error of an add names the remedy for `begin`.
+  const isFromAdd = error instanceof OutcomeUnknownError && error.details?.id === id
+  const cause = isFromAdd ? (error.cause ?? error) : error
+  const message = `the fork "${id}" may be missing or incomplete; fork again with this id: ${errorMessage(cause)}`
+  return new OutcomeUnknownError(message, { cause, details: { id } })
+}
+
+async function prepareFork(
+  client: JobClient,
+  idOrAlias: string,
+  options: ForkOptions,
+): Promise<Fork> {
+  const { node } = client.options
   const stored = await client.get(idOrAlias)
   const id = stored?.id ?? (await resolveAlias(client, idOrAlias)) ?? idOrAlias
   const origin = stored ?? (await client.getStored(id))
@@ -46,8 +104,8 @@ export async function forkRun(
     isStrict: history.isStrict ?? meta.isStrict === true,
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
-  const copy = [...selectForkEntries(client, origin, history, call), { entry: forked }]
-  const forkOf = `${id}@${origin.createdAtMs}:${cut}`
+  const selected = [...selectForkEntries(client, origin, history, call), { entry: forked }]
+  const forkOf = formatForkOf(origin, history, cut)
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
   const job = prepareJob(
@@ -55,54 +113,80 @@ export async function forkRun(
     client.values.decodeInput(origin),
     {
       priority,
-      delayMs: durationMaxMs,
+      delayMs: copyWithinMs(history),
       ...(options.id !== undefined && { id: options.id }),
       ...(group !== '' && { group }),
       ...(tags && { tags }),
     },
     { version: versionOf(meta), timeoutMs, forkOf },
   )
-  const entries = copy.map(({ entry, key }) =>
-    client.values.encodeEntry(job.id, 'an entry', entry, key),
-  )
-  const existing = (await client.add(job)).isNew ? undefined : await client.get(job.id)
-  if (existing !== undefined && parseMeta(existing.meta).forkOf !== forkOf) {
-    throw new KeyReusedError(`${client.subject} already has another run with the id "${job.id}"`, {
-      details: { id: job.id },
-    })
-  }
-  if (existing !== undefined && existing.status !== 'delayed') return job.id
-  await copyJournal(client, job.id, copy, entries, existing).catch((cause: unknown) => {
-    const message = `the fork "${job.id}" may be incomplete, and then does not start; fork again with this id: ${errorMessage(cause)}`
-    throw new OutcomeUnknownError(message, { cause, details: { id: job.id } })
-  })
-  node.observer.event('workflowOperated', { workflow, id, command: 'fork' })
-  return job.id
+  const copy = new History(job.id, client.values)
+  for (const { entry, key } of selected)
+    copy.append(client.values.encodeEntry(job.id, 'an entry', entry, key), entry)
+  return { originId: id, job, forkOf, copy }
 }
 
-/** @param existing the run, if an earlier call has added it. */
+/** Writes what the stored run lacks, and queues it. Other calls with the same id may do so concurrently. */
+async function completeFork(
+  client: JobClient,
+  fork: Fork,
+  isNew: boolean,
+): Promise<'queued' | 'unchanged' | 'discarded' | 'blocked'> {
+  const { forkOf, copy } = fork
+  const { id } = fork.job
+  let isComplete = isNew && (await copyJournal(client, fork, 0))
+  while (!isComplete) {
+    const stored = await client.getStored(id)
+    if (stored === undefined) throw new Error('it is no longer stored')
+    if (parseMeta(stored.meta).forkOf !== forkOf) {
+      throw new KeyReusedError(`${client.subject} already has another run with the id "${id}"`, {
+        details: { id },
+      })
+    }
+    const history = await readHistory(client, id)
+    if (!isIncompleteFork(forkOf, history)) {
+      if (stored.state === 'delayed' && stored.startedAtMs === undefined) break
+      return 'unchanged'
+    }
+    if (history.length < stored.entries) throw new Error('it is no longer stored')
+    if (stored.status === 'failed') {
+      if (isNew) throw new Error('the copy took too long')
+      await client.write({ id, from: ['failed'], seen: history.length, move: { to: 'delete' } })
+      return 'discarded'
+    }
+    if (!unstarted.includes(stored.status) || !isPrefix(history, copy)) return 'blocked'
+    isComplete = await copyJournal(client, fork, history.length)
+  }
+  await client.write(
+    copy.isPastPivot
+      ? { id, from: ['running'], move: { to: 'wake' } }
+      : { id, from: ['delayed'], move: { to: 'promote' } },
+  )
+  return 'queued'
+}
+
+/** Entries refer to each other by position, so a copy cannot continue after a foreign entry. */
+const isPrefix = (part: History, whole: History): boolean =>
+  part.length < whole.length &&
+  part.stored.every(
+    ({ key }, at) => key === whole.stored[at]?.key && isSameValue(part.read(at), whole.read(at)),
+  )
+
+/** @returns `false` if someone else has changed the run. */
 async function copyJournal(
   client: JobClient,
-  id: string,
-  copy: readonly CopiedEntry[],
-  entries: readonly JournalEntry[],
-  existing: StoredJob | undefined,
-): Promise<void> {
-  const from = ['delayed'] as const
-  let isShared = existing !== undefined
-  for (let seen = existing?.entries ?? 0; seen < entries.length; ) {
-    const result = await client.write({ id, from, seen, entries: nextChunk(entries, seen) })
-    if (result.outcome === 'absent' || result.outcome === 'refused') return
-    isShared ||= result.outcome !== 'applied'
-    seen = result.entries
+  { job, copy }: Fork,
+  fromAt: number,
+): Promise<boolean> {
+  for (let seen = fromAt; seen < copy.length; ) {
+    const entries = nextChunk(copy.stored, seen)
+    // A run that has not started is cancelled without a look at its journal, so one past its pivot counts as started.
+    const status = seen + entries.length === copy.length && copy.isPastPivot ? 'running' : undefined
+    const { outcome } = await client.write({ id: job.id, from: unstarted, seen, entries, status })
+    if (outcome !== 'applied') return false
+    seen += entries.length
   }
-  // Another call may have copied a part. Anything else in between would shift the positions.
-  const stored = isShared ? await client.journal(id) : []
-  const typeAt = (at: number): string =>
-    (client.values.decodeEntry(id, stored[at] as JournalEntry) as Entry).type
-  if (isShared && copy.some(({ entry }, at) => typeAt(at) !== entry.type))
-    throw new Error('it got a signal before it was complete, so cancel and discard it first')
-  await client.write({ id, from, move: { to: 'promote' } })
+  return true
 }
 
 function nextChunk(entries: readonly JournalEntry[], from: number): readonly JournalEntry[] {

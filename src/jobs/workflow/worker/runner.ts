@@ -12,6 +12,7 @@ import { toJobError, versionOf } from '../../core/values.ts'
 import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'
 import { recordSkippedJob } from '../../core/worker/presence.ts'
 import type { Definition } from '../definition.ts'
+import { incompleteForkError, isIncompleteFork } from '../fork-origin.ts'
 import { History } from '../replay/history.ts'
 import { createTransactionSteps } from '../transactions/transaction-steps.ts'
 import { type Execution, startExecution } from './execution.ts'
@@ -76,6 +77,8 @@ export function createRunner(
     const journal = new Journal(context, history)
     if (cached !== undefined) journal.append(cached.later)
     if (claim.journalLength > history.length) await journal.read()
+    if (context.meta.forkOf !== undefined && (await endIncompleteFork(context, history, journal)))
+      return
     const blockedKey = (): string => `${claim.job.id}@${claim.job.createdAtMs}:${history.revision}`
     if (await keepParked(context, history, journal, () => blocked.has(blockedKey()))) return
     let execution: Execution
@@ -175,6 +178,26 @@ async function exitWithoutExecuting(
     await journal.sync()
     await journal.read()
   }
+}
+
+/** Ends a fork that became due although its caller never finished the copy. */
+function endIncompleteFork(
+  context: RunContext,
+  history: History,
+  journal: Journal,
+): Promise<boolean> {
+  const { client, meta, about } = context
+  return exitWithoutExecuting(context, history, journal, 0, () => {
+    if (!isIncompleteFork(meta.forkOf, history)) return undefined
+    if (history.stop !== undefined)
+      return { kind: 'end', end: client.values.encodeEnd(about.id, { status: 'cancelled' }) }
+    const error = toJobError(
+      incompleteForkError(about.id, 'fork again with this id'),
+      'not-applied',
+    )
+    const end = client.values.encodeEnd(about.id, { status: 'failed', error })
+    return { kind: 'end', end, error: error.message }
+  })
 }
 
 /** Releases a run that a signal has woken although it is parked, and parks one that keeps crashing its workers. */
