@@ -25,7 +25,10 @@ export interface PackedValue {
   readonly specials: ReadonlySet<Placeholder>
 }
 
-export function packValue(value: unknown, { callsToJson = false } = {}): PackedValue {
+export function packValue(
+  value: unknown,
+  { callsToJson = false }: { readonly callsToJson?: boolean } = {},
+): PackedValue {
   const specials = new Set<Placeholder>()
   const packed = deepCopy(
     value,
