@@ -47,6 +47,30 @@ describe('skip', () => {
     })
   }
 
+  test('of a child whose job was renamed begins no second child after a crash', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const ran = []
+    for (const name of ['old', 'new']) job(node, name).consume(() => ran.push(name) && pass(20_000))
+    const define = (name) => (on) => {
+      const pay = job(on, name)
+      return workflow(on, 'w', { ttlMs: 1_000 }, (_, flow) =>
+        Promise.all([flow.run('pay', pay, 0), flow.step('slow', () => pass(900))]),
+      )
+    }
+    const old = await deploy(define('old'))
+    await old.app.begin(0, { id: 'r' })
+    await pass(500)
+    old.kill()
+    const { app } = await deploy(define('new'))
+    await pass(10_000)
+    expect(await app.skip('r')).toBe(true)
+    await app.wait('r')
+    expect(ran).toEqual(['old'])
+  })
+
   test('of a finished step makes a later refusal unknown', async (fixture) => {
     const { to } = deploys(fixture, () => refuse('no'))
     await to('charge')
@@ -63,8 +87,8 @@ describe('a failed child', () => {
     run: (flow, pay) => flow.run('pay', pay, 0),
     begin: async (flow, pay) => (await flow.begin('pay', pay, 0)).result(),
   }
-  async function failOnce({ node, pass }, call) {
-    const [pay, ids] = [job(node, 'pay'), []]
+  async function failOnce({ node, pass }, call, options = {}) {
+    const [pay, ids] = [job(node, 'pay', options), []]
     pay.consume((_, { id }) => (ids.push(id) === 1 ? fail() : pass(500).then(() => 'paid')), {
       attemptsMax: 1,
     })
@@ -88,6 +112,26 @@ describe('a failed child', () => {
       expect(await all(pay.list())).toHaveLength(1)
     })
   }
+
+  test('that was retried by itself and has expired does not run again', async (fixture) => {
+    const retention = { retainMs: 0, retainFailedMs: 60_000 }
+    const { pay, order, ids } = await failOnce(fixture, calls.run, retention)
+    await pay.retry(ids[0])
+    await fixture.pass(120_000)
+    await order.retry('r')
+    expect((await order.wait('r')).result).toBe('paid')
+    expect(ids).toHaveLength(2)
+  })
+
+  test('that was retried by itself leaves a later flow.patched true', async (fixture) => {
+    const { pay, order, ids } = await failOnce(fixture, (flow, pay) =>
+      calls.run(flow, pay).then(() => flow.patched('receipt')),
+    )
+    await pay.retry(ids[0])
+    await pay.wait(ids[0])
+    await order.retry('r')
+    expect((await order.wait('r')).result).toBe(true)
+  })
 
   for (const detached of [false, true]) {
     test(`is retried by retryAll only if it is detached: ${detached}`, async (fixture) => {

@@ -129,6 +129,21 @@ describe('a run whose step refuses', () => {
     expect((await made.wait('r')).error.outcome).toBe('unknown')
   })
 
+  test('is unknown if a deploy removes a compensation that is due', async ({ deploy, pass }) => {
+    const define = (options) => (on) =>
+      workflow(on, 'w', {}, async (_, flow) => {
+        await flow.step('a', () => 1, options)
+        await flow.step('b', no)
+      })
+    const old = await deploy(define({ compensate: no }))
+    await old.app.begin(0, { id: 'r' })
+    await pass(1_000)
+    await old.node.stop()
+    const { app } = await deploy(define({}))
+    await app.retry('r')
+    expect((await app.wait('r')).error.outcome).toBe('unknown')
+  })
+
   test('on its second attempt gets a refusal whose outcome is unknown', async ({ node }) => {
     const calls = [fail, no]
     const made = workflow(node, 'w', {}, (_, flow) =>

@@ -5,6 +5,7 @@
  */
 import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'
+import type { WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { JobClientOptions } from './internal-types.ts'
@@ -16,6 +17,7 @@ import {
   type JobValues,
   parseMeta,
   toJobError,
+  toJournalError,
 } from './values.ts'
 
 /** Never rejects: a failure is reported, and a worker tries again. */
@@ -23,11 +25,14 @@ export type ParentNotifier = (
   child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>,
 ) => Promise<void>
 
-/** A parent on release 0.3 recognizes a run's refusal only by `not-applied`. Later releases read `isLateRefusal`. */
+/**
+ * Stored: the key of a result that follows the child's first end, as after an operator's `retry`. A replay ignores that entry. It
+ * keeps the result for the parent's own `retry`, by which time the child may have expired.
+ */
+export const laterResultKey = (childId: string): string => `again:${childId}`
+
 const forOlderParents = (end: ChildEntry['end']): ChildEntry['end'] =>
-  end.status === 'failed' && end.error.isLateRefusal
-    ? { ...end, error: { ...end.error, outcome: 'not-applied' } }
-    : end
+  end.status === 'failed' ? { ...end, error: toJournalError(end.error) } : end
 
 export function createParentNotifier(
   { node, name, kind }: Pick<JobClientOptions, 'node' | 'name' | 'kind'>,
@@ -49,16 +54,21 @@ export function createParentNotifier(
     try {
       const { parent } = parseMeta(child.meta)
       if (parent !== undefined) {
-        const { id, key } = parent
+        const { id } = parent
         const { values, write } = getParentClient(parent.name)
         const atMs = Math.floor(node.runtime.clock.wallMs())
-        const append = (end: ChildEntry['end']): Promise<unknown> => {
+        const append = (end: ChildEntry['end'], key = parent.key): Promise<WriteResult> => {
           const ended: ChildEntry = { type: 'child', key, end, atMs }
           const entry = values.encodeEntry(id, `result of the child "${child.id}"`, ended, key)
           return write({ id, entries: [entry], move: { to: 'wake' } })
         }
         const end = children.values.decodeEnd(child)
-        await append(kind === 'workflow' ? forOlderParents(end) : end).catch((cause: unknown) => {
+        const report = async (): Promise<void> => {
+          const { outcome } = await append(kind === 'workflow' ? forOlderParents(end) : end)
+          if (outcome === 'repeated' && end.status === 'completed' && kind === 'job')
+            await append(end, laterResultKey(parent.key))
+        }
+        await report().catch((cause: unknown) => {
           if (!isRefusedValue(cause)) throw cause
           const error = toJobError(toStorableError('the result of a child that has ended', cause))
           return append({ status: 'failed', error })

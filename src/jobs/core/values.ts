@@ -206,6 +206,10 @@ export function withUnknownOutcome(error: JobError): JobError {
   return { ...error, outcome: 'unknown', ...(isRefused && { isLateRefusal: true }) }
 }
 
+/** A replay on release 0.3 recognizes a refusal only by `not-applied`. Later releases read `isLateRefusal`. */
+export const toJournalError = (error: JobError): JobError =>
+  error.isLateRefusal ? { ...error, outcome: 'not-applied' } : error
+
 const fieldsMax = { count: 20, nameLength: 100 } as const
 
 function pickErrorFields(thrown: unknown): Pick<JobError, 'fields'> {

@@ -8,8 +8,9 @@ import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/j
 import type { BulkCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveRetainMs } from '../../core/options.ts'
+import { laterResultKey } from '../../core/parent-notifier.ts'
 import type { JobError } from '../../core/types.ts'
-import { createJobValues } from '../../core/values.ts'
+import { type ChildEntry, createJobValues } from '../../core/values.ts'
 import { type Entry, parseCallKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { reportEnd } from '../worker/exits.ts'
@@ -121,23 +122,28 @@ export function retryRun(client: JobClient, id: string): Promise<boolean> {
  */
 async function adoptRetriedChildren(
   client: JobClient,
-  { parked, records }: History,
+  history: History,
 ): Promise<Entry[] | undefined> {
-  const entries: Entry[] = []
-  if (parked === undefined || parked.cause === 'code') return entries
+  const { parked, records, stored } = history
+  if (parked === undefined || parked.cause === 'code') return []
+  const starts: Entry[] = []
+  const ends: ChildEntry[] = []
   for (const key of parked.keys) {
     const child = records.get(key)?.child
-    const [job] = child ? await (await client.open()).get(child.name, [child.id], true) : []
-    if (child === undefined || job === undefined) continue
-    if (!hasEnded(job.status)) return undefined
-    const end = createJobValues(client.options.node.encryption, child.name, 'a child').decodeEnd(
-      job,
-    )
-    if (end.status !== 'completed') continue
+    if (child === undefined) continue
+    const [job] = await (await client.open()).get(child.name, [child.id], true)
+    if (job !== undefined && !hasEnded(job.status)) return undefined
+    const values = createJobValues(client.options.node.encryption, child.name, 'a child')
+    const resultKey = laterResultKey(child.id)
+    const at = stored.findLastIndex((entry) => entry.key === resultKey)
+    const end = at < 0 ? job && values.decodeEnd(job) : (history.read(at) as ChildEntry).end
+    if (end?.status !== 'completed') continue
     const atMs = wallMs(client)
-    entries.push({ type: 'started', key, atMs, child }, { type: 'ended', key, atMs, ...end })
+    starts.push({ type: 'started', key, atMs, child })
+    ends.push({ type: 'child', key: child.id, atMs, end })
   }
-  return entries
+  // For `flow.patched`, a `started` entry means that the function has received every result before it.
+  return [...starts, ...ends]
 }
 
 export function skipStep(

@@ -22,6 +22,14 @@ it('does not revive a refused cancel when the pivot refuses, but accepts a later
   expect(historyOf(pivot, cancel, refused, cancel).stop).toEqual({ at: 3 })
 })
 
+it('replays a refusal with the outcome that release 0.3 gave to the function', () => {
+  const failed = { type: 'failed', key, error: { outcome: 'unknown' } }
+  expect(historyOf(failed, refused).records.get(key)).toMatchObject({
+    error: refused.error,
+    mayHaveEffect: true,
+  })
+})
+
 it('refuses an entry of a later release', () => {
   expect(() => historyOf({ type: 'new' })).toThrow('upgrade this process')
 })

@@ -258,9 +258,7 @@ export class History {
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
     if (record.kind === 'step' || record.isUndo) record.attempts += 1
     this.#complete(record, at, entry.status, entry.atMs, entry.error)
-    if (!entry.clean) return
-    record.hasUnknownOutcome = false
-    record.error = entry.error
+    if (entry.clean) record.hasUnknownOutcome = false
   }
 
   /** The end of a child from before `continueAsNew` has no record. */
@@ -277,7 +275,9 @@ export class History {
     record.end = end
     record.endedAtMs = atMs
     record.hasUnknownOutcome ||= error?.outcome === 'unknown' || error?.isLateRefusal === true
-    record.error = error && record.hasUnknownOutcome ? withUnknownOutcome(error) : error
+    // The function may have branched on a step's outcome, so a refusal that release 0.3 stored stays `not-applied`.
+    const isUnknown = record.kind === 'child' ? record.hasUnknownOutcome : error?.isLateRefusal
+    record.error = error && isUnknown ? withUnknownOutcome(error) : error
     if (!record.isUndo) this.completions.push({ at, record })
   }
 

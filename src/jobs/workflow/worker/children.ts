@@ -50,15 +50,21 @@ export function createChildren(context: RunContext, history: History, journal: J
     }
   }
 
+  /** A deploy may have given the call another target since the child was begun. */
+  async function isStored(call: Call): Promise<boolean> {
+    const target = planOf(call).target.client
+    if ((await target.getStored(idOf(call))) !== undefined) return true
+    const name = history.records.get(call.key)?.child?.name as string
+    if (name === target.options.name) return false
+    return (await (await client.open()).get(name, [idOf(call)])).length > 0
+  }
+
   return {
     begin: (calls) => inBatches(calls, beginOne),
     async beginIfAbsent(calls) {
       const absent = new Set(calls)
       await inBatches(calls, async (call) => {
-        const job = await retryWhileLeased(context, () =>
-          planOf(call).target.client.getStored(idOf(call)),
-        )
-        if (job !== undefined) absent.delete(call)
+        if (await retryWhileLeased(context, () => isStored(call))) absent.delete(call)
       })
       if (absent.size === 0) return
       // A child expires only after its end is in this journal, so a read after the lookup distinguishes "gone" from "never added".

@@ -6,6 +6,8 @@ import { isRefusal } from '../../../errors.ts'
 import type { JobError } from '../../core/types.ts'
 import { toJobError, withUnknownOutcome } from '../../core/values.ts'
 import type { Call } from '../replay/call.ts'
+import type { CallRecord } from '../replay/call-record.ts'
+import { undoKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
 import type { Activities } from './activities.ts'
@@ -24,10 +26,15 @@ export function toRunError(thrown: unknown, replay: Replay, { busy }: Activities
   return hasEffect ? withUnknownOutcome(error) : error
 }
 
-/** An operator's `skip` of a compensation, or of a step that had one, leaves the step's effect. */
-export const afterCompensations = (error: JobError, { records }: History): JobError =>
-  [...records.values()].some(({ isUndo, end, hasUndo, skips }) =>
-    isUndo ? end === 'skipped' : hasUndo && skips > 0,
-  )
-    ? withUnknownOutcome(error)
-    : error
+/** An effect stays if an operator has skipped its compensation, or if a deploy has removed that. */
+export function afterCompensations(error: JobError, history: History): JobError {
+  const { records } = history
+  const isLeft = (record: CallRecord): boolean =>
+    record.isUndo
+      ? record.end !== 'completed'
+      : record.hasUndo &&
+        record.mayHaveEffect &&
+        history.isOwn(record) &&
+        !records.has(undoKey(record.key))
+  return [...records.values()].some(isLeft) ? withUnknownOutcome(error) : error
+}

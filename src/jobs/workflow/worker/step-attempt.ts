@@ -14,7 +14,7 @@ import {
 import type { Span } from '../../../observability/observer.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
-import { toJobError } from '../../core/values.ts'
+import { toJobError, toJournalError, withUnknownOutcome } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-types.ts'
 import type { Call } from '../replay/call.ts'
 import { defaultBackoff } from '../replay/call-plans.ts'
@@ -328,11 +328,12 @@ export class StepAttempt {
     const transaction = isTransaction && !isCertain ? await this.#resolveTransaction() : 'unknown'
     if (typeof transaction === 'object' && this.#recordSuccess(transaction.result) === undefined)
       return
+    const mayHaveEffect = this.#record?.hasUnknownOutcome && transaction !== 'rolled-back'
     this.#journal.add({
       type: 'ended',
       status: 'failed',
       ...this.#entryFields(),
-      error,
+      error: mayHaveEffect ? toJournalError(withUnknownOutcome(error)) : error,
       ...(transaction === 'rolled-back' ? { clean: true } : {}),
     })
     this.#report(thrown, { attemptsMax })
