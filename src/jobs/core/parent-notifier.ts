@@ -6,9 +6,9 @@
 import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import type { WriteResult } from '../../ports/jobs/job-exchange.ts'
-import type { JobStore } from '../../ports/jobs/job-store.ts'
+import type { JobKind, JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { JobClientOptions } from './internal-types.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { toStorableError } from './store/refusal.ts'
 import { createNameClient, type NameClient } from './store/store-client.ts'
 import {
@@ -35,7 +35,7 @@ const forOlderParents = (end: ChildEntry['end']): ChildEntry['end'] =>
   end.status === 'failed' ? { ...end, error: toJournalError(end.error) } : end
 
 export function createParentNotifier(
-  { node, name, kind }: Pick<JobClientOptions, 'node' | 'name' | 'kind'>,
+  { node, name, kind }: Readonly<{ node: HoldfastNode; name: string; kind: JobKind }>,
   open: () => Promise<JobStore>,
   children: { readonly values: JobValues; readonly write: NameClient['write'] },
 ): ParentNotifier {
