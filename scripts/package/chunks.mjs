@@ -26,8 +26,23 @@ const commonEntries = {
   stores: 'drivers/sqlite/file-stores.js',
   thread: 'runtime/nodejs/sqlite/sql-engine.js',
 }
-/** A module that so many of them import joins the chunk of the main entry point. */
+/** What `holdfast/jobs` loads lazily. Unlisted, each would load the whole chunk of every feature whose helpers it uses. */
+const lazyEntriesOfJobs = {
+  outbox: 'jobs/core/outbox/sender.js',
+  schedules: 'jobs/schedules/runner.js',
+  workflows: 'jobs/workflow/worker/runner.js',
+}
+/** A module that so many entry points import joins the main one's chunk, or `common` if jobs on Postgres do not need it. */
 const coreUsersMin = 4
+/** These are too small for chunks of their own. */
+const smallHelpers = /^(errors|runtime.lifecycle)\b|^ports.(transaction|data.server-findings)\.js$/
+
+function groupName(path, users) {
+  const entries = users.filter((entry) => !(users.includes('jobs') && entry in lazyEntriesOfJobs))
+  if (entries.includes('core') || smallHelpers.test(path)) return 'core'
+  if (entries.length < coreUsersMin) return entries.join('-')
+  return entries.includes('jobs') || entries.includes('postgres') ? 'core' : 'common'
+}
 
 const isScenario = (id) => /[/\\]testing[/\\]scenarios[/\\]/.test(id)
 
@@ -78,14 +93,14 @@ function grouping(dist) {
   return (id, graph) => {
     if (users === undefined) {
       users = new Map()
-      for (const [entry, path] of Object.entries({ core: 'index.js', ...commonEntries })) {
+      const roots = { core: 'index.js', ...commonEntries, ...lazyEntriesOfJobs }
+      for (const [entry, path] of Object.entries(roots)) {
         reach(entry, join(dist, path), graph)
       }
     }
     const entries = [...(users.get(id) ?? [])]
     if (entries.length === 0) return null
-    const isCore = entries.includes('core') || entries.length >= coreUsersMin
-    const name = isCore ? 'core' : entries.join('-')
+    const name = groupName(relative(dist, id), entries)
     // webpack follows each `import()` of a file that it uses, also in dead code, so these modules stay apart.
     return reachesDynamicImport(id, graph) ? `${name}-dynamic` : name
   }

@@ -89,6 +89,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     signal: stopController.signal,
     port: ports.port,
     hasEngine: ports.hasEngine,
+    sharesDriver: ports.sharesDriver,
     sharedPort: ports.sharedPort,
     nameClaims: ports.claims,
     databaseSchema: (options.database ?? options.otherwise ?? options.leases)?.schema,

@@ -21,6 +21,7 @@ import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
 export interface PortOpener {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
   hasEngine(name: Port): boolean
+  sharesDriver(one: Port, other: Port): boolean
   /** The name of the driver, if `hasEngine`. */
   engineOf(name: Port): string | undefined
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
@@ -136,6 +137,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
   const opener: PortOpener = {
     claims,
     hasEngine: (name) => Object.hasOwn(configuredDriver(name)?.offers ?? {}, name),
+    sharesDriver: (one, other) => configuredDriver(one) === configuredDriver(other),
     engineOf: (name) => (opener.hasEngine(name) ? configuredDriver(name)?.name : undefined),
     async port(name) {
       requireOpen(name)

@@ -91,6 +91,8 @@ export interface HoldfastNode extends Running {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
   /** Whether an engine that offers this port is configured. It opens nothing. */
   hasEngine(name: Port): boolean
+  /** Whether the same driver is configured for both ports. It opens nothing. */
+  sharesDriver?(one: Port, other: Port): boolean
   /**
    * The store behind a port, if all processes that share the registry share it too: it is on the registry's engine, or on a
    * server. Otherwise `undefined`, and nothing is opened or reported.

@@ -1,17 +1,31 @@
 /**
  * Lazy loading that works in the simulator. An `import()` takes real time, which a simulation cannot wait for, so the
- * simulator loads these modules before its first event.
+ * simulator loads these modules before its first event, and a test node holds its time while one loads.
  */
+import { errorMessage } from '../errors/describe-error.ts'
+import { UnavailableError } from '../errors.ts'
 import { processWide } from './modules/process-wide.ts'
 
 const loaders = processWide('lazy-module.declared', () => new Set<() => Promise<unknown>>())
+const imports = processWide('lazy-module.imports', () => ({ inFlight: 0 }))
 
 /** At the top of a file: `const hostCode = lazyModule(() => import('./host.ts'))`. */
 export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<Module> {
   let loaded: Module | undefined
   async function get(): Promise<Module> {
-    loaded ??= await load()
-    return loaded
+    if (loaded !== undefined) return loaded
+    imports.inFlight += 1
+    try {
+      loaded = await load()
+      return loaded
+    } catch (cause) {
+      throw new UnavailableError(
+        `a module of Holdfast could not be loaded: ${errorMessage(cause)}`,
+        { cause },
+      )
+    } finally {
+      imports.inFlight -= 1
+    }
   }
   loaders.add(get)
   return get
@@ -21,3 +35,5 @@ export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<M
 export async function loadLazyModules(): Promise<void> {
   for (const get of loaders) await get()
 }
+
+export const isLoadingLazyModule = (): boolean => imports.inFlight > 0

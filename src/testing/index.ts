@@ -30,7 +30,7 @@ export {
   zookeeperEngine,
 } from '../compat/simulation/engines.ts'
 export type { NodeOptions, NodeRuntime } from '../compat/simulation/world.ts'
-export type { Misfit } from '../jobs/workflow/export.ts'
+export type { Misfit } from '../jobs/workflow/check-exported-run.ts'
 export { type ConformanceCase, conformance, type DriverUnderTest } from './driver-conformance.ts'
 export {
   type EmbeddedEngine,

@@ -20,27 +20,62 @@ const service = `
   console.log((await doubling.wait(id)).result)
   await node.stop()`
 
-const allowed = [
-  /^(jobs|drivers\/(postgres|shared))\//,
-  /^(errors|codecs|node|ports|primitives|runtime(?!\/nodejs\/sqlite))\b/,
+/** Deletes the package once the node has started, as a deploy may. */
+const redeployed = `
+  import { rmSync } from 'node:fs'
+  import { holdfast } from 'holdfast'
+  import { lock } from 'holdfast/coordination'
+  import { postgres } from 'holdfast/drivers/postgres'
+  import { schedules, workflow } from 'holdfast/jobs'
+  const [database, otherwise] = [postgres(process.argv[2]), postgres(process.argv[2])]
+  const node = holdfast({ namespace: 'redeployed', database, otherwise })
+  let onStep
+  const nextStep = () => new Promise((resolve) => (onStep = resolve))
+  const echo = workflow(node, 'echo', {}, (text, flow) => flow.step('echo', () => onStep(text)))
+  const echoes = schedules(node, 'echoes', { to: echo })
+  await node.start()
+  rmSync('node_modules/holdfast', { recursive: true })
+  for (const begin of [
+    () => database.transaction((tx) => echo.beginIn(tx, 'outbox')),
+    () => echoes.set('often', { everyMs: 100, input: 'schedule' }),
+  ]) console.log((await Promise.all([nextStep(), begin()]))[0])
+  await lock(node, 'late', { ttlMs: 60_000 }).run('key', () => console.log('lock'))
+  await node.stop()`
+
+const needed = [
+  /^jobs\/(index|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
+  /^drivers\/postgres\/(client|connection|database|driver|index|jobs|positions|server)\b/,
+  /^drivers\/shared\/(batcher|connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
+  /^(errors|codecs|node|ports|runtime(?!\/nodejs\/sqlite))\b/,
+  /^primitives\/(canonical-json|encryption|join)\b/,
   /^observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
   /^resilience\/(backoff|limiter\/rate)\./,
-  /^compat\/(dispatch|node\/(holdfast|stubs)|workflows)\b/,
-  // `beginIn` uses the outbox when the transaction is on another database.
-  /^messaging\/(outbox|dispatch|queue\/(message-options|payloads|support))\b/,
-  // For the steps of workflows that run in a transaction.
-  /^transactions\/(isolation|steps|participant\/savepoints)\b/,
+  /^compat\/(dispatch|node\/(holdfast|stubs))\b/,
 ]
 
+const ofOtherFeatures = [
+  // The clients of workflows and schedules work without `start`, and check and copy their arguments before they first wait.
+  /^jobs\/workflow\/(workflow|client|export|report-end)\b/,
+  /^jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|stored-error)\./,
+  /^jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
+  /^primitives\/cron\/(clock-gaps|cron-dialects|due-times)\./,
+  // A port can be opened long after the start, when the files may be gone. The driver also checks these tables when it opens.
+  /^drivers\/postgres\/(advisory|cache|(shared-)?lease|logs|queue|rates|record|registry|search\/tables)/,
+  /^drivers\/shared\/(cache|inflow|lease|logs|polling|(sql-)?queue|rates|record|registry|session-keep-alive)/,
+  // `branches()` and `logicalDecoding()` are synchronous.
+  /^drivers\/((postgres|shared)\/branches\/|postgres\/decoding\/logical-decoding)/,
+]
+const allowed = [...needed, ...ofOtherFeatures]
+
 engineSuiteWith(describe)('postgres', 'a service with only jobs on Postgres', () => {
-  it('runs without the SQLite library, and loads no other feature', {
+  it('runs without the SQLite library, loads only the listed modules, and none after its start', {
     timeout: 240_000,
   }, async () => {
     const app = installedPackage('--omit=optional', pinned('pg'))
     onTestFinished(() => app.remove())
     expect(existsSync(join(app.folder, 'node_modules/@photostructure/sqlite'))).toBe(false)
     await using server = await postgresServer()
-    app.write({ ...loadRecorder, 'service.mjs': service })
+    app.write({ ...loadRecorder, 'service.mjs': service, 'redeployed.mjs': redeployed })
     const end = app.run('service.mjs', { flags: ['--import=./register.mjs'], args: [server.url] })
     expect(end, end.stderr).toMatchObject({ status: 0, stdout: '42\n' })
 
@@ -53,5 +88,8 @@ engineSuiteWith(describe)('postgres', 'a service with only jobs on Postgres', ()
       .flatMap((url) => modulesIn(new URL(url)))
     expect(modules).toContainEqual(expect.stringMatching(/^drivers\/postgres\/jobs\//))
     expect(modules.filter((path) => !allowed.some((pattern) => pattern.test(path)))).toEqual([])
+
+    const late = app.run('redeployed.mjs', { args: [server.url] })
+    expect(late, late.stderr).toMatchObject({ status: 0, stdout: 'outbox\nschedule\nlock\n' })
   })
 })

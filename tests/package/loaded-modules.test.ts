@@ -40,6 +40,15 @@ it('importing the SQLite driver loads its tables, but not its stores', () => {
   expect(loaded.filter((url) => stores.test(url))).toEqual([])
 })
 
+it('a node that is never started loads the outbox as soon as it defines a job that may need it', () => {
+  const loaded = loadedBy(`
+    import { holdfast } from 'holdfast'
+    import { sqlite } from 'holdfast/drivers/sqlite'
+    import { job } from 'holdfast/jobs'
+    job(holdfast({ namespace: 'web', jobs: sqlite('jobs.db'), database: sqlite('app.db') }), 'mail')`)
+  expect(loaded).toContainEqual(expect.stringMatching(/messaging\/outbox\/outbox\.js$/))
+})
+
 it.each([
   ['holdfast', 3],
   ['holdfast/coordination', 2],

@@ -4,7 +4,6 @@
  */
 
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
-import { commitWakes } from '../../messaging/outbox/commit-wakes.ts'
 import {
   type DatabaseIdentity,
   loadDatabaseIdentity,
@@ -18,6 +17,7 @@ import {
 } from '../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'

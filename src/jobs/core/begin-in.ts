@@ -2,23 +2,21 @@
  * `beginIn`: a job that exists if and only if the caller's transaction commits. If the jobs are in that database, the job is
  * inserted there. Otherwise it goes through one outbox, which every started process that defines a job or workflow can relay.
  */
+
 import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
-import { commitWakes } from '../../messaging/outbox/commit-wakes.ts'
-import { type Outbox, outbox } from '../../messaging/outbox/outbox.ts'
-import { outboxSchema } from '../../messaging/outbox/outbox-table.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
-import { findOutboxDatabase, newAliasId } from './outbox/aliases.ts'
-import { getDestination, getExtendedDestination, type RelayedJob } from './outbox/destination.ts'
-import { newRowId, outboxName } from './outbox/pending-rows.ts'
+import { findOutboxDatabase } from './outbox/aliases.ts'
+import type { OutboxSender } from './outbox/sender.ts'
+
+const loadOutbox = lazyModule(() => import('./outbox/sender.ts'))
 
 export interface BegunInTransaction {
   readonly id: string
@@ -42,8 +40,8 @@ export interface TransactionalProducer {
 
 interface Route {
   readonly store: JobStore
-  /** The node's database, if the jobs are not in it. */
-  readonly outboxDatabase: DatabaseStore | undefined
+  /** Set if the node has a database, and the jobs are not in it. */
+  readonly sender: OutboxSender | undefined
 }
 
 export const isSynchronous = (tx: Transaction): boolean => statementRunner(tx).sync
@@ -55,25 +53,24 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
   )
   const route = openOnce(async (): Promise<Route> => {
     const store = await client.open()
-    const outboxDatabase = await findOutboxDatabase(node, store)
-    if (outboxDatabase !== undefined) await ensureSchema(node, outboxDatabase, outboxSchema)
-    return { store, outboxDatabase }
+    const database = await findOutboxDatabase(node, store)
+    const sender = database && (await (await loadOutbox()).openOutboxSender(node, database))
+    return { store, sender }
   })
+  // A node that is never started may call `beginIn` long after a deploy has replaced its files. `route` reports a failure.
+  if (node.hasEngine('database') && !node.sharesDriver?.('jobs', 'database'))
+    loadOutbox().catch(() => {})
 
   function write(
     tx: Transaction,
     job: NewJob,
-    { store, outboxDatabase }: Route,
+    { store, sender }: Route,
     hasCustomId: boolean,
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
     const { addIn } = store
     requireOptionSupport(store, name, job)
-    if (
-      addIn !== undefined &&
-      store.database?.dialect === dialect &&
-      outboxDatabase?.dialect !== dialect
-    ) {
+    if (addIn !== undefined && store.database?.dialect === dialect && sender?.dialect !== dialect) {
       let wakeUp: Promise<void> | undefined
       const waitFor = (sending: Promise<void>): void => {
         wakeUp = sending
@@ -90,12 +87,12 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       )
       return sync ? added : Promise.resolve(added).finally(() => wakeUp)
     }
-    if (outboxDatabase?.dialect !== dialect) {
+    if (sender?.dialect !== dialect) {
       throw new CapabilityMissingError(
         `beginIn() of ${client.subject} got a ${dialect} transaction, but the node has no such database; name it, as in holdfast({ database: postgres(pool) })`,
       )
     }
-    const [id, sent] = sendThroughOutbox(client, tx, job, hasCustomId)
+    const [id, sent] = sender.send(client, tx, job, hasCustomId)
     client.expectCommit(id)
     const mayJoin = hasCustomId || (job.debounce ?? job.unique) !== undefined
     const begun = { id, isNew: mayJoin ? undefined : true }
@@ -104,10 +101,7 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
 
   return {
     async start() {
-      if ((await route()).outboxDatabase === undefined) return
-      getDestination(node)
-      getExtendedDestination(node)
-      await (getOutbox(node) as Outbox & Part).start?.()
+      await (await route()).sender?.startRelay()
     },
     beginIn(tx, job, hasCustomId) {
       const openRoute = route.current
@@ -121,38 +115,4 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       )
     },
   }
-}
-
-const getOutbox = (node: HoldfastNode): Outbox => outbox(node, outboxName)
-
-const hashKey = new Uint8Array(32)
-
-/** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
-function sendThroughOutbox(
-  client: JobClient,
-  tx: Transaction,
-  job: NewJob,
-  hasCustomId: boolean,
-): readonly [string, unknown] {
-  const { node, name, kind } = client.options
-  const { clock, cryptography } = node.runtime
-  const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()) }
-  const destination =
-    (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
-  const deduplication = job.debounce ?? job.unique
-  if (deduplication === undefined)
-    return [
-      job.id,
-      getOutbox(node).send(tx, destination, message, { id: newRowId(node, name, job.id) }),
-    ]
-  const delivery = newAliasId(node)
-  const id = hasCustomId ? job.id : delivery
-  // The ciphertext of a unique job is bound to its id.
-  const input = job.unique
-    ? client.values.encodeInput(id, client.values.decodeInput(job))
-    : job.input
-  // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
-  const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
-  const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }
-  return [id, getOutbox(node).send(tx, destination, aliased, { key, id: newRowId(node, name, id) })]
 }

@@ -16,7 +16,6 @@ import {
 } from '../../primitives/cron/clock-gaps.ts'
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
-import { durationMaxMs } from '../core/options.ts'
 import { prepareJob } from '../core/producer.ts'
 import { decodeValue } from '../core/values.ts'
 import type { ScheduleSetConfig } from './config.ts'
@@ -26,6 +25,7 @@ import {
   parseSchedule,
   pickJobOptions,
   type StoredSchedule,
+  toDueInMs,
 } from './stored-schedule.ts'
 
 /** The next state of the record. Without `dueInMs`, it stays leased because its job is pending. */
@@ -35,9 +35,6 @@ interface Decision {
 }
 
 const aheadOfClockRetryMs = 10_000
-
-export const toDueInMs = (atMs: number | undefined, nowMs: number): number | 'never' =>
-  atMs === undefined ? 'never' : Math.min(durationMaxMs, Math.max(0, Math.ceil(atMs - nowMs)))
 
 /** Stops at the first conflict: the process that changed the record has also set its due time. */
 export async function advanceSchedule(

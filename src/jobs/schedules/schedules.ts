@@ -16,6 +16,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { cursorOf, isBlockedByClockSkew, rewindPosition } from '../../primitives/cron/clock-gaps.ts'
 import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -24,11 +25,9 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
 import { getTarget } from '../core/targets.ts'
 import { encodeValue, parseMeta, versionOf } from '../core/values.ts'
-import { toDueInMs } from './advance.ts'
 import type { ScheduleSetConfig } from './config.ts'
 import { findInheritedJob, rememberLastJob } from './inherited-job.ts'
 import { pollMs } from './poll-timer.ts'
-import { runSchedules } from './runner.ts'
 import {
   createDueTimesCache,
   isSameTiming,
@@ -38,6 +37,7 @@ import {
   type StoredSet,
   setsSpace,
   type Timing,
+  toDueInMs,
 } from './stored-schedule.ts'
 import type {
   ScheduledJobOptions,
@@ -47,6 +47,8 @@ import type {
   ScheduleTiming,
 } from './types.ts'
 import { toScheduleView, toViewIfReadable } from './view.ts'
+
+const loadRunner = lazyModule(() => import('./runner.ts'))
 
 const names = optionNames<SchedulesOptions<unknown>>(
   { to: true, missed: true, overlap: true },
@@ -196,7 +198,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     role: 'source',
     ...lifecycle.running,
     async start() {
-      const records = await open()
+      const [records, { runSchedules }] = await Promise.all([open(), loadRunner()])
       await registerOnce()
       if (running !== undefined) return
       const loop = withoutContext(timers, () => runSchedules(config, records, lifecycle.stopping))

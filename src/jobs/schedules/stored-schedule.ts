@@ -6,6 +6,7 @@ import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
+import { durationMaxMs } from '../core/options.ts'
 import type { ScheduledJobOptions } from './types.ts'
 
 export type Timing =
@@ -107,3 +108,6 @@ function intervalTimes(everyMs: number, fromMs: number): DueTimes {
     last: (afterMs, untilMs) => (upTo(untilMs) > afterMs ? upTo(untilMs) : undefined),
   }
 }
+
+export const toDueInMs = (atMs: number | undefined, nowMs: number): number | 'never' =>
+  atMs === undefined ? 'never' : Math.min(durationMaxMs, Math.max(0, Math.ceil(atMs - nowMs)))

@@ -2,6 +2,7 @@
  * Durable workflows: async functions whose steps are stored, so that another process can replay them after a crash, a deploy or
  * a long wait. A run is a job whose journal holds its history.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireHandler,
@@ -19,6 +20,7 @@ import {
   type SchemaInput,
   type SchemaOutput,
 } from '../../ports/schema.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { createJobClient } from '../core/job-client.ts'
 import {
@@ -41,7 +43,10 @@ import type {
   Workflow,
   WorkflowOptions,
 } from './types.ts'
-import { createRunner } from './worker/runner.ts'
+import type { Runner } from './worker/runner.ts'
+
+/** Only a process that executes runs loads the replay engine, when its worker starts. */
+const loadRunner = lazyModule(() => import('./worker/runner.ts'))
 
 const names = optionNames<WorkflowOptions>(
   {
@@ -217,14 +222,18 @@ function getOrCreateVersions(
     )
     const client = createJobClient({ ...definedLimits, node, name, kind: 'workflow' })
     const definitions = new Map([[definition.version, definition]])
-    const runner = concurrency === 0 ? undefined : createRunner(client, definitions)
-    if (runner !== undefined) {
+    let runner: Runner | undefined
+    if (concurrency > 0) {
       node.part('workflow worker', name, {}, () =>
         createWorker(client, {
           concurrency,
           ttlMs,
-          work: runner.work,
-          beforeRetry: runner.beforeRetry,
+          async open() {
+            const { createRunner } = await loadRunner()
+            runner ??= createRunner(client, definitions)
+          },
+          work: (claim) => (runner as Runner).work(claim),
+          beforeRetry: (claim) => (runner as Runner).beforeRetry(claim),
           versions: () =>
             [...definitions.values()].map(({ version, timeoutMs }) => ({ version, timeoutMs })),
         }),

@@ -7,51 +7,13 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { reportFindings } from '../../ports/data/server-findings.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Timer, Timers } from '../../runtime/clock.ts'
+import { commitWakes } from '../../primitives/join/commit-wakes.ts'
+import type { Timers } from '../../runtime/clock.ts'
 import { runMigrations } from '../../runtime/migrations/migrator.ts'
 import { sqlTarget } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { commitTriggerMigration } from './commit-trigger.ts'
 import { outboxSchema } from './outbox-table.ts'
-
-/** Most transactions end within the first. */
-const pausesMs = [5, 20, 100, 500, 2_000]
-
-export interface CommitWakes {
-  /** Call it after writing in a transaction. */
-  onWrite(): void
-  stop(): void
-}
-
-export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
-  let timer: Timer | undefined
-  let pause = 0
-
-  /** The first wake keeps the process alive, so that a script that ends after its commit still sends it. */
-  function schedule(): void {
-    timer = timers.schedule(pausesMs[pause] ?? 0, fire, { background: pause > 0 })
-  }
-  function fire(): void {
-    timer = undefined
-    wake()
-    pause += 1
-    if (pause < pausesMs.length) schedule()
-  }
-
-  return {
-    onWrite() {
-      // A pending first wake-up covers all writes until it fires.
-      if (timer !== undefined && pause === 0) return
-      timer?.cancel()
-      pause = 0
-      schedule()
-    },
-    stop() {
-      timer?.cancel()
-      pause = pausesMs.length
-    },
-  }
-}
 
 /** Tries once: neither missing DDL rights nor an open transaction on the table may keep the relay from starting. */
 export async function installCommitTrigger(

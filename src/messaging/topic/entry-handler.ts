@@ -4,9 +4,9 @@
  */
 
 import type { StoredEntry } from '../../ports/log-store.ts'
+import { getHandlerScheduler } from '../../runtime/lifecycle/handler-scheduler.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { getHandlerScheduler } from '../dispatch/handler-scheduler.ts'
 import { attemptsExhaustedError, handleFailure } from '../queue/failure.ts'
 import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'

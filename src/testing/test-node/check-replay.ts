@@ -2,7 +2,7 @@
  * `checkReplay()`: replays stored runs against new code, before it is deployed.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { checkExportedRun, type Misfit } from '../../jobs/workflow/export.ts'
+import { checkExportedRun, type Misfit } from '../../jobs/workflow/check-exported-run.ts'
 import type { ExportedRun } from '../../jobs/workflow/types.ts'
 import { requireFunction, shownValue } from '../../ports/arguments.ts'
 import { testNode } from './test-node.ts'

@@ -1,7 +1,9 @@
 /**
  * `crashAtEveryStep()`: one run without a crash finds the crash points, and one run for each of them follows.
  */
+
 import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
+import { loadLazyModules } from '../../runtime/lazy-module.ts'
 import { Trial } from './crash-test/trial.ts'
 import { resolveStartMs } from './test-node.ts'
 import type { CrashOptions, CrashReport, CrashScenario } from './types.ts'
@@ -40,6 +42,8 @@ export async function crashAtEveryStep<App, Result>(
   const { only, ...rest } = options
   const { now, ...nodeOptions } = rest
   const startMs = resolveStartMs('crashAtEveryStep()', rest)
+  // Otherwise workers could start in another order in the first trial.
+  await loadLazyModules()
   const isOnly = only !== undefined
   const runTrial = async (point?: string): Promise<readonly string[]> =>
     new Trial(await createScenario(scenario), { startMs, node: nodeOptions, point, isOnly }).run()

@@ -4,6 +4,7 @@
  */
 import timers from 'node:timers'
 import { ClosedError, DeadlineExceededError } from '../../errors.ts'
+import { isLoadingLazyModule } from '../../runtime/lazy-module.ts'
 import type { Backlog, MemoryStore } from './memory-store.ts'
 import { realMs, type Scopes } from './scopes.ts'
 import { pollMsMax, type Timeline } from './timeline.ts'
@@ -212,7 +213,7 @@ export class Pacer {
       this.#heldSinceMs = undefined
       return undefined
     }
-    if (this.#scopes.isHandlerBusy()) return 'held'
+    if (this.#scopes.isHandlerBusy() || isLoadingLazyModule()) return 'held'
     for (const wait of this.#waits.keys()) wait.look?.()
     this.onIdle()
     if (this.#isWoken) return undefined

@@ -5,6 +5,7 @@ import { aggregate, cache } from '../../data/index.ts'
 import { refuse } from '../../index.ts'
 import { job, schedules, workflow } from '../../jobs/index.ts'
 import { queue, topic } from '../../messaging/index.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { saga } from '../../transactions/index.ts'
 import { testNode } from './test-node.ts'
@@ -34,6 +35,13 @@ function expenseOf(node, log = []) {
     return 'paid'
   })
 }
+
+it('holds virtual time while Holdfast loads a module', async () => {
+  const { node, elapsed } = setUp()
+  const loadedAtMs = lazyModule(() => realSleep(50).then(elapsed))()
+  await node.advance(hour)
+  expect(await loadedAtMs).toBe(0)
+})
 
 it('fires a signal timeout exactly when it is due', async () => {
   const { node } = setUp()

@@ -13,7 +13,7 @@ import type { JobError } from '../../core/types.ts'
 import { type ChildEntry, createJobValues } from '../../core/values.ts'
 import { type Entry, parseCallKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
-import { reportEnd } from '../worker/exits.ts'
+import { reportEnd } from '../report-end.ts'
 import { statusesAcceptingMessages } from './messages.ts'
 import { readHistory } from './view.ts'
 

@@ -23,8 +23,7 @@ import { targets } from '../../core/targets.ts'
 import type { BeginOptions } from '../../core/types.ts'
 import type { Definition } from '../definition.ts'
 import { exportRuns } from '../export.ts'
-import { checkAbortSignal, nameLengthMax } from '../replay/call-plans.ts'
-import { callsMax } from '../replay/replay.ts'
+import { callsMax, checkAbortSignal, nameLengthMax } from '../replay/call-plans.ts'
 import type {
   AskOptions,
   ForkOptions,

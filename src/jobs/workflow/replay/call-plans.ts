@@ -34,6 +34,8 @@ import type { CallPlan } from './call.ts'
 import type { History } from './history.ts'
 
 export const nameLengthMax = 150
+/** The most calls and recorded values that a run may make without `continueAsNew`. */
+export const callsMax = 100_000
 export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
 const centuryMs = 3_153_600_000_000
 

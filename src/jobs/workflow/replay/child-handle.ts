@@ -3,9 +3,10 @@
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { ChildHandle } from '../flow-types.ts'
+import { callsMax } from './call-plans.ts'
 import type { CallRecord } from './call-record.ts'
 import { describeCall, programmingError } from './difference.ts'
-import { callsMax, type Replay } from './replay.ts'
+import type { Replay } from './replay.ts'
 import { cancelledError, restoreError } from './stored-error.ts'
 
 /** @param result of the child's call. */

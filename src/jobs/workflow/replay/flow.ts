@@ -18,6 +18,7 @@ import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '.
 import type { CallPlan } from './call.ts'
 import {
   anyNames,
+  callsMax,
   checkCallOptions,
   checkDuration,
   checkMessageNames,
@@ -37,7 +38,7 @@ import { describeCall, mismatchedCall, programmingError } from './difference.ts'
 import type { Effects } from './effects.ts'
 import type { CallKind } from './entries.ts'
 import { inboxOf, type StoredMessage } from './history.ts'
-import { callsMax, type Replay } from './replay.ts'
+import type { Replay } from './replay.ts'
 
 export interface FlowOptions {
   readonly node: HoldfastNode

@@ -5,6 +5,7 @@
  * A first execution gets its results in the same way, so a replay of the same code cannot differ from it. A replay of changed
  * code stops at the first difference.
  */
+
 import { errorText } from '../../../errors/describe-error.ts'
 import {
   CancelledError,
@@ -17,6 +18,7 @@ import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
 import { toJobError } from '../../core/values.ts'
 import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
+import { callsMax } from './call-plans.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import { Completions } from './completions.ts'
 import {
@@ -34,8 +36,6 @@ import { Matcher } from './matcher.ts'
 import { cancelledError, restoreError } from './stored-error.ts'
 import { Turns } from './turns.ts'
 
-/** The most calls and recorded values that a run may make without `continueAsNew`. */
-export const callsMax = 100_000
 /** The most turns in one iteration of the event loop. */
 const turnsMax = 256
 

@@ -6,13 +6,14 @@
  * - After `conflictsMax` conflicts, a suspension or parking is written unconditionally, and the run is due again soon.
  * - After as many conflicts, the segment closes the run to signals before it ends it.
  */
+
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ClaimWrite } from '../../core/internal-types.ts'
 import { type StoredEnd, versionOf } from '../../core/values.ts'
 import { type Entry, type ParkedEntry, parseCallKey, type SignalEntry } from '../replay/entries.ts'
 import { type History, inboxOf } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
+import { reportEnd } from '../report-end.ts'
 import { buildContinuationJournal, type Continuation, findUnreadMessages } from './continuation.ts'
 import type { RunContext } from './run-context.ts'
 
@@ -147,15 +148,6 @@ function reportUnread(
     count: unread.length,
     signal: first.name,
   })
-}
-
-export function reportEnd(
-  { observer }: HoldfastNode,
-  about: RunContext['about'],
-  status: StoredEnd['status'],
-  error?: string,
-): void {
-  observer.event('workflowEnded', { ...about, status, ...(error === undefined ? {} : { error }) })
 }
 
 async function park(

@@ -1,10 +1,10 @@
 /**
- * Starts the handlers of all queues and topics of a node. Each starts from a callback of its own, so it inherits no async
+ * Starts the handlers of all jobs, queues and topics. Each starts from a callback of its own, so it inherits no async
  * context from another message. When handlers have kept the event loop busy, the rest wait until timers and I/O have run, so
  * synchronous work does not starve heartbeats.
  */
-import { processWide } from '../../runtime/modules/process-wide.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { processWide } from '../modules/process-wide.ts'
+import type { Runtime } from '../runtime.ts'
 
 /** Calls `start` soon, in the order of the calls. It must not throw. */
 export type HandlerScheduler = (start: () => void) => void

@@ -1,0 +1,71 @@
+/**
+ * Sends the jobs of `beginIn` through the outbox, if they are stored outside the database of the transaction.
+ */
+
+import { type Outbox, outbox } from '../../../messaging/outbox/outbox.ts'
+import { outboxSchema } from '../../../messaging/outbox/outbox-table.ts'
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
+import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import type { Transaction } from '../../../ports/transaction.ts'
+import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import type { JobClient } from '../internal-types.ts'
+import { newAliasId } from './aliases.ts'
+import { getDestination, getExtendedDestination, type RelayedJob } from './destination.ts'
+import { newRowId, outboxName } from './pending-rows.ts'
+
+export interface OutboxSender {
+  readonly dialect: DatabaseStore['dialect']
+  readonly send: typeof sendThroughOutbox
+  startRelay(): Promise<void>
+}
+
+export async function openOutboxSender(
+  node: HoldfastNode,
+  database: DatabaseStore,
+): Promise<OutboxSender> {
+  await ensureSchema(node, database, outboxSchema)
+  return {
+    dialect: database.dialect,
+    send: sendThroughOutbox,
+    async startRelay() {
+      getDestination(node)
+      getExtendedDestination(node)
+      await (getOutbox(node) as Outbox & Part).start?.()
+    },
+  }
+}
+
+const getOutbox = (node: HoldfastNode): Outbox => outbox(node, outboxName)
+
+const hashKey = new Uint8Array(32)
+
+/** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
+function sendThroughOutbox(
+  client: JobClient,
+  tx: Transaction,
+  job: NewJob,
+  hasCustomId: boolean,
+): readonly [string, unknown] {
+  const { node, name, kind } = client.options
+  const { clock, cryptography } = node.runtime
+  const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()) }
+  const destination =
+    (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
+  const deduplication = job.debounce ?? job.unique
+  if (deduplication === undefined)
+    return [
+      job.id,
+      getOutbox(node).send(tx, destination, message, { id: newRowId(node, name, job.id) }),
+    ]
+  const delivery = newAliasId(node)
+  const id = hasCustomId ? job.id : delivery
+  // The ciphertext of a unique job is bound to its id.
+  const input = job.unique
+    ? client.values.encodeInput(id, client.values.decodeInput(job))
+    : job.input
+  // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
+  const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
+  const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }
+  return [id, getOutbox(node).send(tx, destination, aliased, { key, id: newRowId(node, name, id) })]
+}
