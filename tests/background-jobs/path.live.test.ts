@@ -13,9 +13,9 @@ const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
 const jobFileCount = 19
 const filesMax = {
-  postgres: { plain: 59, withWait: 69 },
-  redis: { plain: 47, withWait: 57 },
-  sqlite: { plain: 54, withWait: 65 },
+  postgres: { plain: 51, withWait: 62 },
+  redis: { plain: 46, withWait: 56 },
+  sqlite: { plain: 49, withWait: 60 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {

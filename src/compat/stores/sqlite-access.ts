@@ -7,8 +7,12 @@ import {
   requireRecordName,
   requireWrite,
 } from '../../drivers/shared/record-arguments.ts'
-import { advanceAndReadCounter, nowForReads } from '../../drivers/sqlite/counter.ts'
-import { clockParameters, createDueClock } from '../../drivers/sqlite/due-clock.ts'
+import {
+  advanceAndReadCounter,
+  clockParameters,
+  createDueClock,
+  nowForReads,
+} from '../../drivers/sqlite/due-clock.ts'
 import { putStatements } from '../../drivers/sqlite/records/record-statements.ts'
 import { storeFiles } from '../../drivers/sqlite/store-files.ts'
 import { hashTopic } from '../../drivers/sqlite/topic.ts'

@@ -11,8 +11,7 @@ import type { Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import { createDispatcher } from './connection/dispatcher.ts'
-import type { BorrowedConnection } from './connection/lanes.ts'
+import { type BorrowedConnection, createDispatcher } from './connection/dispatcher.ts'
 import { createSessionSource, type SessionSource } from './connection/sessions.ts'
 import {
   createStatementBuilder,
@@ -22,7 +21,7 @@ import {
 import { createSubscriber } from './connection/subscriber.ts'
 import { watchTableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
-import { sqlStateOf } from './server/errors.ts'
+import { mapMissingTable, sqlStateOf } from './server/errors.ts'
 
 export { digest, type PostgresArgument, type PostgresValue } from './connection/statements.ts'
 export type {
@@ -217,4 +216,13 @@ export function createPostgresConnection(
       return connections.close()
     },
   }
+}
+
+/** To a store, a missing table is an outage and not a mistake of its caller. */
+export function withMissingTableErrors(connection: PostgresConnection): PostgresConnection {
+  const wrap = ({ query }: PostgresStatements): PostgresStatements => ({
+    query: <Row>(...statement: Parameters<typeof query>) =>
+      query<Row>(...statement).catch((error: unknown) => Promise.reject(mapMissingTable(error))),
+  })
+  return { ...connection, ...wrap(connection), urgent: wrap(connection.urgent) }
 }

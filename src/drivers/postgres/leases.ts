@@ -41,7 +41,7 @@ import {
   sweepStatement,
 } from './lease-statements.ts'
 import { turnMs } from './lease-tables.ts'
-import { watchHorizon } from './positions/horizon.ts'
+import { watchHorizon } from './positions/scan-positions.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',

@@ -17,8 +17,7 @@ import type {
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { PostgresArgument, PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
-import { watchHorizon } from './positions/horizon.ts'
-import { createScanPositions } from './positions/scan-positions.ts'
+import { createScanPositions, watchHorizon } from './positions/scan-positions.ts'
 import {
   discardStatement,
   findStatement,

@@ -13,8 +13,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { nodeClock } from '../../runtime/nodejs/clock.ts'
-import { nodeTimers } from '../../runtime/nodejs/timers.ts'
+import { nodeClock, nodeTimers } from '../../runtime/nodejs/clock.ts'
 import type { Observer } from '../observer.ts'
 import type { PrometheusOptions } from './instruments.ts'
 import { type MetricsObserver, metricsObserver } from './metrics-observer.ts'

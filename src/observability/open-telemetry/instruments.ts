@@ -1,7 +1,7 @@
 /**
  * Counters, histograms and gauges on a meter of OpenTelemetry, with the units and buckets of the Prometheus bridge.
  */
-import { nodeTimers } from '../../runtime/nodejs/timers.ts'
+import { nodeTimers } from '../../runtime/nodejs/clock.ts'
 import { gaugeReaders } from '../metrics/gauges.ts'
 import { doublingBounds } from '../metrics/instruments.ts'
 import type { Labels, Observer } from '../observer.ts'

@@ -2,11 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { ByteStream } from '../network.ts'
-import { streamHighWaterBytes } from '../network.ts'
+import { type ByteStream, streamHighWaterBytes } from '../network.ts'
+import { nodeTimers } from './clock.ts'
 import { formatAddress, parseAddress } from './network-address.ts'
 import { type NodeRuntime, nodeRuntime } from './node-runtime.ts'
-import { nodeTimers } from './timers.ts'
 
 let runtime: NodeRuntime
 let folder: string

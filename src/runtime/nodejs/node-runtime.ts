@@ -6,13 +6,12 @@ import { hostname } from 'node:os'
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
 import type { Runtime } from '../runtime.ts'
-import { nodeClock } from './clock.ts'
+import { nodeClock, nodeTimers } from './clock.ts'
 import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
 import { nodeRandom } from './random.ts'
 import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
 import { guardTurn, nodeTasks, type TaskFailed } from './tasks.ts'
-import { nodeTimers } from './timers.ts'
 
 export interface NodeRuntimeOptions {
   /** A name for this process that is stable across restarts. The default, the machine and pid, is not stable. */

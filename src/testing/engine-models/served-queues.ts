@@ -6,8 +6,7 @@
 import { toWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { SettledDelivery } from '../../drivers/shared/inflow/inflow.ts'
-import { advanceCounter } from '../../drivers/sqlite/counter.ts'
-import { createDueClock } from '../../drivers/sqlite/due-clock.ts'
+import { advanceCounter, createDueClock } from '../../drivers/sqlite/due-clock.ts'
 import {
   type ClaimedMessage,
   parseClaimed,

@@ -5,9 +5,10 @@
  * A statement that times out is cancelled, and keeps its connection until the server has stopped working on it. A locked table
  * therefore cannot make the driver open more connections.
  */
+
 import { describeError } from '../../../errors/describe-error.ts'
 import { type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { trackStatements } from '../../shared/connection/cancellation.ts'
 import {
@@ -15,11 +16,10 @@ import {
   overflowSlots,
   overflowSlotsMax,
 } from '../../shared/connection/overflow.ts'
-import type { PostgresClient } from '../server/client-types.ts'
+import type { PgPool, PostgresClient } from '../server/client-types.ts'
 import { toConnectError, toPostgresError } from '../server/errors.ts'
 import { createStatementCanceller } from './canceller.ts'
-import { type BorrowedConnection, createDedicatedLane, createPoolLane, type Lane } from './lanes.ts'
-import { isCopyable, type SessionSource } from './sessions.ts'
+import { isCopyable, pgSession, type Session, type SessionSource } from './sessions.ts'
 import type { SessionTraits } from './statements.ts'
 
 export interface DispatcherOptions {
@@ -68,6 +68,133 @@ const harmlessCodes = /^(2[23]...|40P01|55P03|P0001)$/
 interface Waiter {
   lanes: readonly Lane[]
   start(lane: Lane): void
+}
+
+export interface BorrowedConnection extends Omit<Session, 'close'> {
+  /** The same object whenever this connection is borrowed. */
+  readonly identity: object
+  /** Call it once. @param isHealthy `false` closes the connection. */
+  release(isHealthy: boolean): void
+}
+
+/** A source of connections for statements: either the user's pool, or a small pool that the driver owns. */
+interface Lane {
+  /** Whether `borrow` would get a connection without waiting for another statement. */
+  hasRoom(): boolean
+  borrow(): Promise<BorrowedConnection>
+}
+
+interface DedicatedLane extends Lane {
+  /** Closes the connections that are not in use. */
+  closeIdle(): void
+  /** Closes the idle connections now, and the others when they are released. */
+  close(): void
+}
+
+interface PoolCounts {
+  readonly totalCount?: number
+  readonly idleCount?: number
+  readonly waitingCount?: number
+  readonly options?: { readonly max?: number }
+}
+
+/** Without a listener, a connection that is lost during a statement ends the process. The statement reports it. */
+const ignore = (): void => {}
+
+function createPoolLane(pool: PgPool & PoolCounts): Lane {
+  const wrappers = new WeakMap<object, BorrowedConnection>()
+  return {
+    hasRoom() {
+      const { totalCount = 0, idleCount = 0, waitingCount = 0, options } = pool
+      return idleCount + (options?.max ?? Number.POSITIVE_INFINITY) - totalCount > waitingCount
+    },
+    async borrow() {
+      const client = await pool.connect()
+      client.on('error', ignore)
+      const borrowed: BorrowedConnection = wrappers.get(client) ?? {
+        ...pgSession(pool, client),
+        identity: client,
+        release(isHealthy) {
+          if (isHealthy) client.off?.('error', ignore)
+          client.release(!isHealthy)
+        },
+      }
+      wrappers.set(client, borrowed)
+      return borrowed
+    },
+  }
+}
+
+interface DedicatedLaneOptions {
+  readonly timers: Timers
+  readonly size: number
+  /** A connection is closed after one to two times this long without a statement. Default: never. */
+  readonly idleMs?: number
+}
+
+interface Slot {
+  session?: Session
+  isLost: boolean
+  wasUsed: boolean
+}
+
+/** Opens its connections when they are first needed. */
+function createDedicatedLane(
+  source: SessionSource,
+  { timers, size, idleMs }: DedicatedLaneOptions,
+): DedicatedLane {
+  let idle: Slot[] = []
+  let borrowedCount = 0
+  let isClosed = false
+  let trimTimer: Timer | undefined
+
+  function closeIdle(isKept: (slot: Slot) => boolean = () => false): void {
+    for (const slot of idle) if (!isKept(slot)) slot.session?.close()
+    idle = idle.filter(isKept)
+  }
+  function scheduleTrim(): void {
+    if (idleMs === undefined || trimTimer !== undefined || idle.length === 0) return
+    const trim = (): void => {
+      trimTimer = undefined
+      closeIdle(({ wasUsed }) => wasUsed)
+      for (const slot of idle) slot.wasUsed = false
+      scheduleTrim()
+    }
+    trimTimer = timers.schedule(idleMs, trim, { background: true })
+  }
+
+  return {
+    hasRoom: () => borrowedCount < size,
+    async borrow() {
+      borrowedCount += 1
+      const slot: Slot = idle.pop() ?? { isLost: false, wasUsed: true }
+      const onLost = (): void => {
+        slot.isLost = true
+        idle = idle.filter((other) => other !== slot)
+      }
+      try {
+        slot.session ??= await source.connect({ onLost })
+      } catch (error) {
+        borrowedCount -= 1
+        throw error
+      }
+      const { send, cancel, announcedPid, close } = slot.session
+      const release = (isHealthy: boolean): void => {
+        borrowedCount -= 1
+        slot.wasUsed = true
+        if (isHealthy && !isClosed && !slot.isLost) idle.push(slot)
+        else close()
+        scheduleTrim()
+      }
+      return { send, cancel, announcedPid, identity: slot, release }
+    },
+    closeIdle: () => closeIdle(),
+    close() {
+      isClosed = true
+      trimTimer?.cancel()
+      closeIdle()
+    },
+  }
 }
 
 function createOverflowLanes(lane: Lane): (text: string) => Lane {

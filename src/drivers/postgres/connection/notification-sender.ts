@@ -3,9 +3,9 @@
  * notifications are sent in batches, after the commit that they announce.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
 import type { PostgresStatements } from '../client.ts'
 import { afterTransaction, createTransactionWatcher, pollPrefix } from './deferred-notifications.ts'
-import { createWakeUpGuard } from './wake-up-guard.ts'
 
 export interface NotificationSender {
   /** A statement is in flight, or has ended less than 5 ms ago. */
@@ -88,6 +88,112 @@ export function createNotificationSender(
       const inFlight = sending
       if (pending.size > 0) flush()
       await Promise.all([inFlight, sending])
+    },
+  }
+}
+
+/**
+ * Ensures that a wake-up outlives its sender, which may exit or be frozen as soon as its call resolves. An occasional call
+ * waits for its notification. That would slow down a busy sender, which therefore notifies in the background, and a few times
+ * a second asks the listeners to poll briefly. `deferred-notifications.ts` has the listeners' side.
+ */
+export interface WakeUpGuard<Key> {
+  readonly isBusy: boolean
+  /** Records a call that has sent its own notification. */
+  recordCall(): void
+  /**
+   * Records a call, and wakes the listeners of these keys.
+   * @returns a promise that the call must await, if any. It never rejects.
+   */
+  wake(keys: readonly Key[], senders: WakeUpSenders): Promise<void> | undefined
+}
+
+export interface WakeUpSenders {
+  atOnce(): Promise<unknown>
+  /** Absent if these keys are rare, so that polling for them would cost more than the wait. */
+  readonly inBackground: (() => void) | undefined
+}
+
+/** A sender is busy after this many calls, each within `withinMs` of the previous one. */
+const busy = { calls: 4, withinMs: 100 } as const
+/** Listeners poll for at least 300 ms after a request. */
+const pollRequest = { trustedMs: 250, renewedMs: 125 } as const
+/**
+ * The notification may get no connection until the caller's transaction ends. After such a timeout, calls stop waiting for a
+ * while.
+ */
+const wait = { maxMs: 250, suspendedMs: 5_000 } as const
+
+interface PollRequest {
+  readonly untilMs: number
+  /** Set until the server has received the request. */
+  sending: Promise<unknown> | undefined
+}
+
+export function createWakeUpGuard<Key>(
+  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
+  requestPolls: (keys: readonly Key[]) => Promise<unknown>,
+): WakeUpGuard<Key> {
+  const requests = new Map<Key, PollRequest>()
+  const usedSinceRenewal = new Set<Key>()
+  let renewedAtMs = Number.NEGATIVE_INFINITY
+  let calledAtMs = Number.NEGATIVE_INFINITY
+  let calls = 0
+  let waitsFromMs = Number.NEGATIVE_INFINITY
+
+  function recordCall(nowMs: number): void {
+    calls = nowMs - calledAtMs < busy.withinMs ? calls + 1 : 1
+    calledAtMs = nowMs
+  }
+
+  async function waitFor(sending: Promise<unknown>): Promise<void> {
+    const startMs = clock.monotonicMs()
+    await settledWithin(timers, wait.maxMs, sending)
+    calledAtMs = clock.monotonicMs()
+    if (calledAtMs - startMs >= 0.9 * wait.maxMs) waitsFromMs = calledAtMs + wait.suspendedMs
+  }
+
+  /** A key keeps its earlier request until the server has the new one. */
+  function request(keys: readonly Key[], nowMs: number): void {
+    const newRequest: PollRequest = { untilMs: nowMs + pollRequest.trustedMs, sending: undefined }
+    const onSent = (): void => {
+      newRequest.sending = undefined
+      for (const key of keys)
+        if ((requests.get(key)?.untilMs ?? 0) < newRequest.untilMs) requests.set(key, newRequest)
+    }
+    // A failure is ignored, because the previous or the next statement reports the outage.
+    newRequest.sending = requestPolls(keys).then(onSent, onSent)
+    for (const key of keys) if (!isPolled(key, nowMs)) requests.set(key, newRequest)
+  }
+
+  const isPolled = (key: Key, nowMs: number): boolean => nowMs < (requests.get(key)?.untilMs ?? 0)
+
+  function keepPolled(keys: readonly Key[], nowMs: number): Promise<unknown>[] {
+    for (const key of keys) usedSinceRenewal.add(key)
+    if (nowMs - renewedAtMs >= pollRequest.renewedMs) {
+      for (const key of requests.keys()) if (!isPolled(key, nowMs)) requests.delete(key)
+      request([...usedSinceRenewal], nowMs)
+      usedSinceRenewal.clear()
+      renewedAtMs = nowMs
+    }
+    const missing = keys.filter((key) => !isPolled(key, nowMs))
+    if (missing.length > 0) request(missing, nowMs)
+    return keys.flatMap((key) => requests.get(key)?.sending ?? [])
+  }
+
+  return {
+    get isBusy() {
+      return calls >= busy.calls && clock.monotonicMs() - calledAtMs < busy.withinMs
+    },
+    recordCall: () => recordCall(clock.monotonicMs()),
+    wake(keys, { atOnce, inBackground }) {
+      const nowMs = clock.monotonicMs()
+      recordCall(nowMs)
+      const mayWait = nowMs >= waitsFromMs
+      if (inBackground === undefined || (calls <= busy.calls && mayWait)) return waitFor(atOnce())
+      inBackground()
+      const sending = keepPolled(keys, nowMs)
+      return sending.length > 0 && mayWait ? waitFor(Promise.all(sending)) : undefined
     },
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Encodes the JSON arguments of the SQL functions for jobs, and parses their results.
  */
+
 import {
   type JobWrite,
   type SurveyResult,
@@ -16,7 +17,7 @@ import type {
   NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { parseTags, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import { toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument } from '../client.ts'
 import type { BeginScan } from '../positions/scan-positions.ts'
@@ -323,7 +324,7 @@ function parseLeasedJob(row: LeasedRow, lease: string): StoredJob {
     changedAtMs: row[12],
     dueAtMs: row[13],
     readyAtMs: row[15],
-    tags: parseTags(row[16]),
+    tags: row[16] == null ? undefined : JSON.parse(row[16]),
     receipt: row[17] ?? undefined,
   }
 }
@@ -339,4 +340,20 @@ function parseSurvey({ rate, groups, ...totals }: SurveyRow): SurveyResult {
       rate: groupRate ?? undefined,
     })),
   }
+}
+
+/** @returns the parameters of `holdfast_job_append`, or `undefined` unless the requests consist of a single append. */
+export function toAppendValues(
+  scopeOf: ScopeOf,
+  requests: readonly NamedExchange[],
+): PostgresArgument[] | undefined {
+  if (requests.length !== 1) return undefined
+  const { name, exchange } = requests[0] as NamedExchange
+  const [write, secondWrite] = exchange.writes
+  if (!write || secondWrite || exchange.tends || exchange.take || exchange.survey) return undefined
+  const { id, lease, receipt, attempt = null, entries, output, ...rest } = write
+  const entry = entries?.length === 1 ? entries[0] : undefined
+  if (!lease || !receipt || !entry || entry.key !== undefined || output?.length) return undefined
+  if (Object.values(rest).some((value) => value !== undefined)) return undefined
+  return [scopeOf(name) + id, lease, receipt, attempt, entry.value]
 }

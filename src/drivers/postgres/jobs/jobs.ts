@@ -23,8 +23,7 @@ import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
-import { watchHorizon } from '../positions/horizon.ts'
-import { createScanPositions } from '../positions/scan-positions.ts'
+import { createScanPositions, watchHorizon } from '../positions/scan-positions.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { postgresJobAdmin, type Query } from './admin.ts'
@@ -34,8 +33,9 @@ import {
   encodeJobs,
   type PostgresExchangeResult,
   parseAddResults,
+  toAppendValues,
 } from './encoding.ts'
-import { APPEND, toAppendValues } from './exchange/append-step.ts'
+import { APPEND } from './exchange/append-step.ts'
 import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'

@@ -5,7 +5,7 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresStatements } from '../client.ts'
 import { pollPrefix } from '../connection/deferred-notifications.ts'
-import { createWakeUpGuard } from '../connection/wake-up-guard.ts'
+import { createWakeUpGuard } from '../connection/notification-sender.ts'
 
 const NOTIFY = 'select pg_notify($1, $2)::text as told'
 const REQUEST_POLLS = `select count(pg_notify(channel, '${pollPrefix}e'))::int from unnest($1::text::text[]) as channel`

@@ -3,8 +3,8 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
-import { createWakeUpGuard } from '../connection/wake-up-guard.ts'
-import type { GetHorizon } from '../positions/horizon.ts'
+import { createWakeUpGuard } from '../connection/notification-sender.ts'
+import type { GetHorizon } from '../positions/scan-positions.ts'
 import { createSharedStatement, type QueueRequest } from './shared-statement.ts'
 import { skippingWakeStatements, type WakeStatements, wakeStatements } from './statements.ts'
 

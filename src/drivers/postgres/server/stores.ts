@@ -19,7 +19,7 @@ import {
   createPostgresConnection,
   type PostgresClient,
   type PostgresConnection,
-  type PostgresStatements,
+  withMissingTableErrors,
 } from '../client.ts'
 import { createNotificationSender } from '../connection/notification-sender.ts'
 import { databaseChannel, postgresDatabase } from '../database.ts'
@@ -37,7 +37,6 @@ import { postgresRates } from '../rates/rates.ts'
 import { rateChangeMigration } from '../rates/tables.ts'
 import { postgresRecords } from '../records.ts'
 import { postgresRegistry } from '../registry.ts'
-import { mapMissingTable } from './errors.ts'
 import type { PostgresSettings } from './options.ts'
 import {
   finding,
@@ -157,15 +156,6 @@ export async function openStores(
       await rawConnection.close()
     },
   }
-}
-
-/** To a store, a missing table is an outage and not a mistake of its caller. */
-function withMissingTableErrors(connection: PostgresConnection): PostgresConnection {
-  const wrap = ({ query }: PostgresStatements): PostgresStatements => ({
-    query: <Row>(...statement: Parameters<typeof query>) =>
-      query<Row>(...statement).catch((error: unknown) => Promise.reject(mapMissingTable(error))),
-  })
-  return { ...connection, ...wrap(connection), urgent: wrap(connection.urgent) }
 }
 
 /** Heartbeats that went to another database would renew nothing. */

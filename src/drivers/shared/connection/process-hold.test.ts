@@ -1,7 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createDeadline, createDeadlines } from '../../../runtime/lifecycle/deadlines.ts'
-import { nodeClock } from '../../../runtime/nodejs/clock.ts'
-import { nodeTimers } from '../../../runtime/nodejs/timers.ts'
+import { nodeClock, nodeTimers } from '../../../runtime/nodejs/clock.ts'
 import { processHold } from './process-hold.ts'
 
 function watchedTimers() {

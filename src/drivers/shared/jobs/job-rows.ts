@@ -4,7 +4,6 @@
 import type { JobCounts, JobListing, JobPage } from '../../../ports/jobs/job-store.ts'
 import type {
   JobState,
-  JobTags,
   JournalEntry,
   StoredJob,
   StoredStatus,
@@ -18,9 +17,6 @@ export const jobColumns =
 
 export const optionalText = (value: unknown): string | undefined =>
   value == null ? undefined : String(value)
-
-export const parseTags = (text: unknown): JobTags | undefined =>
-  text == null ? undefined : JSON.parse(String(text))
 
 export function toStoredJob(row: Row): StoredJob {
   return {
@@ -40,7 +36,7 @@ export function toStoredJob(row: Row): StoredJob {
     startedAtMs: row.started == null ? undefined : Number(row.started),
     changedAtMs: Number(row.changed),
     dueAtMs: Number(row.due),
-    tags: parseTags(row.tags),
+    tags: row.tags == null ? undefined : JSON.parse(String(row.tags)),
     receipt: optionalText(row.receipt),
     readyAtMs: row.ready == null ? undefined : Number(row.ready),
   }

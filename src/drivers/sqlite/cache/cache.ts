@@ -19,8 +19,7 @@ import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/
 import { changesMax } from '../../shared/cache/change-log.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanceCounter, now, nowForReads } from '../counter.ts'
-import { clockParameters, createDueClock } from '../due-clock.ts'
+import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
 
 const tables = [

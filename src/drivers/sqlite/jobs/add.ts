@@ -3,7 +3,7 @@
  */
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 import type { Plan } from './plan.ts'
 import { insertTags, tagRow } from './tags.ts'
 

@@ -8,7 +8,7 @@ import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { rangeSql, rangeValues, toHistoryBucket } from '../../shared/jobs/history-rows.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { now, nowForReads } from '../counter.ts'
+import { now, nowForReads } from '../due-clock.ts'
 import { historyStatements } from './history.ts'
 import type { Plan } from './plan.ts'
 

@@ -5,7 +5,7 @@
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
 import { unfinishedStatuses } from '../../shared/jobs/counts.ts'
-import { nowForReads } from '../counter.ts'
+import { nowForReads } from '../due-clock.ts'
 import { expiredCounts, type JobTables } from './admin.ts'
 
 /** A watermark advances only past at least this many jobs. Fewer are counted on every read. */

@@ -14,7 +14,7 @@ import {
   bucketsJson,
   countColumns,
 } from '../../shared/jobs/history-rows.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 
 export const historyTable: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS holdfast_job_history (

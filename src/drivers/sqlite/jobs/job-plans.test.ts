@@ -2,7 +2,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { counterTable } from '../counter.ts'
+import { counterTable } from '../due-clock.ts'
 import { jobsSql, partsAfterSql, partsSql } from '../transfer/jobs.ts'
 import { planAdd } from './add.ts'
 import { expiredCounts, leasesSql, newestExcessSql, planTrim } from './admin.ts'

@@ -25,15 +25,14 @@ import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanceCounter, nowForReads } from '../counter.ts'
-import { clockParameters, createDueClock } from '../due-clock.ts'
+import { advanceCounter, clockParameters, createDueClock, nowForReads } from '../due-clock.ts'
 import type { SqliteStoresOptions } from '../store-files.ts'
 import { hashTopic } from '../topic.ts'
 import { planAdd } from './add.ts'
 import { addInTransaction } from './add-in-transaction.ts'
 import { NO_CLOCK, sqliteJobAdmin } from './admin.ts'
 import { createCountAdvancer, statusesSql, storedMin } from './counts.ts'
-import { combinePlans, emptyPlan, type Plan } from './plan.ts'
+import type { Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
 import { planMaintenance, planSurvey, planTake } from './take.ts'
@@ -75,8 +74,9 @@ export function sqliteJobs(
 ): JobStore {
   const { runtime, namespace } = options
   const readClock = createDueClock(runtime.clock)
-  const scope = (name: string): string => scopeOf(namespace, name)
-  const topic = (name: string, kind: JobHint): string => hashTopic(`job-${kind}`, namespace, name)
+  const keysOf = createKeyCache(namespace)
+  const scope = (name: string): string => keysOf(name).scope
+  const topic = (name: string, kind: JobHint): string => keysOf(name)[kind]
   const ensureTables = openOnce(() => ensureSchema(options, database, sqliteJobSchema))
   const nextMark = createMarkGenerator(runtime.random.id('job-marks'))
 
@@ -182,6 +182,23 @@ export function sqliteJobs(
   }
 }
 
+/** The scope of a job name, and its topic for each kind of notification. */
+type NameKeys = Readonly<Record<'scope' | JobHint, string>>
+
+function createKeyCache(namespace: string): (name: string) => NameKeys {
+  const cache = new Map<string, NameKeys>()
+  return (name) => {
+    const keys = cache.get(name) ?? {
+      scope: scopeOf(namespace, name),
+      ready: hashTopic('job-ready', namespace, name),
+      changed: hashTopic('job-changed', namespace, name),
+      interrupted: hashTopic('job-interrupted', namespace, name),
+    }
+    cache.set(name, keys)
+    return keys
+  }
+}
+
 function createTagIndex(
   read: (sql: string, ...values: SqlValue[]) => Promise<readonly SqlRow[]>,
   scope: string,
@@ -227,3 +244,23 @@ function planExchange(
     },
   }
 }
+
+/** Runs plans one after another in the same batch. */
+function combinePlans<const Results extends readonly unknown[]>(
+  plans: {
+    readonly [Index in keyof Results]: Plan<Results[Index]>
+  },
+): Plan<Results> {
+  return {
+    statements: plans.flatMap((plan) => plan.statements),
+    parse(results) {
+      let end = 0
+      return plans.map((plan) => {
+        end += plan.statements.length
+        return plan.parse(results.slice(end - plan.statements.length, end))
+      }) as unknown as Results
+    },
+  }
+}
+
+const emptyPlan: Plan<undefined> = { statements: [], parse: () => undefined }

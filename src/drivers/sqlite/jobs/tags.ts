@@ -3,7 +3,7 @@
  */
 import type { JobPage } from '../../../ports/jobs/job-store.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
-import { nowForReads } from '../counter.ts'
+import { nowForReads } from '../due-clock.ts'
 
 const TAGS_OF_JOB = `holdfast_job_tag own INDEXED BY sqlite_autoindex_holdfast_job_tag_1
   WHERE own.scope = holdfast_job.scope AND own.job = holdfast_job.id`

@@ -14,7 +14,7 @@ import {
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 import { deleteExpired, nextDeletion } from './admin.ts'
 import type { Plan } from './plan.ts'
 import { taggedJobColumns } from './tags.ts'

@@ -17,7 +17,7 @@ import {
   repeatKeyOf,
   statesByMove,
 } from '../../shared/jobs/write-rules.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 import type { Plan } from './plan.ts'
 import { insertTags, tagRow } from './tags.ts'
 

@@ -4,8 +4,7 @@
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'
-import { advanceCounter, now } from '../counter.ts'
-import { createDueClock } from '../due-clock.ts'
+import { advanceCounter, createDueClock, now } from '../due-clock.ts'
 
 const floor = `1024 * ${now}`
 /** The new numbers of such a partition lie above all its old ones, so no key collides. */

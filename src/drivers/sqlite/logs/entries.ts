@@ -5,8 +5,7 @@
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { SqlFile, SqlRow } from '../../../runtime/sql.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
-import { advanceCounter } from '../counter.ts'
-import type { ClockReading } from '../due-clock.ts'
+import { advanceCounter, type ClockReading } from '../due-clock.ts'
 import {
   atSql,
   buildAppendBatch,

@@ -4,7 +4,7 @@
 import type { LogEntry } from '../../../ports/log-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 
 const RESERVE_NUMBERS = `
   INSERT INTO holdfast_log_partition (log, partition, before_first, last)

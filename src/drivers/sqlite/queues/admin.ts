@@ -6,8 +6,7 @@ import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { SqlRow, SqlValue } from '../../../runtime/sql.ts'
 import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
 import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
-import { nowForReads } from '../counter.ts'
-import { clockParameters } from '../due-clock.ts'
+import { clockParameters, nowForReads } from '../due-clock.ts'
 import { LAST_POSITION, type SqliteInspectionOptions } from './inspection.ts'
 
 // Statements that list begin with the three parameters of the clock, the namespace and the queue.

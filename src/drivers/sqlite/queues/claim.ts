@@ -4,8 +4,7 @@
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import type { SqlResult, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
-import { now } from '../counter.ts'
-import type { ClockReading } from '../due-clock.ts'
+import { type ClockReading, now } from '../due-clock.ts'
 
 /**
  * The first ?2 ready messages of queue ?1, if consumer ?3 is alive. Three statements of one transaction select the same rows.

@@ -6,8 +6,7 @@
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/inflow/inflow.ts'
-import { advanceCounter } from '../counter.ts'
-import type { ClockReading } from '../due-clock.ts'
+import { advanceCounter, type ClockReading } from '../due-clock.ts'
 import { claimStatements, nextSweepStatement, sweepStatements } from './claim.ts'
 import { buildSettleBatch, requeueStatements } from './settle.ts'
 

@@ -5,8 +5,7 @@
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
 import { requirePage, requireRedrive } from '../../shared/queue-arguments.ts'
-import { advanceCounter, now } from '../counter.ts'
-import type { ClockReading } from '../due-clock.ts'
+import { advanceCounter, type ClockReading, now } from '../due-clock.ts'
 import { parseMessage } from './claim.ts'
 
 export interface SqliteInspectionOptions {

@@ -4,7 +4,7 @@
  */
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 
 /**
  * Finds a waiting message with this id. One in flight does not count, because its handler may have started too early to see

@@ -22,8 +22,7 @@ import {
   requireQueue,
   requireSettings,
 } from '../../shared/queue-arguments.ts'
-import { advanceCounter } from '../counter.ts'
-import { createDueClock } from '../due-clock.ts'
+import { advanceCounter, createDueClock } from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
 import { sqliteQueueAdmin } from './admin.ts'
 import { cancelledStatement, cancelStatements } from './cancel.ts'

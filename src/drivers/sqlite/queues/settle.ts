@@ -4,7 +4,7 @@
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/inflow/inflow.ts'
-import { now } from '../counter.ts'
+import { now } from '../due-clock.ts'
 
 /** Joins the rows `[number, …]` of the list ?2 with their in-flight messages. ?1 is the consumer. */
 const held = `

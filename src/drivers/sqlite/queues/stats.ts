@@ -3,8 +3,7 @@
  */
 import type { QueueStats } from '../../../ports/queue-store.ts'
 import type { SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
-import { nowForReads } from '../counter.ts'
-import { type ClockReading, clockParameters } from '../due-clock.ts'
+import { type ClockReading, clockParameters, nowForReads } from '../due-clock.ts'
 
 /** Requeued messages are at the front, so the oldest need not be the first. */
 const front = (rank: number): string => `SELECT * FROM (

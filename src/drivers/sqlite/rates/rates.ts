@@ -8,8 +8,7 @@ import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf, type RateState } from '../../shared/rates/remaining.ts'
 import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
-import { advanceCounter, now } from '../counter.ts'
-import { createDueClock } from '../due-clock.ts'
+import { advanceCounter, createDueClock, now } from '../due-clock.ts'
 
 /** A call that consumes nothing leaves the count as it is, because processes with another rule may rely on it. */
 const updateIfConsumed = ['at_ms', 'used', 'previous', 'every_ms', 'ends_ms']

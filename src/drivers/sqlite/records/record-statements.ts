@@ -5,8 +5,7 @@
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { now, nowForReads } from '../counter.ts'
-import { type ClockReading, clockParameters } from '../due-clock.ts'
+import { type ClockReading, clockParameters, now, nowForReads } from '../due-clock.ts'
 
 /** The version of this write, which is `offset` below `next_number`. */
 const version = (offset: string): string => `(SELECT next_number - ${offset} FROM holdfast_counter)`

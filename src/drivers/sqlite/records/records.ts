@@ -23,8 +23,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { advanceAndReadCounter } from '../counter.ts'
-import { createDueClock } from '../due-clock.ts'
+import { advanceAndReadCounter, createDueClock } from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
 import {
   addStatements,

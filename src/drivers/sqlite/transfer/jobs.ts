@@ -13,8 +13,7 @@ import {
   pageItemsMax,
 } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanceCounter, now, nowForReads } from '../counter.ts'
-import { clockParameters, createDueClock } from '../due-clock.ts'
+import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
 import { insertTags, taggedJobColumns } from '../jobs/tags.ts'
 import type { SqliteTransferContext } from './context.ts'
 

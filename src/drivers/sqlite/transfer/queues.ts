@@ -12,8 +12,7 @@ import {
   toKeyRows,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
-import { advanceAndReadCounter } from '../counter.ts'
-import { createDueClock } from '../due-clock.ts'
+import { advanceAndReadCounter, createDueClock } from '../due-clock.ts'
 import { priorityClass } from '../queues/publish.ts'
 import type { SqliteTransferContext } from './context.ts'
 import { messageTables, replaceRows } from './messages.ts'

@@ -3,7 +3,7 @@
  * answers that get lost, and requests that arrive long after their sender gave up. Nothing here
  * invents an answer.
  */
-import { counterTable } from '../../../drivers/sqlite/counter.ts'
+import { counterTable } from '../../../drivers/sqlite/due-clock.ts'
 import { recordTables } from '../../../drivers/sqlite/records/record-tables.ts'
 import { sqliteRecords } from '../../../drivers/sqlite/records/records.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'

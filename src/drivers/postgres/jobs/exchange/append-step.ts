@@ -2,8 +2,6 @@
  * A fast path for an exchange that only appends one journal entry under a lease, as when a single workflow is running. Setting
  * up the batch statement would cost the server more than that write.
  */
-import type { NamedExchange } from '../../../../ports/jobs/job-store.ts'
-import type { PostgresArgument } from '../../client.ts'
 import { lockTimeouts } from '../tables.ts'
 
 /** Returns a response in the format of an exchange, or null if it changed nothing. The caller then sends a full exchange. */
@@ -24,19 +22,3 @@ end $append$;
 
 export const APPEND =
   'select holdfast_job_append($1::text, $2::text, $3::text, $4::int, $5::text) as result'
-
-/** @returns the parameters of `APPEND`, or `undefined` unless the requests consist of a single append. */
-export function toAppendValues(
-  scopeOf: (name: string) => string,
-  requests: readonly NamedExchange[],
-): PostgresArgument[] | undefined {
-  if (requests.length !== 1) return undefined
-  const { name, exchange } = requests[0] as NamedExchange
-  const [write, secondWrite] = exchange.writes
-  if (!write || secondWrite || exchange.tends || exchange.take || exchange.survey) return undefined
-  const { id, lease, receipt, attempt = null, entries, output, ...rest } = write
-  const entry = entries?.length === 1 ? entries[0] : undefined
-  if (!lease || !receipt || !entry || entry.key !== undefined || output?.length) return undefined
-  if (Object.values(rest).some((value) => value !== undefined)) return undefined
-  return [scopeOf(name) + id, lease, receipt, attempt, entry.value]
-}

@@ -1,6 +1,6 @@
 import { createHook } from 'node:async_hooks'
 import { expect, it, onTestFinished } from 'vitest'
-import { nodeTimers } from './timers.ts'
+import { nodeTimers } from './clock.ts'
 
 it('leaves no async resource open after close, and still runs deferred callbacks', async () => {
   // Holding the resources keeps the garbage collector from destroying them.
