@@ -55,7 +55,7 @@ const needed = [
 
 const ofOtherFeatures = [
   // The clients of workflows and schedules work without `start`, and check and copy their arguments before they first wait.
-  /^jobs\/workflow\/(workflow|client|export|report-end)\b/,
+  /^jobs\/workflow\/(workflow|client|export|fork-origin|report-end)\b/,
   /^jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|stored-error)\./,
   /^jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
   /^primitives\/cron\/(clock-gaps|cron-dialects|due-times)\./,
