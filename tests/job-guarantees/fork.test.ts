@@ -41,16 +41,14 @@ describe('fork', () => {
     await ended
     await expect(runs.fork('r', { before: 'ship' })).rejects.toThrow('fork before "charge"')
     const { id } = await runs.fork('r', { before: 'charge' })
-    await runs.signal(id, 'approved', 'ada')
     expect([(await runs.wait(id)).status, new Set(ids.charge).size]).toEqual(['completed', 2])
   })
 
-  test('waits again for a signal that had arrived before its wait', async ({ node }) => {
+  test('keeps a signal that had arrived before its wait', async ({ node }) => {
     const { runs, ended } = define(node)
     await ended
     const { id } = await runs.fork('r', { before: 'approved' })
-    await runs.signal(id, 'approved', 'bob')
-    expect((await runs.wait(id)).result[1]).toBe('bob')
+    expect((await runs.wait(id)).result[1]).toBe('ada')
   })
 
   test('has the tags of that time', async ({ node }) => {

@@ -63,9 +63,7 @@ export function selectForkEntries(
     )
   }
   const isKept = (entry: Entry, at: number): boolean => {
-    // An unread message is left out, so that it does not matter how early it arrived.
-    if (entry.type === 'signal' || entry.type === 'request')
-      return before.messages.get(at)?.isRead === true
+    if (entry.type === 'request') return before.messages.get(at)?.isRead === true
     if (entry.type === 'started' || entry.type === 'failed' || entry.type === 'ended')
       return keptKeys.has(entry.key)
     return entry.type !== 'cancel' && entry.type !== 'failing' && entry.type !== 'rollBack'
