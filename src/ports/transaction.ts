@@ -57,6 +57,8 @@ export interface PartStatement {
 export type PartValue = SqlValue | boolean
 
 export interface PartAnswer {
+  /** Set if `allowsDirtyRead` took effect, so that the rows may not be committed. */
+  readonly isDirty?: boolean
   /**
    * Clients convert rows differently, so name each column with one lower-case word, and cast numbers that can exceed 2^53 to
    * text.

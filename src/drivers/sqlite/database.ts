@@ -65,7 +65,9 @@ export function databaseFromConnection(
     }
     if (isClosed) throw new ClosedError('the node was stopped')
     try {
-      return runSync(connection, statement)
+      const answer = runSync(connection, statement)
+      const isDirty = statement.allowsDirtyRead && isInTransaction(connection) !== false
+      return isDirty ? { ...answer, isDirty } : answer
     } catch (error) {
       throw toConnectionError(error)
     }

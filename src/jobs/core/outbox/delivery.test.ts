@@ -123,3 +123,14 @@ test('an id is unknown in an open transaction, and without the table', async ({
   database.exec('COMMIT; DROP TABLE holdfast_outbox')
   expect(await mail.find('other')).toBeUndefined()
 })
+
+test('a transaction does not wait for the job that it has begun', async ({
+  node,
+  mail,
+  database,
+}) => {
+  await node.start()
+  database.exec('BEGIN')
+  expect(await mail.find(mail.beginIn(database, 0).id)).toBeUndefined()
+  database.exec('ROLLBACK')
+})

@@ -41,11 +41,12 @@ export const isInOutbox = (error: unknown, as: 'waiting' | 'dead'): boolean =>
 async function waitForDelivery(
   context: DeliveryContext,
   id: string,
+  access: 'read' | 'write',
 ): Promise<Delivery | undefined> {
   const { node, name, signal } = context
   try {
     const database = await findOutboxDatabase(node, await context.open())
-    return database && (await pollOutbox(context, database, id))
+    return database && (await pollOutbox(context, database, id, access))
   } catch (cause) {
     if (signal.aborted) return { error: signal.reason }
     const message = `"${id}" of "${name}" may be in the outbox "${outboxName}", which could not be read: ${errorMessage(cause)}`
@@ -57,6 +58,7 @@ async function pollOutbox(
   { node, name, signal }: DeliveryContext,
   database: DatabaseStore,
   id: string,
+  access: 'read' | 'write',
 ): Promise<Delivery> {
   const { clock, timers } = node.runtime
   const deadlineMs = clock.monotonicMs() + deliveryTimeoutMs
@@ -64,6 +66,8 @@ async function pollOutbox(
     error: new UnavailableError(`"${id}" of "${name}" ${state}`, { details: { id, outboxStatus } }),
   })
   let rows = await findPendingRows(node, database, name, id)
+  // A transaction may look up the job that it has begun, and the relay cannot run before its commit.
+  if (access === 'read' && rows.some(({ isDirty }) => isDirty)) return {}
   // Later rows do not extend the wait.
   const lastSeq = rows.reduce((last, { seq }) => Math.max(last, seq), 0)
   for (let polls = 1; rows.some((row) => row.seq <= lastSeq && row.reason === undefined); polls++) {
@@ -94,7 +98,7 @@ export async function getAfterDelivery(
   id: string,
   get: NameClient['get'],
 ): Promise<StoredJob | undefined> {
-  const delivery = await waitForDelivery(context, id)
+  const delivery = await waitForDelivery(context, id, 'read')
   const job = delivery && (await get(id))
   if (job === undefined && delivery?.error !== undefined) throw delivery.error
   return job
@@ -112,7 +116,7 @@ export function withDeliveryWait(
     if (waits.has(id)) await waits.get(id)
     const first = await write(change)
     if (first.outcome !== 'absent') return first
-    const waiting = Promise.all([waitForDelivery(context, id), waits.get(id)])
+    const waiting = Promise.all([waitForDelivery(context, id, 'write'), waits.get(id)])
     waits.set(id, waiting)
     const [delivery] = await waiting
     if (waits.get(id) === waiting) waits.delete(id)

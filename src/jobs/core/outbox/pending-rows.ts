@@ -15,6 +15,8 @@ export interface PendingRow {
   readonly id: string
   /** Set for a dead letter. It is encrypted like the message. */
   readonly reason: string | undefined
+  /** It was read inside the user's open transaction, which may have written it. */
+  readonly isDirty: boolean
 }
 
 /** Stored format. The row ids of release 0.3 are hexadecimal. */
@@ -73,11 +75,12 @@ async function selectRows(
     OR seq = (SELECT MIN(seq) ${unmarked}) OR seq = (SELECT MAX(seq) ${unmarked}))`
   const values = [path, `${path}.dead`, ...padded, path, path]
   try {
-    const { rows } = await database.run({ text, values, allowsDirtyRead: true })
+    const { rows, isDirty = false } = await database.run({ text, values, allowsDirtyRead: true })
     return rows.map(({ seq, id, reason }) => ({
       seq: Number(seq),
       id: toText(id),
       reason: reason === null ? undefined : toText(reason),
+      isDirty,
     }))
   } catch (error) {
     if (isMissingTable(errorMessage(error))) return []
