@@ -11,7 +11,7 @@ const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, 
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 
-/** Simulated scenarios, and searches over all orders or over mutants: minutes that `npm test` does not have. */
+/** Simulated scenarios, and searches over all orders, inputs or mutants: minutes that `npm test` does not have. */
 const simulations = [
   '{src,examples}/**/*.sim.test.ts',
   'tests/{deploys,job-guarantees}/*.sim.test.ts',
@@ -19,6 +19,9 @@ const simulations = [
   'src/verification/{containers/conflict,isolation/malformed-input,linearizability/checker}.test.ts',
   'src/protocols/paxos/{multi-paxos,single-decree}.test.ts',
   'src/protocols/raft/{small-scope,planted-bugs}.test.ts',
+  'src/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
+  'src/testing/engine-models/*.test.ts',
+  'tests/{failures/*-callbacks,workloads/curves}.test.ts',
 ]
 
 /**
