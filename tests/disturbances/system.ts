@@ -56,8 +56,8 @@ export interface System extends Workload, AsyncDisposable {
   probe(): Promise<void>
   /** Waits until all work so far has ended, and the schedules have caught up. */
   settle(): Promise<boolean>
-  /** The history for a check before `finish`. It expects only the work and due times that `settle` has waited for. */
-  settledHistory(): Recorded[]
+  /** The history from a position on. It expects only the work and due times that `settle` has waited for. */
+  settledHistory(from: number): Recorded[]
   /** Ends the traffic, settles, and stops the processes gracefully. */
   finish(): Promise<void>
 }
@@ -142,9 +142,11 @@ export async function startSystem(options: SystemOptions): Promise<System> {
     const restart = () => (isRunning ? startWorker() : undefined)
     const worker = await deployed
       .start({ ...settings, name, url: network.url, isWorker: true })
-      // The poison job can kill a worker before it has reported its start.
+      // The poison job can kill a worker before it has reported its start. A failed start stays in the history.
       .catch((error) =>
-        /exited \(killed\)/.test(error.message) ? restart() : Promise.reject(error),
+        /exited \(killed\)|UnavailableError/.test(error.message)
+          ? restart()
+          : Promise.reject(error),
       )
     if (worker === undefined) return
     workers.add(worker)
@@ -228,11 +230,17 @@ export async function startSystem(options: SystemOptions): Promise<System> {
       const resident = { name: 'resident', isWorker: true, isResident: true, revision: 0 }
       residents.push(await deployed.start({ ...settings, ...resident, url: network.url }))
     },
-    settledHistory() {
+    settledHistory(from) {
+      const events = history.read().slice(from)
+      const sinceMs = Math.max(fromMs, (events[0]?.atMs ?? 0) + 1)
       const ids = new Set(unsettled.map(({ id }) => id))
-      const period = { type: 'schedule', fromMs, toMs: settledMs, atMs: Date.now() } as const
-      return history
-        .read()
+      const period = {
+        type: 'schedule',
+        fromMs: sinceMs,
+        toMs: settledMs,
+        atMs: Date.now(),
+      } as const
+      return events
         .filter((event) => !(event.type === 'submitted' && ids.has(event.id)))
         .concat(schedules.map((one) => ({ ...one, ...period })))
     },

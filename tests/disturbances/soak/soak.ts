@@ -1,9 +1,10 @@
-/** One soak: the upgrade, and then rounds of all disturbances. The history is checked after each disturbance. */
+/** One soak: the upgrade, and then rounds of all disturbances. Recent history is checked after each, and all of it at the end. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { inspect } from 'node:util'
 import { check } from '../checker.ts'
 import { type Disturbances, disturbances } from '../disturbances.ts'
 import type { Disturbance } from '../history.ts'
+import { within } from '../processes.ts'
 import { build, chosenDisturbances, disturbOnce } from '../run.ts'
 import { startSystem } from '../system.ts'
 import { seededRandom } from '../workload.ts'
@@ -26,6 +27,9 @@ export interface SoakOptions {
 const retainMs = 60_000
 /** A shorter soak is still warming up in its second third. */
 const growthMinutesMin = 30
+
+/** The proxies of all soaks share this event loop, so checking a long history while one of them runs would be an outage. */
+const running = new Set<SoakEngine>()
 
 /** @returns `{}` if all is well. Otherwise the violations, and the folder with the history and the processes' output. */
 export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Promise<object> {
@@ -53,11 +57,14 @@ export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Pr
     )
   const stalls = monitorEventLoopDelay({ resolution: 100 })
   const printed = new Set<string>()
+  const starts: number[] = []
 
   async function disturb(kind: Disturbance, round: number): Promise<void> {
+    starts.push(history.read().length)
     await disturbOnce(system, all, kind, seed, round)
     await sample(system, engine, server.primaryPort())
-    for (const [rule, examples] of Object.entries(check(system.settledHistory(), effectRules))) {
+    const recent = system.settledHistory(starts.at(-2) ?? 0)
+    for (const [rule, examples] of Object.entries(check(recent, effectRules))) {
       for (const violation of examples.map((example) => `"${rule}": ${example}`)) {
         if (!printed.has(violation)) print(`violation after ${kind} of ${violation}`)
         printed.add(violation)
@@ -66,6 +73,7 @@ export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Pr
   }
 
   let abortedBy: unknown
+  running.add(engine)
   stalls.enable()
   try {
     print(`seed ${seed}, history in ${deployment.folder}`)
@@ -84,6 +92,8 @@ export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Pr
     abortedBy ??= error
   })
   stalls.disable()
+  running.delete(engine)
+  await within(600_000, () => running.size === 0)
   const checksGrowth = minutes >= growthMinutesMin && abortedBy === undefined
   const violations = check(history.read(), { ...effectRules, ...(checksGrowth && growthRules) })
   print(
