@@ -12,6 +12,8 @@ export interface ProcessSettings {
   readonly build: string
   readonly engine: string
   readonly url: string
+  /** Linux divides the processor among sessions first, so the processes of one session starve together on a busy machine. */
+  readonly hasOwnSession?: boolean
   readonly [setting: string]: unknown
 }
 
@@ -63,8 +65,7 @@ export function deployment(program: URL): Deployment {
     const log = join(folder, `${name}.log`)
     const output = openSync(log, 'a')
     const child = fork(program, [JSON.stringify({ ...settings, folder })], {
-      // Linux divides the processor among sessions first, so in one session the processes starve together on a busy machine.
-      detached: true,
+      detached: settings.hasOwnSession === true,
       execArgv: ['--expose-gc'],
       serialization: 'advanced',
       stdio: ['ignore', output, output, 'ipc'],

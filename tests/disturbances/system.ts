@@ -28,6 +28,8 @@ export interface SystemOptions {
   /** The system stops it. The default is a new single server. */
   readonly server?: Server
   readonly retainMs?: number
+  /** As in `ProcessSettings`, for each process. */
+  readonly hasOwnSession?: boolean
   /** The first revision of the workflows that deploys change. Without it, they are not defined. */
   readonly revision?: number
 }
@@ -105,7 +107,7 @@ async function startSchedules(web: TestProcess, history: History): Promise<void>
 }
 
 export async function startSystem(options: SystemOptions): Promise<System> {
-  const { build, engine, seed, retainMs, revision = 0 } = options
+  const { build, engine, seed, retainMs, revision = 0, hasOwnSession = false } = options
   const server = options.server ?? (await startServer[engine]())
   const network = await cutter(server.url)
   const deployed = deployment(new URL('service.live-child.mjs', import.meta.url))
@@ -116,6 +118,7 @@ export async function startSystem(options: SystemOptions): Promise<System> {
     build,
     revision,
     retainMs,
+    hasOwnSession,
     engine,
     ttlMs,
     transactionsMax,

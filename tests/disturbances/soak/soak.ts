@@ -48,6 +48,7 @@ export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Pr
     server,
     retainMs,
     revision: 1,
+    hasOwnSession: true,
   })
   const { history, deployment } = system
   const startMs = Date.now()
