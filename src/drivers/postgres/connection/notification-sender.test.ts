@@ -7,13 +7,16 @@ afterEach(() => void vi.useRealTimers())
 
 /** A sender and a listener, with a server between them that responds after `responseMs`. */
 function connected(responseMs = 1) {
+  // Other test files share this process, so the count of all fake timers can include theirs.
+  const pending = new Set()
   const timers = {
     schedule(ms, callback) {
-      const timer = setTimeout(callback, ms)
-      return { cancel: () => clearTimeout(timer) }
+      const timer = setTimeout(() => pending.delete(timer) && callback(), ms)
+      pending.add(timer)
+      return { cancel: () => pending.delete(timer) }
     },
   }
-  const state = { isFrozen: false, statements: 0, open: new Set(), delivered: [] }
+  const state = { pending, isFrozen: false, statements: 0, open: new Set(), delivered: [] }
   const ended = async (_, [ids]) => ids.filter((id) => !state.open.has(id)).map((id) => ({ id }))
   const listener = createDeferredNotifications({
     ...{ timers, query: ended },
@@ -53,7 +56,7 @@ it.each([1, 4, 5, 6, 40, 130, 260])(
     await vi.advanceTimersByTimeAsync(200)
     expect(state.delivered).toContain('a')
     await vi.advanceTimersByTimeAsync(1_000)
-    expect(vi.getTimerCount()).toBe(0)
+    expect(state.pending.size).toBe(0)
   },
 )
 

@@ -12,6 +12,7 @@ describe('standard error', () => {
     const stream = new PassThrough({ encoding: 'utf8' })
     const { event } = eventWriter(stream)
     const exits = process.listenerCount('exit')
+    vi.clearAllTimers() // other test files share this process
     for (let id = 0; id < 100_000; id++) event('messageFailed', { queue: 'orders', id })
     expect(stream.read().split('\n')).toHaveLength(6)
     vi.advanceTimersByTime(10_000)
