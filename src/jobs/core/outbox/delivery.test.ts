@@ -90,14 +90,14 @@ test('a delivery just before the lookup is seen, and signals keep their order', 
   expect((await vote.wait('a')).result).toEqual(['input', 1, 2])
 })
 
-test('a row of release 0.3 is waited for', async ({ mail, database, node, relayIn }) => {
+test('a row of release 0.3 delays no other id', async ({ mail, database, node }) => {
   const [{ target, id, message }] = database.prepare('SELECT * FROM holdfast_outbox').all()
   const place = ['outbox', 'holdfast-jobs', target]
   const text = node.encryption.decrypt(message, [...place, id])
   database
     .prepare("UPDATE holdfast_outbox SET id = '01ab', message = ? WHERE id = ?")
     .run(node.encryption.encrypt(text, [...place, '01ab']), id)
-  expect((await Promise.all([mail.cancel('a'), relayIn(1_000)]))[0]).toBe(true)
+  expect(await mail.cancel('other')).toBe(false)
 })
 
 test('a dead letter is named as the cause', async ({ mail, database, relayIn }) => {

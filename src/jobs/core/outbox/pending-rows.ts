@@ -35,8 +35,8 @@ export const newRowId = (node: HoldfastNode, name: string, id: string): string =
   `${toPrefix(node, name, id)}-${node.runtime.random.id('message').slice(0, 16)}`
 
 /**
- * The result also has the first and the last waiting row of release 0.3, because any of those rows may hold the job. Row ids have
- * no index, so a node scans the backlog for many jobs at once, with one statement at a time.
+ * Rows of release 0.3 do not name their job, and are not found. Row ids have no index, so a node scans the backlog for many
+ * jobs at once, with one statement at a time.
  */
 export function findPendingRows(
   node: HoldfastNode,
@@ -52,9 +52,7 @@ export function findPendingRows(
       sizeMax: batchMax,
       async send(prefixes) {
         const rows = await selectRows(database, outboxPath(node), prefixes)
-        return prefixes.map((prefix) =>
-          rows.filter((row) => row.id.startsWith(prefix) || !row.id.startsWith(marker)),
-        )
+        return prefixes.map((prefix) => rows.filter((row) => row.id.startsWith(prefix)))
       },
     })
   lookups.set(node, lookup)
@@ -69,11 +67,9 @@ async function selectRows(
   // Padding limits the number of distinct statements that the database sees.
   const length = prefixes.length === 1 ? 1 : batchMax
   const padded = Array.from({ length }, (_, index) => prefixes[index] ?? '')
-  const unmarked = `FROM holdfast_outbox WHERE outbox = ? AND id NOT LIKE '${marker}%'`
-  const text = `SELECT seq, id, reason FROM holdfast_outbox WHERE outbox IN (?, ?) AND (
-    SUBSTR(id, 1, ${prefixLength}) IN (${padded.map(() => '?').join(', ')})
-    OR seq = (SELECT MIN(seq) ${unmarked}) OR seq = (SELECT MAX(seq) ${unmarked}))`
-  const values = [path, `${path}.dead`, ...padded, path, path]
+  const text = `SELECT seq, id, reason FROM holdfast_outbox WHERE outbox IN (?, ?)
+    AND SUBSTR(id, 1, ${prefixLength}) IN (${padded.map(() => '?').join(', ')})`
+  const values = [path, `${path}.dead`, ...padded]
   try {
     const { rows, isDirty = false } = await database.run({ text, values, allowsDirtyRead: true })
     return rows.map(({ seq, id, reason }) => ({
