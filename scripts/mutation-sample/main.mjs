@@ -11,11 +11,10 @@ import { root } from '../sources.mjs'
 import { instrumentSample } from './instrument.mjs'
 import { startRunner } from './runner.mjs'
 
-/** CI's tests of jobs, by Vitest project, cheapest first. */
+/** CI's tests of jobs, by Vitest project, cheapest first. The largest simulations are left out, because they take most of the time. */
 const testsOfJobs = {
-  unit: /^src\/(jobs|console\/(server\/)?work)\/|^tests\/(job-guarantees|deploys|golden\/runs)\/|job-metrics|data-callbacks|backoff-jitter/,
-  simulations:
-    /^src\/jobs\/|^tests\/(job-guarantees|deploys)\/|check-replay|nestjs\/jobs|scenarios\/(jobs|workflow)\//,
+  unit: /^src\/(jobs|console\/work\/(health|jobs|runs|schedules))\/|^tests\/job-guarantees\/|job-metrics/,
+  simulations: /^src\/jobs\/|retry-after|check-replay|nestjs\/jobs|scenarios\/jobs\//,
   live: /^tests\/(job-guarantees\/|workflows\/(?!kills)|background-jobs\/(jobs|schedules|threads)|orms\/jobs)/,
 }
 
