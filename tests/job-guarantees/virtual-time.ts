@@ -2,7 +2,7 @@
 import { type HoldfastNode, holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { inVirtualTime, type World } from 'holdfast/testing'
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 
 export interface Deployed<App> {
   readonly app: App
@@ -32,47 +32,57 @@ function withFixedJitter(runtime) {
   return { ...runtime, random: { ...random, fraction } }
 }
 
+function withFixture<Value>(body: (fixture: Fixture) => Promise<Value>): Promise<Value> {
+  return inVirtualTime(async (world, runtime) => {
+    const seen = []
+    const observe = [{ event: (event, fields) => void seen.push({ event, fields }) }]
+    const nodeOn = (own, options = {}) =>
+      holdfast({
+        namespace: 'test',
+        otherwise: sqlite('/test.db'),
+        runtime: withFixedJitter(own),
+        observe,
+        strict: true,
+        ...options,
+      })
+    let count = 0
+    const deploy: Fixture['deploy'] = (define, options) =>
+      new Promise((resolve) => {
+        const process = world.machine('machine').process(`deploy-${++count}`, async (own) => {
+          const node = nodeOn(own, options)
+          const app = define(node)
+          await node.start()
+          resolve({ app, node, kill: () => process.kill(), pause: (ms) => process.pause(ms) })
+          await new Promise(() => {})
+        })
+      })
+    const node = nodeOn(runtime)
+    await node.start()
+    try {
+      return await body({
+        node,
+        world,
+        deploy,
+        nowMs: () => runtime.clock.wallMs(),
+        pass: (ms) => new Promise((resolve) => runtime.timers.schedule(ms, () => resolve())),
+        events: (event) => seen.flatMap((one) => (one.event === event ? [one.fields] : [])),
+      })
+    } finally {
+      await node.stop({ drainMs: 0 })
+    }
+  })
+}
+
 export function test(name: string, body: (fixture: Fixture) => Promise<void>): void {
-  it(name, () =>
-    inVirtualTime(async (world, runtime) => {
-      const seen = []
-      const observe = [{ event: (event, fields) => void seen.push({ event, fields }) }]
-      const nodeOn = (own, options = {}) =>
-        holdfast({
-          namespace: 'test',
-          otherwise: sqlite('/test.db'),
-          runtime: withFixedJitter(own),
-          observe,
-          strict: true,
-          ...options,
-        })
-      let count = 0
-      const deploy: Fixture['deploy'] = (define, options) =>
-        new Promise((resolve) => {
-          const process = world.machine('machine').process(`deploy-${++count}`, async (own) => {
-            const node = nodeOn(own, options)
-            const app = define(node)
-            await node.start()
-            resolve({ app, node, kill: () => process.kill(), pause: (ms) => process.pause(ms) })
-            await new Promise(() => {})
-          })
-        })
-      const node = nodeOn(runtime)
-      await node.start()
-      try {
-        await body({
-          node,
-          world,
-          deploy,
-          nowMs: () => runtime.clock.wallMs(),
-          pass: (ms) => new Promise((resolve) => runtime.timers.schedule(ms, () => resolve())),
-          events: (event) => seen.flatMap((one) => (one.event === event ? [one.fields] : [])),
-        })
-      } finally {
-        await node.stop({ drainMs: 0 })
-      }
-    }),
-  )
+  it(name, () => withFixture(body))
+}
+
+/** Compares the lines that `body` returns with `expected/NAME.txt`. After an intended change, run Vitest with `-u` and read the diff. */
+export function testOutput(name: string, body: (fixture: Fixture) => Promise<string[]>): void {
+  it(name, async () => {
+    const text = `${(await withFixture(body)).join('\n')}\n`
+    await expect(text).toMatchFileSnapshot(`expected/${name.replaceAll(' ', '-')}.txt`)
+  })
 }
 
 export const hang = (): Promise<never> => new Promise(() => {})

@@ -1,0 +1,115 @@
+/** Values at the size limit, values that a process cannot read, and stored state that a deploy reads differently. */
+import { job, schedules, workflow } from 'holdfast/jobs'
+import { fixedWindow, slidingWindow, tokenBucket } from 'holdfast/resilience'
+import { expect } from 'vitest'
+import { all, fail, range } from './helpers.ts'
+import { test } from './virtual-time.ts'
+
+const schemaOf = (validate) => ({ '~standard': { version: 1, vendor: 'test', validate } })
+
+test('a step, a child and a signal can each carry a value of the greatest length', async ({
+  node,
+}) => {
+  const value = 'x'.repeat(1_048_574)
+  const child = job(node, 'j')
+  child.consume(() => value)
+  const made = workflow(node, 'w', {}, async (_, flow) => {
+    const calls = [flow.step('s', () => value), flow.run('c', child, 0), flow.waitForSignal('m')]
+    return (await Promise.all(calls)).map((one) => one === value)
+  })
+  await made.signalOrBegin('a', 'm', value, 0)
+  expect((await made.wait('a')).result).toEqual([true, true, true])
+})
+
+test("every replay gets the output of the input's schema", async ({ node }) => {
+  const seen = []
+  const schema = schemaOf((value) => ({ value: value + 1 }))
+  await workflow(
+    node,
+    'w',
+    { schema },
+    (input, flow) => seen.push(input) && flow.sleep('z', 500),
+  ).run(1)
+  expect(seen).toEqual([2, 2])
+})
+
+for (const [kind, define] of Object.entries({
+  job: (node, schema) => job(node, 'x', { schema }),
+  workflow: (node, schema) => workflow(node, 'x', { schema, concurrency: schema ? 1 : 0 }, fail),
+})) {
+  test(`a ${kind} whose input no longer matches the schema fails as invalid`, async ({
+    node,
+    deploy,
+  }) => {
+    const schema = schemaOf(() => ({ issues: [{ message: 'wrong' }] }))
+    await deploy((on) => define(on, schema).consume?.(fail))
+    expect(await define(node, undefined).run(0)).toMatchObject({
+      status: 'failed',
+      error: { outcome: 'invalid' },
+    })
+  })
+}
+
+test('watchAll and list pass over values that this process cannot decrypt', async ({
+  node,
+  deploy,
+  pass,
+  events,
+}) => {
+  const { app } = await deploy((on) => job(on, 'j'), { secrets: ['s'.repeat(43)] })
+  app.consume(
+    (_, { progress }) =>
+      progress(1)
+        .then(() => pass(2_000))
+        .then(fail),
+    { attemptsMax: 1 },
+  )
+  const reader = job(node, 'j')
+  const change = reader.watchAll()[Symbol.asyncIterator]().next()
+  await app.run(0)
+  const expected = {
+    status: 'failed',
+    error: {
+      name: 'Error',
+      outcome: 'unknown',
+      message: expect.stringContaining('cannot be read'),
+    },
+    unreadable: { input: {}, progress: {}, error: {} },
+  }
+  expect([(await change).value, ...(await all(reader.list()))]).toMatchObject([expected, expected])
+  expect(events('backgroundFailed')).toEqual([])
+})
+
+for (const [before, after] of [
+  [tokenBucket, fixedWindow],
+  [tokenBucket, slidingWindow],
+  [fixedWindow, tokenBucket],
+]) {
+  test(`starts under ${before.name} still count after a deploy of ${after.name}`, async ({
+    deploy,
+    pass,
+  }) => {
+    let starts = 0
+    for (const [algorithm, count] of [
+      [before, 2],
+      [after, 9],
+    ]) {
+      const { app, node } = await deploy((on) =>
+        job(on, 'j', { rate: algorithm({ count: 5, everyMs: 3_600_000 }) }),
+      )
+      app.consume(() => starts++)
+      await app.beginAll(range(count).map((input) => ({ input })))
+      await pass(500)
+      await node.stop()
+    }
+    expect(starts).toBe(5)
+  })
+}
+
+test('setting a schedule as it is writes nothing', async ({ node, pass }) => {
+  const made = schedules(node, 's', { to: job(node, 'j') })
+  await made.set('k', { everyMs: 60_000 })
+  await pass(100)
+  Object.assign(await node.port('records'), { put: fail })
+  await made.set('k', { everyMs: 60_000 })
+})
