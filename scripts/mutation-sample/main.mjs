@@ -44,10 +44,13 @@ function markCaught(mutant, caughtBy) {
   save()
 }
 
+/** They are left to the second pass. */
+const slowMutants = new Set()
+
 /** The first pass switches mutants inside one worker; see `test-setup.mjs`. */
 async function screen({ file, testIds }, singly = false) {
   if (testIds?.length === 0) return
-  const candidates = surviving(state.mutants)
+  const candidates = surviving(state.mutants).filter((one) => !slowMutants.has(one))
   const { caught, tests, hasHung, active, failure, rest } = await runner.run(
     { file, testIds },
     { candidates, singly },
@@ -56,10 +59,11 @@ async function screen({ file, testIds }, singly = false) {
     caught.push({ id: active[0], testId: failure.id, error: failure.error })
   for (const { id, testId, error } of caught) {
     const name = tests.find((test) => test.id === testId)?.name
-    markCaught(
-      candidates.find((mutant) => mutant.id === id),
-      { file, name, error },
-    )
+    const mutant = candidates.find((one) => one.id === id)
+    // A mutant can exceed the limits of this pass and still end, so a hang must also exceed that of the second.
+    if (/^(event|CPU) limit$/.test(error)) await search({ file, testIds: [testId] }, [mutant], true)
+    else markCaught(mutant, { file, name, error })
+    if (mutant.caughtBy === undefined) slowMutants.add(mutant)
   }
   if (failure?.id === undefined) return
   if (hasHung && active.length > 0) await screen({ file, testIds: [failure.id] }, active.length > 1)
@@ -110,8 +114,11 @@ async function score() {
 }
 
 save()
-for (const file of namedFiles)
-  cpSync(join(root, file, '..'), join(copy, file, '..'), { recursive: true })
+for (const file of namedFiles) {
+  // A test needs the helpers beside it, but the instrumented sources must stay.
+  const path = file.startsWith('tests/') ? join(file, '..') : file
+  cpSync(join(root, path), join(copy, path), { recursive: true })
+}
 const runner = await startRunner(copy)
 try {
   if (namedFiles.length === 0) await score()
