@@ -25,7 +25,7 @@ send('HDEL', base .. 'announcements', expired)
 send('ZREM', base .. 'announcement-ends', expired)
 if ARGV[3] == '0' then return end
 call('HSET', base .. 'announcements', ARGV[1], nowText .. ':' .. ARGV[2])
-call('ZADD', base .. 'announcement-ends', whole(now + ARGV[3]), ARGV[1])`)
+call('ZADD', base .. 'announcement-ends', integerText(now + ARGV[3]), ARGV[1])`)
 
 /** Returns the time, and the stored values. */
 const announcementsScript = `${prelude}
@@ -61,7 +61,7 @@ if #due == ${tendedMax} then return 1 end
 local scanned = math.min(call('ZCARD', key) - keep, ${tendedMax} + call('ZCARD', base .. 'due:reporting'), ${trimScannedMax})
 if scanned <= 0 then return 0 end
 local trimmed = 0
-for _, id in ipairs(call('ZRANGE', key, '0', whole(scanned - 1))) do
+for _, id in ipairs(call('ZRANGE', key, '0', integerText(scanned - 1))) do
   local job = read(id)
   if not job or job[STATE] == 'ended' then
     if job then job[DUE] = nowText expire(id, job, linger) else put('at:' .. ARGV[1], id, false) end
@@ -74,7 +74,7 @@ return trimmed == ${tendedMax} and 1 or 0`)
 
 /** Also removes the oldest members of `expired:STATUS` whose job release 0.3 has deleted. */
 const keepExpiredScript = allowOom(`${prelude}
-call('HSET', KEYS[1], 'linger', whole(now + ${2 * lingerMs}))
+call('HSET', KEYS[1], 'linger', integerText(now + ${2 * lingerMs}))
 for _, status in ipairs({ 'completed', 'failed', 'cancelled' }) do
   local members = call('ZRANGE', base .. 'expired:' .. status, '0', '${sweepSizeMax - 1}', 'WITHSCORES')
   for at = 1, #members, 2 do

@@ -42,16 +42,16 @@ local function reschedule(w, job)
     job[PRIORITY], job[ORDER] = w.priority, orderOf(w.priority, tonumber(job[ORDER]) % ${sequenceLimit})
     if job[STATE] == 'waiting' then put('ready:' .. job[GROUP], id, job[ORDER]) markGroup(job[GROUP], 'grown') end
   end
-  if due and due > now then move(id, job, 'delayed', whole(math.min(${neverMs}, due)))
+  if due and due > now then move(id, job, 'delayed', integerText(math.min(${neverMs}, due)))
   elseif due and job[STATE] == 'delayed' then move(id, job, 'waiting', nowText) end
   if w.input then call('HSET', base .. 'job:' .. id, 'input', ARGV[w.input], 'meta', w.meta) end
 end
-local function apply(w, job, hints)
+local function apply(w, job, notifications)
   local id, to, key = w.id, w.move, base .. 'job:' .. w.id
-  if not w.lease and job[STATE] == 'running' then hints.interrupted = true end
-  if w.pin or w.progress or w.output or (to and to ~= 'renew') then hints.changed = true end
-  if to == 'delete' then return forget(id, job) end
-  local later = w.keepsLater and call('LRANGE', base .. 'log:' .. id, whole(w.seen), '-1')
+  if not w.lease and job[STATE] == 'running' then notifications.interrupted = true end
+  if w.pin or w.progress or w.output or (to and to ~= 'renew') then notifications.changed = true end
+  if to == 'delete' then return deleteJob(id, job) end
+  local later = w.keepsLater and call('LRANGE', base .. 'log:' .. id, integerText(w.seen), '-1')
   if w.clears then call('DEL', base .. 'log:' .. id, base .. 'keys:' .. id) job[ENTRIES] = 0 end
   if w.entries then for _, entry in ipairs(w.entries) do append(id, job, ARGV[entry[1]], entry[2]) end end
   if later then
@@ -62,45 +62,46 @@ local function apply(w, job, hints)
   end
   if w.output then appendOutput(key, job, w.output[1], w.output[2]) end
   if w.tags then setTags(id, job, w.tags) end
-  if to == 'renew' then move(id, job, 'running', whole(now + w.ms))
+  if to == 'renew' then move(id, job, 'running', integerText(now + w.ms))
   elseif to == 'end' then
-    job[RETAIN] = whole(w.ms)
-    if job[CHILD] then move(id, job, 'reporting', whole(now + ${reportWithinMs})) else move(id, job, 'ended', whole(now + w.ms)) end
+    job[RETAIN] = integerText(w.ms)
+    if job[CHILD] then move(id, job, 'reporting', integerText(now + ${reportWithinMs})) else move(id, job, 'ended', integerText(now + w.ms)) end
   elseif to == 'release' then
     if w.requeue then job[ORDER] = orderOf(job[PRIORITY], call('HINCRBY', base .. 'name', 'seq', 1)) end
-    move(id, job, w.ms == 0 and 'waiting' or 'delayed', whole(math.min(${neverMs}, now + w.ms)))
-    if w.ms < ${neverMs} then hints.ready = true end
-  elseif to == 'reschedule' then reschedule(w, job) hints.ready = true
-  elseif to == 'reported' then move(id, job, 'ended', whole(now + tonumber(job[RETAIN])))
+    move(id, job, w.ms == 0 and 'waiting' or 'delayed', integerText(math.min(${neverMs}, now + w.ms)))
+    if w.ms < ${neverMs} then notifications.ready = true end
+  elseif to == 'reschedule' then reschedule(w, job) notifications.ready = true
+  elseif to == 'reported' then move(id, job, 'ended', integerText(now + tonumber(job[RETAIN])))
   elseif to == 'retry' or to == 'promote' or (to == 'wake' and job[STATE] == 'delayed' and job[PINNED]) then
     move(id, job, 'waiting', nowText)
-    hints.ready = true
+    notifications.ready = true
     if to == 'retry' then job[PINNED] = false call('HDEL', key, 'progress', 'result') end
   end
   if w.pin then job[PINNED] = true end
-  label(id, job, w.ending or w.pin or ((job[PINNED] or job[STATE] == 'ended') and job[STATUS]) or job[STATE])
+  setStatus(id, job, w.ending or w.pin or ((job[PINNED] or job[STATE] == 'ended') and job[STATUS]) or job[STATE])
   job[RECEIPT], job[ATTEMPT] = w.receipt or job[RECEIPT], w.attempt or job[ATTEMPT]
   if w.result then call('HSET', key, 'r', encode(job), 'result', ARGV[w.result]) else call('HSET', key, 'r', encode(job)) end
   if w.progress then call('HSET', key, 'progress', ARGV[w.progress]) end
 end
-local function writeOne(w, hints)
+-- A plain completion is sent as [id, lease, receipt, retainMs, index of the result], and any other write as an object.
+local function writeOne(w, notifications)
   local key = base .. 'job:' .. (w[1] or w.id)
   local text = call('HGET', key, 'r')
   if not text then return 'absent' end
   if w[1] then
-    if completePlain(key, text, w[1], w[2], w[3], w[4], ARGV[w[5]]) then hints.changed = true return 'completed' end
+    if completePlain(key, text, w[1], w[2], w[3], w[4], ARGV[w[5]]) then notifications.changed = true return 'completed' end
     w = { id = w[1], lease = w[2], receipt = w[3], ms = w[4], result = w[5], move = 'end', ending = 'completed', states = 'running' }
   end
   local job = decode(text)
   if isExpired(job) then return 'absent' end
   local outcome = outcomeOf(w, job)
-  if outcome == 'applied' and not w.probe then apply(w, job, hints) end
+  if outcome == 'applied' and not w.probe then apply(w, job, notifications) end
   return format('%s %s %s %d', outcome, job[STATE], job[STATUS], job[ENTRIES])
 end
 local function write(writes, channel)
-  local written, hints = {}, {}
-  for place = 1, #writes do written[place] = writeOne(writes[place], hints) end
-  for kind in pairs(hints) do hint(channel, kind) end
+  local written, notifications = {}, {}
+  for place = 1, #writes do written[place] = writeOne(writes[place], notifications) end
+  for kind in pairs(notifications) do notify(channel, kind) end
   return table.concat(written, ',')
 end
 `
@@ -111,25 +112,32 @@ const maintainedMax = 2 * tendedMax
 const tagSweepSizeMax = 500
 
 const maintenanceFunctions = `
-local states, maintained = { 'reporting', 'delayed', 'running', 'ended' }, 0
+local maintained = 0
 local function firstDue(state)
   return tonumber(call('ZRANGE', base .. 'due:' .. state, '0', '0', 'WITHSCORES')[2]) or ${neverMs}
 end
-local function changeDue(state, unreported)
+local function save(id, job) call('HSET', base .. 'job:' .. id, 'r', encode(job)) end
+local function promote(id, job)
+  move(id, job, 'waiting', job[DUE])
+  if not job[PINNED] then setStatus(id, job, 'waiting') end
+  save(id, job)
+end
+-- The receipt keeps the expired lease, from which the next worker learns of the crash.
+local function reclaim(id, job) job[RECEIPT] = job[LEASE] promote(id, job) end
+-- Hands an ended child to this worker, because its parent may not have been notified.
+local function reportAgain(id, job, unreported)
+  move(id, job, 'reporting', integerText(now + ${reportWithinMs}))
+  save(id, job)
+  unreported[#unreported + 1] = readForReply(id)
+end
+local function deleteExpired(id, job) expire(id, job, nameFields().linger) end
+local states = { 'reporting', 'delayed', 'running', 'ended' }
+local actionWhenDue = { reporting = reportAgain, delayed = promote, running = reclaim, ended = deleteExpired }
+local function processDue(state, unreported)
   for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:' .. state, '-inf', nowText, 'LIMIT', '0', '${tendedMax}')) do
     local job = read(id)
     maintained = maintained + 1
-    if not job then put('due:' .. state, id, false)
-    elseif state == 'ended' then expire(id, job, nameFields().linger)
-    else
-      if state == 'running' then job[RECEIPT] = job[LEASE] end
-      if state == 'reporting' then move(id, job, state, whole(now + ${reportWithinMs})) else
-        move(id, job, 'waiting', job[DUE])
-        if not job[PINNED] then label(id, job, 'waiting') end
-      end
-      call('HSET', base .. 'job:' .. id, 'r', encode(job))
-      if state == 'reporting' then unreported[#unreported + 1] = shown(id) end
-    end
+    if job then actionWhenDue[state](id, job, unreported) else put('due:' .. state, id, false) end
   end
   flushExpired()
 end
@@ -150,21 +158,21 @@ local function sweepTags(nameKey)
   return last and #stale > 0
 end
 local function maintain(sweepsTags, nameKey)
-  local hasTurn, unreported, nextDue, hasMoreDue = maintained < ${maintainedMax}, {}, ${neverMs}, 0
+  local hasBudget, unreported, nextDue, hasMoreDue = maintained < ${maintainedMax}, {}, ${neverMs}, 0
   flush()
   for _, state in ipairs(states) do
     local due = firstDue(state)
-    if due <= now and hasTurn then changeDue(state, unreported) due = firstDue(state) end
+    if due <= now and hasBudget then processDue(state, unreported) due = firstDue(state) end
     if due <= now and state == 'delayed' then hasMoreDue = 1 end
     nextDue = math.min(nextDue, due)
   end
-  -- Only a take of shares stores rates, and it moves the gate.
+  -- Only a take with limits stores rates, and it also sets gate.
   if nameFields().gate then
     local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
     send('HDEL', base .. 'rates', expired)
     send('ZREM', base .. 'rate-ends', expired)
   end
-  return { unreported, whole(nextDue), hasMoreDue, sweepsTags and sweepTags(nameKey) and 1 or 0 }
+  return { unreported, integerText(nextDue), hasMoreDue, sweepsTags and sweepTags(nameKey) and 1 or 0 }
 end
 `
 
@@ -177,7 +185,7 @@ const takeFunctions = `
 local takenLength = 0
 local function groupsAfter(after, count)
   if after == '' then
-    local first = call('ZRANGE', base .. 'groups', '0', whole(count))
+    local first = call('ZRANGE', base .. 'groups', '0', integerText(count))
     if first[1] == '' then table.remove(first, 1) first[#first + 1] = '' end
     first[count + 1] = nil
     return first
@@ -199,7 +207,7 @@ local function sharesOf(take, nameKey)
   end
   local name = nameFields()
   if name.isPaused or take.gate ~= tonumber(name.gate or 0) then return shares end
-  name.gate, name.rate = whole(take.gate + 1), take.rate or ''
+  name.gate, name.rate = integerText(take.gate + 1), take.rate or ''
   call('HSET', nameKey, 'gate', name.gate, 'rate', name.rate)
   return take.shares
 end
@@ -207,7 +215,7 @@ end
 local function leaseOne(id, job, take, due)
   local readyAt, attempt, uncounted = job[DUE], job[ATTEMPT], nil
   move(id, job, 'running', due)
-  if not job[PINNED] then label(id, job, 'running') end
+  if not job[PINNED] then setStatus(id, job, 'running') end
   job[LEASE], job[PINNED] = take.lease, job[PINNED] or take.pins
   if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else uncounted = attempt + 1 end
   if job[STARTED] == '' then job[STARTED] = nowText end
@@ -218,11 +226,11 @@ local function lease(take, nameKey)
   if next(groups) then flush() end
   local shares, offers, turns, taken = sharesOf(take, nameKey), {}, 0, {}
   for place, share in ipairs(shares) do
-    offers[place] = share.count == 0 and {} or call('ZRANGE', base .. 'ready:' .. share.group, '0', whole(share.count - 1))
+    offers[place] = share.count == 0 and {} or call('ZRANGE', base .. 'ready:' .. share.group, '0', integerText(share.count - 1))
     turns = math.max(turns, #offers[place])
-    if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, whole(now + take.rateMs)) end
+    if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, integerText(now + take.rateMs)) end
   end
-  local due = whole(now + take.ttlMs)
+  local due = integerText(now + take.ttlMs)
   local leaseJson = turns > 0 and not take.pins and take.countedAttemptsMax ~= 0 and encode(take.lease)
   for turn = 1, turns do
     for place, ids in ipairs(offers) do

@@ -79,8 +79,8 @@ for step = 1, reach do
   local id, changed, isKept = retained, retainedAt, isExpiredNext()
   if isKept then id, changed = expired, expiredAt expired, expiredAt = nextExpired() else retained, retainedAt = nextRetained() end
   if not id or (isBackwards and changed < last) or (not isBackwards and changed > last) then break end
-  if (not isKept or isKeptAs(id, ARGV[1], changed)) and (not next(filter) or matches(id, filter)) then jobs[#jobs + 1] = shown(id) or nil end
-  if #jobs == limit or step == reach then return { nowText, jobs, whole(changed), id } end
+  if (not isKept or isKeptAs(id, ARGV[1], changed)) and (not next(filter) or matches(id, filter)) then jobs[#jobs + 1] = readForReply(id) or nil end
+  if #jobs == limit or step == reach then return { nowText, jobs, integerText(changed), id } end
 end
 return { nowText, jobs }`
 
@@ -118,7 +118,7 @@ local filter, jobs = decode(ARGV[2]), {}
 for at = 3, #ARGV, 2 do
   local id = ARGV[at + 1]
   if tonumber(call('ZSCORE', base .. 'at:' .. ARGV[1], id)) == tonumber(ARGV[at]) and matches(id, filter) then
-    jobs[#jobs + 1] = shown(id)
+    jobs[#jobs + 1] = readForReply(id)
   end
 end
 return { nowText, jobs }`

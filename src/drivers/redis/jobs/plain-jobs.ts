@@ -37,7 +37,7 @@ local function addPlain(nameKey, channel, ids, first)
   local count, keys, scored = #ids, {}, { false, false }
   for at = 1, count do keys[at] = base .. 'job:' .. ids[at] end
   if call('EXISTS', unpack(keys)) > 0 then return false end
-  local seq = call('HINCRBY', nameKey, 'seq', whole(count)) - count
+  local seq = call('HINCRBY', nameKey, 'seq', integerText(count)) - count
   for at = 1, count do
     local order, input = orderOf(0, seq + at), first + 2 * at - 2
     call('HSET', keys[at], 'r', waitingRow .. order .. '",${unusedFields}]', 'input', ARGV[input], 'meta', ARGV[input + 1])
@@ -48,7 +48,7 @@ local function addPlain(nameKey, channel, ids, first)
   for at = 1, 2 * count, 2 do scored[at] = nowText end
   call('ZADD', base .. 'due:waiting', unpack(scored))
   call('ZADD', base .. 'at:waiting', unpack(scored))
-  if call('ZADD', base .. 'groups', '0', '') > 0 then hint(channel, 'ready') end
+  if call('ZADD', base .. 'groups', '0', '') > 0 then notify(channel, 'ready') end
   return true
 end
 `
@@ -71,9 +71,9 @@ export const completePlain: string = `
 local function completePlain(key, row, id, lease, receipt, retainMs, result)
   local place, group, holder, times, order = row:match('^%["running","running",${groupAndPriority},1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unusedFields}%]$')
   if holder ~= lease then return false end
-  local due = whole(now + retainMs)
+  local due = integerText(now + retainMs)
   call('HSET', key, 'r', '["ended","completed",' .. place .. ',1,"",0,' .. times .. ',"' .. nowText .. '","' .. due .. '",' .. order .. ',false,false,' ..
-    encode(receipt) .. ',"' .. whole(retainMs) .. '","",""]', 'result', result)
+    encode(receipt) .. ',"' .. integerText(retainMs) .. '","",""]', 'result', result)
   put('due:running', id, false) put('at:running', id, false)
   put('due:ended', id, due) put('at:completed', id, nowText)
   busy[group] = (busy[group] or 0) - 1

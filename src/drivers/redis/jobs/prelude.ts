@@ -73,21 +73,21 @@ local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local texts = {}
 -- Formatting a float is slow, and %d has only 32 bits on some servers.
-local function digits(number)
+local function formatInteger(number)
   if number < 1e9 then return format('%d', number) end
   local low = math.fmod(number, 1e9)
   return format('%d%09d', (number - low) / 1e9, low)
 end
-local function whole(number)
+local function integerText(number)
   local text = texts[number]
-  if not text then text = digits(number) texts[number] = text end
+  if not text then text = formatInteger(number) texts[number] = text end
   return text
 end
-local nowText = digits(now)
+local nowText = formatInteger(now)
 
 -- 43 bits number the jobs, and the 10 above them hold the priority.
-local function orderOf(priority, seq) return digits((1000 - priority) * ${sequenceLimit} + seq) end
-local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
+local function orderOf(priority, seq) return formatInteger((1000 - priority) * ${sequenceLimit} + seq) end
+local function notify(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
 `
 
 export const jobFunctions: string = `
@@ -127,7 +127,7 @@ local function flush()
     groups = {}
   end
   for group, by in pairs(busy) do
-    if by ~= 0 and call('HINCRBY', base .. 'busy', group, whole(by)) <= 0 then call('HDEL', base .. 'busy', group) end
+    if by ~= 0 and call('HINCRBY', base .. 'busy', group, integerText(by)) <= 0 then call('HDEL', base .. 'busy', group) end
     busy[group] = nil
   end
   return isNewGroup
@@ -167,7 +167,7 @@ local function move(id, job, state, due)
   if state == job[STATE] then job[DUE] = due put('due:' .. state, id, due)
   else leave(id, job) enter(id, job, state, due) end
 end
-local function label(id, job, status)
+local function setStatus(id, job, status)
   if status == job[STATUS] then return end
   put('at:' .. job[STATUS], id, false)
   put('at:' .. status, id, nowText)
@@ -182,7 +182,7 @@ local function setTags(id, job, tags)
   if tags and next(tags) then indexTags(id, tags, '0') job[TAGS] = tags end
 end
 local function uniqueMember(key, id) return tagPrefix('', key) .. id end
-local function forget(id, job)
+local function deleteJob(id, job)
   leave(id, job)
   put('at:' .. job[STATUS], id, false)
   if job[KEPT] then put('expired:' .. job[STATUS], id, false) end
@@ -204,7 +204,7 @@ local function splitEntry(text)
   return string.sub(text, colon + 1, last), string.sub(text, last + 1)
 end
 -- A job for the client: its id, r, input, meta, progress and result.
-local function shown(id)
+local function readForReply(id)
   local fields = call('HMGET', base .. 'job:' .. id, 'r', 'input', 'meta', 'progress', 'result')
   return fields[1] and { id, fields[1], fields[2], fields[3], fields[4], fields[5] }
 end
@@ -218,9 +218,9 @@ local keptSets = {}
 -- Deletes a job whose retention is over, or keeps it until lingerMs after that. \`linger\` is that field of the name.
 local function expire(id, job, linger)
   local deletion = tonumber(job[DUE]) + ${lingerMs}
-  if tonumber(linger or 0) <= now or deletion <= now then return forget(id, job) end
+  if tonumber(linger or 0) <= now or deletion <= now then return deleteJob(id, job) end
   local part = 'expired:' .. job[STATUS]
-  put('due:ended', id, whole(deletion))
+  put('due:ended', id, integerText(deletion))
   put('at:' .. job[STATUS], id, false)
   put(part, id, job[CHANGED])
   keptSets[base .. part] = true

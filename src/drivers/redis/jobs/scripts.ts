@@ -48,7 +48,7 @@ local function forName(request, nameKey)
     for place, id in ipairs(jobs) do jobs[place] = { id, '', 0, 0, false, '', 0, false, '', first + 2 * place - 2 } end
   end
   local isDelayed = false
-  local seq = call('HINCRBY', nameKey, 'seq', whole(#jobs)) - #jobs
+  local seq = call('HINCRBY', nameKey, 'seq', integerText(#jobs)) - #jobs
   for place, given in ipairs(jobs) do
     local id, debounce, unique = given[1], given[6], given[13]
     local delay = given[12] and math.max(0, given[12] - now) or given[4]
@@ -60,7 +60,7 @@ local function forName(request, nameKey)
     local job = delayed and read(delayed)
     if joins then others[#others + 1] = { place, 'joined', holder }
     elseif job and tonumber(job[DUE]) > now then
-      move(delayed, job, 'delayed', whole(math.min(tonumber(job[LATEST]), now + delay)))
+      move(delayed, job, 'delayed', integerText(math.min(tonumber(job[LATEST]), now + delay)))
       setTags(delayed, job, given[11])
       call('HSET', base .. 'job:' .. delayed, 'r', encode(job), 'input', input, 'meta', meta)
       others[#others + 1] = { place, 'debounced', delayed }
@@ -71,16 +71,16 @@ local function forName(request, nameKey)
         call('HDEL', base .. 'debounce', debounce)
       end
       job = read(id)
-      if job and isExpired(job) then forget(id, job) job = nil end
+      if job and isExpired(job) then deleteJob(id, job) job = nil end
       if job then
         others[#others + 1] = { place, 'exists', unpack(call('HMGET', base .. 'job:' .. id, 'input', 'meta')) }
       else
         local state = delay == 0 and 'waiting' or 'delayed'
         local order = orderOf(given[3], seq + place)
         job = { state, state, given[2], given[3], 0, '', 0, nowText, '', nowText, '', order, false, given[5], '', '', debounce, '' }
-        enter(id, job, state, delay == 0 and nowText or whole(now + delay))
+        enter(id, job, state, delay == 0 and nowText or integerText(now + delay))
         put('at:' .. state, id, nowText)
-        if debounce ~= '' then job[LATEST] = whole(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
+        if debounce ~= '' then job[LATEST] = integerText(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
         if given[11] then setTags(id, job, given[11]) end
         if holder then put('tags', uniqueMember(unique, holder), false) end
         if unique then setOptional(job, UNIQUE, unique) put('tags', uniqueMember(unique, id), '0') end
@@ -90,7 +90,7 @@ local function forName(request, nameKey)
     end
   end
   -- If the group has had waiting jobs, the workers know of those, and will come back for it.
-  if flush() or isDelayed then hint(request[1], 'ready') end
+  if flush() or isDelayed then notify(request[1], 'ready') end
   return others
 end
 ${forEachName}`)
@@ -101,7 +101,7 @@ export const addChildrenScript: string = allowOom(addScript)
 /** ARGV: ids. Returns the time, and the jobs. */
 export const getScript: string = `${prelude}
 local jobs = {}
-for _, id in ipairs(ARGV) do jobs[#jobs + 1] = shown(id) or nil end
+for _, id in ipairs(ARGV) do jobs[#jobs + 1] = readForReply(id) or nil end
 return { nowText, jobs }`
 
 /** ARGV: id, and the first and last index. Returns a key and a value for each entry. */

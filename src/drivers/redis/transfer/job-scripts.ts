@@ -60,7 +60,7 @@ if ARGV[2] then
 end
 local ids = call('ZRANGE', key, rank, rank + ${pageItemsMax - 1})
 for place, id in ipairs(ids) do
-  local fields, entries, outputs = shown(id), 0, 0
+  local fields, entries, outputs = readForReply(id), 0, 0
   local job = fields and decode(fields[2])
   if job and not isExpired(job) then
     local holdsKey = job[UNIQUE] and call('ZSCORE', base .. 'tags', uniqueMember(job[UNIQUE], id))
@@ -83,7 +83,7 @@ local page = decode(ARGV[1])
 for _, given in ipairs(page.jobs) do
   local id, at = given[1], given[2]
   local old, job = read(id), decode(ARGV[at])
-  if old then forget(id, old) end
+  if old then deleteJob(id, old) end
   local key = base .. 'job:' .. id
   call('HSET', key, 'r', ARGV[at], 'input', ARGV[at + 1], 'meta', ARGV[at + 2])
   if given[3] then call('HSET', key, 'progress', ARGV[at + 3]) end
