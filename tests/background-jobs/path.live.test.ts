@@ -11,11 +11,11 @@ import { engines } from '../workflows/engines.mjs'
 
 const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
-const jobFileCount = 19
+const jobFileCount = 20
 const filesMax = {
-  postgres: { plain: 51, withWait: 62 },
-  redis: { plain: 46, withWait: 56 },
-  sqlite: { plain: 49, withWait: 60 },
+  postgres: { plain: 52, withWait: 63 },
+  redis: { plain: 47, withWait: 57 },
+  sqlite: { plain: 50, withWait: 61 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {

@@ -4,7 +4,12 @@
  */
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
-import type { JournalEntry, StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
+import type {
+  EndStatus,
+  JournalEntry,
+  StoredJob,
+  StoredStatus,
+} from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import type { Subscribers } from '../../runtime/notifier.ts'
 import type { HistoryRecorder } from './history/recorder.ts'
@@ -59,6 +64,11 @@ export interface JobClient {
     readonly notifyParent: ParentNotifier
     readonly retention: Retention
     readonly recorder: HistoryRecorder
+    /**
+     * Counts an end that this process has stored, and applies the retention limits.
+     * @param keptForMs `retainedMax` must not delete the job for this long.
+     */
+    onEnded(id: string, end: { status: EndStatus; inMs: number }, keptForMs?: number): void
     /** Set by `recordSkippedJob`, and announced by the workers of this process. */
     lastSkipped?: SkippedJob
     /** Aborts when the feature has stopped. */

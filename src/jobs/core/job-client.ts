@@ -17,6 +17,7 @@ import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'
+import { markFailure } from '../schedules/failure-markers.ts'
 import { queryHistory } from './history/reader.ts'
 import { getHistoryRecorder } from './history/recorder.ts'
 import type { JobClient, JobClientOptions } from './internal-types.ts'
@@ -84,16 +85,20 @@ export function createJobClient(options: JobClientOptions): JobClient {
     }
   }
 
+  const onEnded: JobClient['internals']['onEnded'] = (id, { status, inMs }, keptForMs) => {
+    observer.count(`${kind}sEnded`, { name, status })
+    recorder.count(name, status)
+    retention.trimSoon?.(status, keptForMs)
+    if (status === 'failed') markFailure(options, id, inMs)
+  }
+
   async function write(change: JobWrite): Promise<WriteResult> {
     requireOpen(change.id)
     const result = await sendWrite(change)
     if (result.outcome !== 'applied') return result
     const isQueued = result.state === 'waiting' || change.move?.to === 'reschedule'
     localNotifications.notify(isQueued ? 'ready' : 'interrupted')
-    if (change.move?.to === 'end') {
-      retention.trimSoon?.(change.move.status)
-      recorder.count(name, change.move.status)
-    }
+    if (change.move?.to === 'end') onEnded(change.id, change.move)
     poller.pollSoon()
     return result
   }
@@ -109,6 +114,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
       notifyParent,
       retention,
       recorder,
+      onEnded,
       closed: closed.signal,
       storeIfOpen: () => openStore.current,
     },
@@ -136,7 +142,6 @@ export function createJobClient(options: JobClientOptions): JobClient {
         move: { to: 'end', inMs: resolveRetainMs(options, end.status), ...end },
       })
       if (result.outcome !== 'applied') return result
-      observer.count(`${kind}sEnded`, { name, status: end.status })
       // If this fails, a worker notifies the parent later.
       const child =
         result.state === 'reporting' && (await nameClient.get(id).catch(() => undefined))

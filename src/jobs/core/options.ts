@@ -12,7 +12,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { JobAdmin } from '../../ports/jobs/job-admin.ts'
-import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
@@ -23,6 +23,7 @@ import type {
   AttemptOptions,
   BeginOptions,
   Debounce,
+  JobBeginOptions,
   JobEnd,
   JobLimits,
   SharedOptions,
@@ -51,7 +52,7 @@ export const sharedAliases = {
 } as const
 
 /** The options of `begin` that both jobs and workflows accept. */
-export const beginNames = {
+const beginNames = {
   id: true,
   priority: true,
   group: true,
@@ -61,7 +62,7 @@ export const beginNames = {
   debounce: true,
   tags: true,
 } as const
-export const beginAliases = {
+const beginAliases = {
   jobId: 'id',
   workflowId: 'id',
   workflowID: 'id',
@@ -85,6 +86,20 @@ export const attemptAliases = {
   retryDelay: 'backoff',
   expireInSeconds: 'timeoutMs',
 } as const
+
+/** The options of `begin`, by kind. The compiler checks each list against its type. */
+export const beginOptionNames: Readonly<Record<JobKind, OptionLists>> = {
+  job: {
+    names: { ...beginNames, ...attemptNames } satisfies Record<keyof JobBeginOptions, true>,
+    aliases: { ...beginAliases, ...attemptAliases },
+  },
+  workflow: { names: beginNames satisfies Record<keyof BeginOptions, true>, aliases: beginAliases },
+}
+
+interface OptionLists {
+  readonly names: Readonly<Record<string, true>>
+  readonly aliases: Readonly<Record<string, string>>
+}
 
 const backoffNames = optionNames<Backoff>(
   { baseMs: true, capMs: true, jitter: true },

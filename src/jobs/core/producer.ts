@@ -6,7 +6,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
-import type { JobKind, NewJob } from '../../ports/jobs/job-store.ts'
+import type { NewJob } from '../../ports/jobs/job-store.ts'
 import type { Waiting } from '../../ports/node.ts'
 import {
   checkOptionNames,
@@ -19,10 +19,7 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type BegunInTransaction, createTransactionalProducer, isSynchronous } from './begin-in.ts'
 import type { BeginExtras, JobClient, Target } from './internal-types.ts'
 import {
-  attemptAliases,
-  attemptNames,
-  beginAliases,
-  beginNames,
+  beginOptionNames,
   checkAttemptOptions,
   checkBeginOptions,
   copyTags,
@@ -72,18 +69,6 @@ interface ProducerOptions extends Pick<BeginExtras, 'version' | 'timeoutMs'> {
   readonly schema?: Schema<unknown> | undefined
 }
 
-function optionNamesFor(
-  kind: JobKind,
-  extraNames: object = {},
-  extraAliases: object = {},
-): OptionNames {
-  const [names, aliases] = kind === 'job' ? [attemptNames, attemptAliases] : [{}, {}]
-  return optionNames<Record<string, true>>(
-    { ...beginNames, ...names, ...extraNames },
-    { ...beginAliases, ...aliases, ...extraAliases },
-  )
-}
-
 export function createProducer(
   client: JobClient,
   { schema, version, timeoutMs }: ProducerOptions,
@@ -91,9 +76,12 @@ export function createProducer(
   const { subject, values } = client
   const { node, kind } = client.options
   const transactional = createTransactionalProducer(client)
-  const beginOptionNames = optionNamesFor(kind)
-  const runOptionNames = optionNamesFor(kind, { signal: true })
-  const beginAllNames = optionNamesFor(kind, { input: true }, { data: 'input', payload: 'input' })
+  const { names, aliases } = beginOptionNames[kind]
+  const withNames = (more: object, moreAliases?: object): OptionNames =>
+    optionNames<Record<string, true>>({ ...names, ...more }, { ...aliases, ...moreAliases })
+  const beginNames = withNames({})
+  const runNames = withNames({ signal: true })
+  const beginAllNames = withNames({ input: true }, { data: 'input', payload: 'input' })
 
   /** The schema validates a decoded copy, so it sees what a worker will see and cannot change the caller's value. */
   function prepareAndValidate(
@@ -121,7 +109,7 @@ export function createProducer(
 
   const methods: Beginning<unknown, unknown, JobBeginOptions> = {
     async begin(input, options) {
-      if (options !== undefined) checkNames(beginSubject, options, beginOptionNames)
+      if (options !== undefined) checkNames(beginSubject, options, beginNames)
       const job = prepare(input, options ?? {})
       return client.add(job instanceof Promise ? await job : job)
     },
@@ -140,7 +128,7 @@ export function createProducer(
     },
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, BegunInTransaction> => {
-        checkNames(inSubject, options, beginOptionNames)
+        checkNames(inSubject, options, beginNames)
         const hasCustomId = options.id !== undefined
         if (!isSynchronous(tx))
           return transactional.beginIn(tx, prepare(input, options), hasCustomId)
@@ -151,7 +139,7 @@ export function createProducer(
       return isSynchronous(tx) ? write() : ((async () => write())() as never)
     },
     async run(input, options = {}) {
-      checkNames(runSubject, options, runOptionNames)
+      checkNames(runSubject, options, runNames)
       const job = prepare(input, options)
       return client.run(job instanceof Promise ? await job : job, options)
     },

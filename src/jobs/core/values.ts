@@ -22,7 +22,7 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
    * 0.3 would ignore, because that release skips versions that it does not know.
    */
   readonly version?: number
-  /** Set on every workflow run, unless release 0.3 began it. */
+  /** Replay parks the run at the first difference. Set on every workflow run, unless release 0.3 began it. */
   readonly isStrict?: true
   /** When a run with `timeoutMs` times out. */
   readonly deadlineAtMs?: number

@@ -82,12 +82,12 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
       } else if (!isReleased(claim)) await storeFailure(config, claim, outcome, startedAtMs)
     } catch (error) {
       if (!isRefusedValue(error)) throw error
-      const [what, final] =
-        'end' in outcome ? (['result', 'unknown'] as const) : ['error', outcome.final]
+      const [what, finalOutcome] =
+        'end' in outcome ? (['result', 'unknown'] as const) : ['error', outcome.finalOutcome]
       await storeFailure(
         config,
         claim,
-        { error: toStorableError(`its ${what}`, error), final },
+        { error: toStorableError(`its ${what}`, error), finalOutcome },
         startedAtMs,
       )
     }
@@ -100,8 +100,14 @@ const isReleased = (claim: Claim): boolean =>
   claim.hasLeaseEnded || claim.stopReason instanceof ClosedError
 
 /** A handler that obeys its signal after a lost lease must cost no more than one whose process was killed. */
-const isCrash = ({ crashesMax }: ConsumerConfig, claim: Claim, { final }: Failure): boolean =>
-  crashesMax !== undefined && final === undefined && claim.stopReason instanceof LeaseLostError
+const isCrash = (
+  { crashesMax }: ConsumerConfig,
+  claim: Claim,
+  { finalOutcome }: Failure,
+): boolean =>
+  crashesMax !== undefined &&
+  finalOutcome === undefined &&
+  claim.stopReason instanceof LeaseLostError
 
 function runHandler(
   config: ConsumerConfig,
@@ -129,19 +135,19 @@ function callHandler(
   const { schema, resultSchema } = config.definition
   const { node, name } = client.options
   const { id, attempt, group } = context
-  let final: Outcome | undefined
+  let finalOutcome: Outcome | undefined
 
   async function call(): Promise<HandlerOutcome> {
     try {
-      // `final` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
-      final = 'invalid'
+      // `finalOutcome` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
+      finalOutcome = 'invalid'
       const parsed = schema ? parseMaybeAsync(schema, input, `input of ${client.subject}`) : input
       const payload = parsed instanceof Promise ? await parsed : parsed
-      final = undefined
+      finalOutcome = undefined
       const returned = await handler(payload, context)
       if (isRefusal(returned) || getRunLaterMs(returned) !== undefined) throw returned
       // An invalid result is not retried: the work is done, and would return the same kind of result again.
-      final = 'unknown'
+      finalOutcome = 'unknown'
       const validated = resultSchema
         ? parseMaybeAsync(resultSchema, returned, `result of ${client.subject}`)
         : returned
@@ -158,8 +164,10 @@ function callHandler(
   return node.observer
     .span(config.spanName, childSpanOptions(claim.meta, 'consumer', attributes), call)
     .catch((error: unknown) => {
-      if (isRefusal(error)) return { error, final: 'not-applied' }
-      return final !== undefined && outcomeOf(error) === 'invalid' ? { error, final } : { error }
+      if (isRefusal(error)) return { error, finalOutcome: 'not-applied' }
+      return finalOutcome !== undefined && outcomeOf(error) === 'invalid'
+        ? { error, finalOutcome }
+        : { error }
     })
 }
 

@@ -146,7 +146,7 @@ export interface InputConfig {
 export type InputResult =
   | { input: unknown }
   | { skipReason: string; version?: number }
-  | { error: unknown; final: Outcome }
+  | { error: unknown; finalOutcome: Outcome }
 
 export function readInput(
   { client, definition, upgrades }: InputConfig,
@@ -164,7 +164,7 @@ export function readInput(
     const message = `input of ${client.subject} cannot be read: ${errorMessage(cause)}`
     return {
       error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),
-      final: 'invalid',
+      finalOutcome: 'invalid',
     }
   }
 }

@@ -20,10 +20,10 @@ import { asError, toAttemptEvent } from './events.ts'
 import { crashError, entriesMax, type JobEntry } from './journal.ts'
 import type { FailedAttemptEvent } from './types.ts'
 
-/** If `final` is set, a retry would not help, and the job fails with that outcome. */
+/** If `finalOutcome` is set, a retry would not help, and the job fails with that outcome. */
 export interface Failure {
   readonly error: unknown
-  readonly final?: Outcome | undefined
+  readonly finalOutcome?: Outcome | undefined
 }
 
 export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
@@ -33,14 +33,14 @@ export const lostAttemptError = (): Error => new LeaseLostError(crashError.messa
 export async function storeFailure(
   config: ConsumerConfig,
   claim: Claim,
-  { error: thrown, final }: Failure,
+  { error: thrown, finalOutcome }: Failure,
   startedAtMs: number,
 ): Promise<void> {
   const { client, events } = config
   const { node, name } = client.options
   const { attemptsMax = config.attemptsMax } = claim
   const { id, attempt } = claim.job
-  const error = toJobError(thrown, final)
+  const error = toJobError(thrown, finalOutcome)
   const failed: JobEntry = {
     type: 'failed',
     attempt,
@@ -56,7 +56,7 @@ export async function storeFailure(
     ...toAttemptEvent(config, claim, readInput(config, claim)),
     error: asError(thrown),
   })
-  if (final !== undefined || attempt >= attemptsMax) {
+  if (finalOutcome !== undefined || attempt >= attemptsMax) {
     const finalError = wasLeasedBefore(claim.job) ? withUnknownOutcome(error) : error
     await claim.end(client.values.encodeEnd(id, { status: 'failed', error: finalError }), {
       entries,

@@ -5,10 +5,12 @@
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** Either a permit to run, which the caller must end, or the delay before the job should try again. */
-export type IsolationResult = { end(): void } | { readonly retryInMs: number }
+/** Lets one suspected job run. The caller ends it when the job's work has returned. */
+export interface Isolation {
+  end(): void
+}
 
-interface Isolation {
+interface Suspects {
   readonly running: Set<{ readonly sinceMs: number; readonly forMs: number }>
   /** When the most recently deferred job will retry. The next is scheduled after it, to spread the retries. */
   lastRetryAtMs: number
@@ -17,27 +19,33 @@ interface Isolation {
 const spacingMs = { min: 25, max: 1_000 } as const
 const retryMaxMs = 5_000
 
-const byRuntime = processWide('jobs.crash-isolation', () => new WeakMap<object, Isolation>())
+const byRuntime = processWide('jobs.crash-isolation', () => new WeakMap<object, Suspects>())
 
-/** @param forMs two jobs run together only once the first has run for the longer of their two times. */
-export function tryIsolate(runtime: Runtime, forMs: number): IsolationResult {
-  const isolation: Isolation = byRuntime.get(runtime) ?? { running: new Set(), lastRetryAtMs: 0 }
-  byRuntime.set(runtime, isolation)
+/**
+ * @param forMs two jobs run together only once the first has run for the longer of their two times.
+ * @returns the delay before the job should try again, if another suspect is running.
+ */
+export function tryIsolate(
+  runtime: Runtime,
+  forMs: number,
+): Isolation | { readonly retryInMs: number } {
+  const suspects: Suspects = byRuntime.get(runtime) ?? { running: new Set(), lastRetryAtMs: 0 }
+  byRuntime.set(runtime, suspects)
   const nowMs = runtime.clock.monotonicMs()
-  const blocker = [...isolation.running].find(
+  const blocker = [...suspects.running].find(
     (job) => nowMs < job.sinceMs + Math.max(job.forMs, forMs),
   )
   if (blocker !== undefined) {
     const gapMs = Math.min(spacingMs.max, Math.max(spacingMs.min, nowMs - blocker.sinceMs))
-    isolation.lastRetryAtMs = Math.min(
+    suspects.lastRetryAtMs = Math.min(
       nowMs + retryMaxMs,
-      Math.max(isolation.lastRetryAtMs, nowMs) + gapMs,
+      Math.max(suspects.lastRetryAtMs, nowMs) + gapMs,
     )
-    return { retryInMs: isolation.lastRetryAtMs - nowMs }
+    return { retryInMs: suspects.lastRetryAtMs - nowMs }
   }
   const entry = { sinceMs: nowMs, forMs }
-  isolation.running.add(entry)
-  return { end: () => void isolation.running.delete(entry) }
+  suspects.running.add(entry)
+  return { end: () => void suspects.running.delete(entry) }
 }
 
 /** Isolation is bounded, so that a handler that never returns cannot block the other suspects forever. */

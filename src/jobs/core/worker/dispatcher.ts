@@ -27,8 +27,7 @@ export interface DispatchedWorker {
   /** The monotonic time at which the worker next has a request to send. */
   dueAtMs(): number
   nextRequest(nowMs: number): Exchange
-  /** Reports a round trip that gets no response. */
-  watch(roundTrip: Promise<unknown>): void
+  reportIfUnanswered(roundTrip: Promise<unknown>): void
   onResponse(response: BatchExchangeResult, sentAtMs: number): void
   onError(error: unknown, sentAtMs: number): void
 }
@@ -39,7 +38,7 @@ export interface Registration {
   leave(): void
 }
 
-export type Dispatcher = (worker: DispatchedWorker) => Registration
+type Register = (worker: DispatchedWorker) => Registration
 
 interface Member {
   readonly worker: DispatchedWorker
@@ -56,19 +55,24 @@ const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
 /** A member always has a timer, which keeps the process alive. */
 const sleepMaxMs = 60_000
 
-const dispatchers = new WeakMap<StoreClient, Dispatcher>()
+const dispatchers = new WeakMap<StoreClient, Register>()
 
-export function getDispatcher(runtime: Runtime, client: StoreClient): Dispatcher {
-  const shared = dispatchers.get(client) ?? createDispatcher(runtime, client)
-  dispatchers.set(client, shared)
-  return shared
+/** Adds the worker to the dispatcher of this client, which the first worker creates. */
+export function registerWorker(
+  runtime: Runtime,
+  client: StoreClient,
+  worker: DispatchedWorker,
+): Registration {
+  const register = dispatchers.get(client) ?? createDispatcher(runtime, client)
+  dispatchers.set(client, register)
+  return register(worker)
 }
 
-function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatcher {
+function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Register {
   // With two, client and server work at the same time, and one slow round trip does not stop the other names.
   const inFlightMax = batch.isSerial ? 1 : 2
   const defer = timers.deferIsolated ?? timers.defer
-  const timeouts = createDeadlines(clock, timers, { keepsAlive: true })
+  const wakeUps = createDeadlines(clock, timers, { keepsAlive: true })
   const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
     batch.exchange(requests),
   )
@@ -123,7 +127,7 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): D
       if (dueAtMs > nowMs) {
         awake.delete(member)
         deadline.atMs = Math.min(dueAtMs, nowMs + sleepMaxMs)
-        timeouts.add(deadline)
+        wakeUps.add(deadline)
         continue
       }
       const mustSendAlone = worker.isFailing()
@@ -147,7 +151,7 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): D
     inFlight += 1
     const sent = [...requests.keys()]
     const roundTrip = exchange([...requests.values()])
-    sent[0]?.worker.watch(roundTrip)
+    sent[0]?.worker.reportIfUnanswered(roundTrip)
     let underused = 0
     for (const [index, result] of (await roundTrip).entries()) {
       const member = sent[index] as Member
@@ -188,8 +192,8 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): D
         if (member.state === 'left') return
         member.state = 'left'
         awake.delete(member)
-        timeouts.remove(deadline)
-        if (--memberCount === 0) timeouts.close()
+        wakeUps.remove(deadline)
+        if (--memberCount === 0) wakeUps.close()
       },
     }
   }

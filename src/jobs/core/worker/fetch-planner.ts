@@ -8,6 +8,7 @@
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { Clock } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { JobClientOptions, WorkerOptions } from '../internal-types.ts'
 import { createLeaseNamer } from './lease-format.ts'
@@ -60,51 +61,38 @@ export const nextMultiple = (afterMs: number, intervalMs: number): number =>
 
 export function createFetchPlanner(
   options: JobClientOptions,
-  worker: WorkerOptions,
+  workerOptions: WorkerOptions,
   store: Pick<JobStore, 'pollMs'>,
   workerId: string,
-  listHandlers: () => readonly LocalHandler[] = () => [],
+  listJobsUsingPermits: () => readonly LocalHandler[],
 ): FetchPlanner {
   const { runtime } = options.node
   const { clock } = runtime
-  const nextLease = createLeaseTerms(options, worker, workerId)
+  const nextLease = createLeaseTerms(options, workerOptions, workerId)
   const limits = isLimited(options)
-    ? createLimitPlanner(options, nextLease, listHandlers)
+    ? createLimitPlanner(options, nextLease, listJobsUsingPermits)
     : undefined
+  const maintenance = new MaintenanceSchedule(clock, store.pollMs, workerOptions.ttlMs)
   const notifications = createNotificationBackoff(runtime)
   let lastGroup = ''
   /** 0 if jobs may be waiting, and infinity if the last take has left none. Limits can set a time in between. */
   let nextTakeAtMs = 0
   let lastTakeAtMs = Number.NEGATIVE_INFINITY
-  let nextMaintenanceAtMs = 0
-  let lastMaintenanceAtMs = Number.NEGATIVE_INFINITY
-  let hasMoreDue = false
   let hasAddedLocally = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
   let takeLimit = takeMax
   /** Set if jobs may have arrived since the last take was sent, so that its response cannot postpone the next one. */
   let mustTakeAgain = false
-  let respondedAtMs = clock.monotonicMs()
-  /**
-   * No worker could renew a lease or store a result during an outage. So after a long one, expired leases are left alone until
-   * their holders have had time to retry. This is infinity during the outage.
-   */
-  let reclaimFromMs = 0
-  const isInOutage = (): boolean => reclaimFromMs === Number.POSITIVE_INFINITY
 
   function requestTake(): void {
     mustTakeAgain = true
     nextTakeAtMs = 0
   }
 
-  function requestMaintenance(intervalMs: number): void {
-    nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, lastMaintenanceAtMs + intervalMs)
-  }
-
   return {
     markJobsAvailable() {
       requestTake()
-      requestMaintenance(maintenanceEveryMs)
+      maintenance.request(maintenanceEveryMs)
     },
     onLocalAdd() {
       requestTake()
@@ -121,24 +109,21 @@ export function createFetchPlanner(
       limits?.hasRate === true &&
       clock.monotonicMs() < lastTakeAtMs + blockedPollMs,
     dueAtMs(freeSlots) {
-      if (hasMoreDue || isInOutage()) return 0
-      const atMs = Math.min(Math.max(nextMaintenanceAtMs, reclaimFromMs), notifications.dueAtMs())
+      if (maintenance.hasMoreDue || maintenance.isInOutage) return 0
+      const atMs = Math.min(maintenance.dueAtMs, notifications.dueAtMs())
       if (freeSlots > 0) return Math.min(nextTakeAtMs, atMs)
-      return Math.max(atMs, lastMaintenanceAtMs + blockedPollMs)
+      return Math.max(atMs, maintenance.lastAtMs + blockedPollMs)
     },
     nextRequest(freeSlots, releasesLeases, nowMs) {
       const takesAnyway = releasesLeases || nowMs >= nextTakeAtMs
       if (notifications.consume(nowMs, takesAnyway)) {
         requestTake()
-        requestMaintenance(hasAddedLocally ? echoMaintenanceEveryMs : maintenanceEveryMs)
+        maintenance.request(hasAddedLocally ? echoMaintenanceEveryMs : maintenanceEveryMs)
         hasAddedLocally = false
       }
-      const runsMaintenance = hasMoreDue || nowMs >= Math.max(nextMaintenanceAtMs, reclaimFromMs)
-      if (runsMaintenance) {
-        lastMaintenanceAtMs = nowMs
-        nextMaintenanceAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
-      }
-      if (freeSlots <= 0 || (hasMoreDue && nowMs < lastTakeAtMs + takeDuringBacklogMs)) {
+      const runsMaintenance = maintenance.startIfDue(nowMs)
+      const waitsForBacklog = maintenance.hasMoreDue && nowMs < lastTakeAtMs + takeDuringBacklogMs
+      if (freeSlots <= 0 || waitsForBacklog) {
         if (runsMaintenance || releasesLeases) nextTakeAtMs = 0
         return { tends: runsMaintenance }
       }
@@ -152,29 +137,19 @@ export function createFetchPlanner(
       if (request.take !== undefined) lastTakeAtMs = nowMs
       return { tends: runsMaintenance, ...request }
     },
-    onFailure() {
-      if (clock.monotonicMs() - respondedAtMs < worker.ttlMs / 2) return
-      hasMoreDue = false
-      reclaimFromMs = Number.POSITIVE_INFINITY
-    },
+    onFailure: () => maintenance.onFailure(),
     onResponse(request, response) {
       const { tends, take, survey } = request
-      const { taken, nextInMs } = response
+      const { taken } = response
       const nowMs = clock.monotonicMs()
-      if (isInOutage()) reclaimFromMs = nowMs + 1.5 * retryMaxMs(worker.ttlMs)
-      respondedAtMs = nowMs
-      if (tends) hasMoreDue = response.hasMoreDue === true
-      if (nextInMs !== undefined) {
-        const earliestMs = lastMaintenanceAtMs + maintenanceEveryMs
-        nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, Math.max(nowMs + nextInMs, earliestMs))
-      }
+      maintenance.onResponse(tends === true, response, nowMs)
       if (take === undefined && survey === undefined) return
       notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
       lastGroup = taken.at(-1)?.group ?? lastGroup
       if (taken.length > 0 || response.isTruncated)
         takeLimit = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * takeLimit)
       let pauseMs = limits?.onResponse(request, response) ?? Number.POSITIVE_INFINITY
-      // Each group offers an equal part, so a take from several can be short although more jobs wait.
+      // The limit is divided equally among groups, so a take from several can be short although more jobs wait.
       if (take !== undefined && 'limit' in take) {
         if (taken.length === take.limit || taken.some(({ group }) => group !== lastGroup))
           pauseMs = 0
@@ -193,6 +168,64 @@ function createLeaseTerms(
   const pins = kind === 'workflow'
   const countedAttemptsMax = attemptsMax === undefined ? undefined : attemptsMax - 1
   return () => ({ lease: nextLease(), ttlMs, pins, countedAttemptsMax })
+}
+
+/** Decides when a worker's exchange includes maintenance. */
+class MaintenanceSchedule {
+  lastAtMs = Number.NEGATIVE_INFINITY
+  /** The last run left due jobs behind, so the next follows at once. */
+  hasMoreDue = false
+  /** The store has not responded for half of a lease's TTL. */
+  isInOutage = false
+  #nextAtMs = 0
+  /**
+   * No worker could renew a lease or store a result during an outage. So afterwards, expired leases are left alone until their
+   * holders have had time to retry.
+   */
+  #reclaimFromMs = 0
+  #respondedAtMs: number
+  readonly #clock: Clock
+  readonly #pollMs: number
+  readonly #ttlMs: number
+
+  constructor(clock: Clock, pollMs: number, ttlMs: number) {
+    this.#clock = clock
+    this.#pollMs = Math.min(pollMs, ttlMs)
+    this.#ttlMs = ttlMs
+    this.#respondedAtMs = clock.monotonicMs()
+  }
+
+  get dueAtMs(): number {
+    return Math.max(this.#nextAtMs, this.#reclaimFromMs)
+  }
+
+  /** Makes the next run due at most `intervalMs` after the last. */
+  request(intervalMs: number): void {
+    this.#nextAtMs = Math.min(this.#nextAtMs, this.lastAtMs + intervalMs)
+  }
+
+  startIfDue(nowMs: number): boolean {
+    if (this.isInOutage || (!this.hasMoreDue && nowMs < this.dueAtMs)) return false
+    this.lastAtMs = nowMs
+    this.#nextAtMs = nextMultiple(nowMs, this.#pollMs)
+    return true
+  }
+
+  onResponse(hasRun: boolean, { hasMoreDue, nextInMs }: BatchExchangeResult, nowMs: number): void {
+    if (this.isInOutage) this.#reclaimFromMs = nowMs + 1.5 * retryMaxMs(this.#ttlMs)
+    this.isInOutage = false
+    this.#respondedAtMs = nowMs
+    if (hasRun) this.hasMoreDue = hasMoreDue === true
+    if (nextInMs === undefined) return
+    const earliestMs = this.lastAtMs + maintenanceEveryMs
+    this.#nextAtMs = Math.min(this.#nextAtMs, Math.max(nowMs + nextInMs, earliestMs))
+  }
+
+  onFailure(): void {
+    if (this.#clock.monotonicMs() - this.#respondedAtMs < this.#ttlMs / 2) return
+    this.hasMoreDue = false
+    this.isInOutage = true
+  }
 }
 
 const missesBeforeBackoff = 3

@@ -23,7 +23,7 @@ export interface HeartbeatOptions {
   readonly storeClient: StoreClient
   readonly ttlMs: number
   readonly signal: AbortSignal
-  onExpired(job: LeasedJob): void
+  onExpired(leased: LeasedJob): void
 }
 
 interface Lease {
@@ -68,26 +68,26 @@ export class Heartbeats {
   }
 
   /** @param sentAtMs when the take was sent. */
-  add(job: LeasedJob, sentAtMs: number): void {
-    const deadline = createDeadline(0, (nowMs) => this.#onDue(job, lease, nowMs))
+  add(leased: LeasedJob, sentAtMs: number): void {
+    const deadline = createDeadline(0, (nowMs) => this.#onDue(leased, lease, nowMs))
     const lease: Lease = { deadline, validUntilMs: 0, probe: 'none', lockedCount: 0 }
-    this.#leases.set(job, lease)
+    this.#leases.set(leased, lease)
     this.#extend(lease, sentAtMs)
     if (this.#notifiedAtMs >= sentAtMs) this.probeSoon()
     else if (this.#nextProbe.before === undefined) this.#scheduleProbe(sentAtMs)
   }
 
-  remove(job: LeasedJob): void {
-    const lease = this.#leases.get(job)
+  remove(leased: LeasedJob): void {
+    const lease = this.#leases.get(leased)
     if (lease !== undefined) this.#deadlines.remove(lease.deadline)
-    this.#leases.delete(job)
+    this.#leases.delete(leased)
   }
 
   /** Checks the clock, because the expiry timer may not have fired yet after a pause of the process. */
-  checkExpiry(job: LeasedJob): void {
-    const lease = this.#leases.get(job)
+  checkExpiry(leased: LeasedJob): void {
+    const lease = this.#leases.get(leased)
     const nowMs = this.#nowMs()
-    if (lease !== undefined && nowMs >= lease.validUntilMs) this.#onDue(job, lease, nowMs)
+    if (lease !== undefined && nowMs >= lease.validUntilMs) this.#onDue(leased, lease, nowMs)
   }
 
   /**
@@ -95,17 +95,17 @@ export class Heartbeats {
    * its row locked against separate heartbeats. And a write that counts an attempt must not leave an expired lease behind, or
    * the job could fail without having run.
    */
-  renewalToAttach(job: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
+  renewalToAttach(leased: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
     if (write.move !== undefined) return undefined
-    const lease = this.#leases.get(job)
+    const lease = this.#leases.get(leased)
     const mayExpire = (lease?.validUntilMs ?? 0) < nowMs + statementMaxMs
     const isNeeded = lease?.lockedCount || (write.attempt !== undefined && mayExpire)
-    return isNeeded ? this.buildRenewal(job) : undefined
+    return isNeeded ? this.buildRenewal(leased) : undefined
   }
 
   /** Handles the result of a renewal from `renewalToAttach`. */
-  onRenewed(job: LeasedJob, result: WriteResult | Locked, sentAtMs: number): void {
-    const lease = this.#leases.get(job)
+  onRenewed(leased: LeasedJob, result: WriteResult | Locked, sentAtMs: number): void {
+    const lease = this.#leases.get(leased)
     if (lease !== undefined && result.outcome === 'applied') this.#extend(lease, sentAtMs)
   }
 
@@ -143,19 +143,19 @@ export class Heartbeats {
     this.#deadlines.add(this.#nextProbe)
   }
 
-  #onDue(job: LeasedJob, lease: Lease, nowMs: number): void {
-    if (job.stopReason === undefined && nowMs < lease.validUntilMs) {
+  #onDue(leased: LeasedJob, lease: Lease, nowMs: number): void {
+    if (leased.stopReason === undefined && nowMs < lease.validUntilMs) {
       lease.deadline.atMs = lease.validUntilMs
-      void this.#renew(job, lease, nowMs)
+      void this.#renew(leased, lease, nowMs)
       return
     }
-    this.remove(job)
-    if (job.stopReason === undefined) this.#options.onExpired(job)
+    this.remove(leased)
+    if (leased.stopReason === undefined) this.#options.onExpired(leased)
   }
 
-  async #renew(job: LeasedJob, lease: Lease, sentAtMs: number): Promise<void> {
-    const isRenewed = await this.#send(job, lease, false)
-    if (!this.#leases.has(job)) return
+  async #renew(leased: LeasedJob, lease: Lease, sentAtMs: number): Promise<void> {
+    const isRenewed = await this.#send(leased, lease, false)
+    if (!this.#leases.has(leased)) return
     if (isRenewed) return this.#extend(lease, sentAtMs)
     const retryAtMs = nextMultiple(this.#nowMs(), Math.min(500, this.#options.ttlMs / 12))
     lease.deadline.atMs = Math.min(lease.validUntilMs, retryAtMs)
@@ -169,15 +169,15 @@ export class Heartbeats {
       this.#nextProbe.atMs = Number.POSITIVE_INFINITY
       this.#deadlines.remove(this.#nextProbe)
     }
-    for (const [job, lease] of this.#leases) {
+    for (const [leased, lease] of this.#leases) {
       if (lease.probe !== 'none') lease.probe = 'stale'
-      else if (job.stopReason === undefined) void this.#probe(job, lease)
+      else if (leased.stopReason === undefined) void this.#probe(leased, lease)
     }
   }
 
-  async #probe(job: LeasedJob, lease: Lease): Promise<void> {
+  async #probe(leased: LeasedJob, lease: Lease): Promise<void> {
     lease.probe = 'in-flight'
-    await this.#send(job, lease, true)
+    await this.#send(leased, lease, true)
     if ((lease as Lease).probe === 'stale') this.probeSoon()
     lease.probe = 'none'
   }
@@ -187,17 +187,17 @@ export class Heartbeats {
   }
 
   /** Never rejects. @returns whether the store has confirmed the lease. */
-  async #send(job: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
+  async #send(leased: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
     const { node, name } = this.#client.options
-    const { id } = job.job
-    const write = this.buildRenewal(job, isProbe)
+    const { id } = leased.job
+    const write = this.buildRenewal(leased, isProbe)
     try {
       const result = await this.#outage.watch(this.#options.storeClient.renew({ name, write }))
       if (result instanceof Error) throw result
       // A probe only reads, so it succeeds while a lock on the table holds renewals up.
       if (!isProbe) this.#areRenewalsFailing = false
       if (!this.#areRenewalsFailing) this.#outage.recovered()
-      if (!isLocked(result)) return job.onHeartbeat(result)
+      if (!isLocked(result)) return leased.onHeartbeat(result)
       if (++lease.lockedCount === 3) node.observer.event('jobRowLocked', { name, id })
     } catch (error) {
       this.#areRenewalsFailing ||= !isProbe

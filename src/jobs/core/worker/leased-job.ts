@@ -1,7 +1,7 @@
 /**
  * One leased job and its queue of writes.
  *
- * `write`, `release` and `end` append to the queue. The worker collects one write at a time with `nextWrite`, and reports its
+ * `write`, `release` and `end` append to the queue. The `ResultWriter` collects one write at a time with `nextWrite`, and reports its
  * result to `onWritten`. The lease ends when the store applies a release or an end, or rejects the lease.
  *
  * Stopping is separate: `stop` tells the handler to give up, but writes continue until the lease ends.
@@ -10,7 +10,6 @@ import { errorFields } from '../../../errors/describe-error.ts'
 import { CancelledError, LeaseLostError } from '../../../errors.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { markFailure } from '../../schedules/failure-markers.ts'
 import type { Claim, ClaimWrite, ClaimWriteResult, JobClient } from '../internal-types.ts'
 import { resolveRetainMs } from '../options.ts'
 import { requestLengthMax } from '../store/isolated-batch.ts'
@@ -33,12 +32,12 @@ interface PendingWrite {
 
 export interface LeaseHolder {
   readonly client: JobClient
-  onWriteQueued(job: LeasedJob): void
-  /** Stops the job if its lease has run out. */
-  checkExpiry(job: LeasedJob): void
+  readonly writer: { add(leased: LeasedJob): void }
+  readonly heartbeats: { checkExpiry(leased: LeasedJob): void }
+  /** Called before a job is released whose work has not started. */
   onNotStarted(job: StoredJob): void
   /** Called once, when the job is released, ended or lost. */
-  onLeaseEnded(job: LeasedJob): void
+  onLeaseEnded(leased: LeasedJob): void
 }
 
 export class LeasedJob implements Claim {
@@ -92,7 +91,7 @@ export class LeasedJob implements Claim {
   }
 
   isHeld(): boolean {
-    this.#holder.checkExpiry(this)
+    this.#holder.heartbeats.checkExpiry(this)
     return this.stopReason === undefined
   }
 
@@ -103,9 +102,9 @@ export class LeasedJob implements Claim {
   write(write: PendingWrite['write']): Promise<ClaimWriteResult> {
     return new Promise((resolve, reject) => {
       if (this.hasLeaseEnded)
-        return reject(this.stopReason ?? this.#leaseLostError('it has been given back'))
+        return reject(this.stopReason ?? this.#leaseLostError('it has been released'))
       this.#pending.push({ write, resolve, reject })
-      this.#holder.onWriteQueued(this)
+      this.#holder.writer.add(this)
     })
   }
 
@@ -268,22 +267,17 @@ export class LeasedJob implements Claim {
   }
 
   #onApplied({ progress, move }: JobWrite, status: StoredJob['status']): void {
-    const { options, internals } = this.#holder.client
+    const { internals } = this.#holder.client
     const { id, attempt } = this.job
     this.#progress = progress ?? this.#progress
     const result = move?.to === 'end' ? move.result : undefined
     internals.poller.publish({ id, status, attempt, progress: this.#progress, result })
     if (move === undefined) return
-    if (move.to === 'end') {
-      options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
-      internals.retention.trimSoon?.(move.status, this.#retainMinMs)
-      internals.recorder.count(options.name, move.status)
-      if (move.status === 'failed') markFailure(options, id, move.inMs)
-    }
+    if (move.to === 'end') internals.onEnded(id, move, this.#retainMinMs)
     const unsent = this.#pending
     this.#endLease()
     for (const { reject } of unsent)
-      reject(this.stopReason ?? this.#leaseLostError('it has been given back'))
+      reject(this.stopReason ?? this.#leaseLostError('it has been released'))
   }
 
   #endLease(): void {

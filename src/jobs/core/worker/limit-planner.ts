@@ -53,7 +53,7 @@ interface LastTake {
 export function createLimitPlanner(
   options: JobClientOptions,
   nextLease: () => LeaseTerms,
-  listHandlers: () => readonly LocalHandler[],
+  listJobsUsingPermits: () => readonly LocalHandler[],
 ): LimitPlanner {
   const { clock, random } = options.node.runtime
   const hasRate = options.rate !== undefined || options.groups?.rate !== undefined
@@ -71,7 +71,7 @@ export function createLimitPlanner(
   let conflicts = 0
 
   function admitNow(stored: SurveyResult, atMs: number, slots: number): Admission {
-    const survey = hasPermits ? withLocalHandlers(stored, listHandlers()) : stored
+    const survey = hasPermits ? withLocalHandlers(stored, listJobsUsingPermits()) : stored
     return admit(options, survey, survey.nowMs + Math.floor(clock.monotonicMs() - atMs), slots)
   }
 

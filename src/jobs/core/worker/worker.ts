@@ -1,8 +1,8 @@
 /**
- * The worker that `consume` starts for one job or workflow name. It connects three parts:
+ * The worker that `consume` starts for one job or workflow name. It connects these parts:
  * - The `FetchPlanner` decides when to fetch jobs, and how many.
- * - The `JobExecutor` runs the leased jobs, renews their leases and collects their results.
- * - The node's `Dispatcher` sends the results and the next fetch to the store in one round trip, called an exchange.
+ * - The `JobExecutor` runs the leased jobs. Its `Heartbeats` renew their leases, and its `ResultWriter` collects their results.
+ * - The node's dispatcher sends the results and the next fetch to the store in one round trip, called an exchange.
  */
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { outcomeOf } from '../../../errors.ts'
@@ -17,12 +17,13 @@ import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
 import { getStoreClient } from '../store/store-client.ts'
-import { getDispatcher } from './dispatcher.ts'
-import { JobExecutor, type OutgoingWrites } from './executor.ts'
+import { registerWorker } from './dispatcher.ts'
+import { JobExecutor } from './executor.ts'
 import { createFetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
 import { hasLostLease, newWorkerId } from './lease-format.ts'
 import { recoverLostTake } from './lost-take.ts'
 import { getPresence, type Presence } from './presence.ts'
+import type { OutgoingWrites } from './result-writer.ts'
 
 /** What `consume` returns. */
 export interface JobWorker extends Running {
@@ -51,7 +52,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   const { timers, clock } = node.runtime
   const task = `the worker of ${client.subject}`
   // Stored as an `AnnouncedWorker`. The getters keep each announcement current.
-  const worker = {
+  const announced = {
     id: '',
     name,
     concurrency: options.concurrency,
@@ -81,7 +82,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
     async close(reason) {
       running?.close(reason)
       unpublish?.()
-      const withdrawn = presence?.delete(worker.id)
+      const withdrawn = presence?.delete(announced.id)
       await Promise.all([
         withdrawn && settledWithin(timers, announceMs, withdrawn),
         options.close?.(),
@@ -96,15 +97,15 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
       const [store] = await Promise.all([client.open(), options.open?.()])
       await withoutContext(timers, async () => {
         if (lifecycle.stopping.aborted || running !== undefined) return
-        worker.id = newWorkerId(node.runtime)
-        worker.startedAtMs = Math.floor(clock.wallMs())
-        running = runWorker(client, options, store, { task, signal: lifecycle.signal, worker })
+        announced.id = newWorkerId(node.runtime)
+        announced.startedAtMs = Math.floor(clock.wallMs())
+        running = startWorker(client, options, store, { task, signal: lifecycle.signal, announced })
         const { executor } = running
         const snapshot = () => ({
           kind,
           name,
           inFlight: executor.slotsInUse,
-          concurrency: worker.concurrency,
+          concurrency: announced.concurrency,
         })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
         // Start the counters at 0. Prometheus's `increase()` misses the first increment of a new series, which may be a rare
@@ -114,34 +115,34 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
         // `retainedMax` may have been lowered.
         for (const status of endStatuses) client.internals.retention.trimSoon?.(status)
         presence = store.admin && getPresence(node, store.admin)
-        if (presence) await settledWithin(timers, announceMs, presence.set(worker))
+        if (presence) await settledWithin(timers, announceMs, presence.set(announced))
       })
     },
     resize(concurrency) {
       requireInteger(`concurrency of ${client.subject}`, concurrency, 0, 10_000)
-      worker.concurrency = concurrency
+      announced.concurrency = concurrency
       if (lifecycle.stopping.aborted) return
       running?.onResized()
-      void presence?.set(worker)
+      void presence?.set(announced)
     },
   }
 }
 
-interface WorkerIdentity {
+interface WorkerContext {
   readonly task: string
   readonly signal: AbortSignal
-  readonly worker: { readonly id: string; readonly concurrency: number }
+  readonly announced: { readonly id: string; readonly concurrency: number }
 }
 
 /**
  * Registers the worker with the dispatcher, which drives it: when `dueAtMs` has come, the dispatcher calls `nextRequest`, and
  * then either `onResponse` or `onError`. After an error, the worker backs off and sends the same writes again.
  */
-function runWorker(
+function startWorker(
   client: JobClient,
   options: WorkerOptions,
   store: JobStore,
-  { task, signal, worker }: WorkerIdentity,
+  { task, signal, announced }: WorkerContext,
 ): RunningWorker {
   const { node, name, kind } = client.options
   const { runtime } = node
@@ -149,11 +150,15 @@ function runWorker(
   const storeClient = getStoreClient(node, store, name)
   const health = trackOutage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = createFetchPlanner(client.options, options, store, worker.id, () =>
-    executor.listHandlers(),
+  const planner = createFetchPlanner(client.options, options, store, announced.id, () =>
+    executor.listJobsUsingPermits(),
   )
   const executor: JobExecutor = new JobExecutor(client, options, {
-    ...{ store, storeClient, signal, onChange, onFailure },
+    store,
+    storeClient,
+    signal,
+    onChange,
+    onFailure,
     onNotStarted: planner.onNotStarted,
     onPermitFreed: planner.onPermitFreed,
     onReleased: planner.markJobsAvailable,
@@ -193,24 +198,23 @@ function runWorker(
     onChange()
   }
 
-  const register = getDispatcher(runtime, storeClient)
-  const registration = register({
+  const registration = registerWorker(runtime, storeClient, {
     name,
     isFailing: () => failures >= 2,
-    watch: health.watch,
+    reportIfUnanswered: health.watch,
     dueAtMs() {
-      if (executor.hasWrites) return retryAtMs
+      if (executor.writer.hasWrites) return retryAtMs
       if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
       return Math.max(
         retryAtMs,
-        planner.dueAtMs(mayFetch() ? worker.concurrency - executor.slotsInUse : 0),
+        planner.dueAtMs(mayFetch() ? announced.concurrency - executor.slotsInUse : 0),
       )
     },
     nextRequest(nowMs) {
-      const outgoing = executor.collectWrites(nowMs)
+      const outgoing = executor.writer.collect(nowMs)
       // The store applies the writes before the take, so the slots that they free are refilled in the same round trip.
       const freeSlots = mayFetch()
-        ? worker.concurrency - executor.slotsInUse + outgoing.freedSlots
+        ? announced.concurrency - executor.slotsInUse + outgoing.freedSlots
         : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       lastRequest = { outgoing, fetch }
@@ -253,7 +257,7 @@ function runWorker(
   const onLocal = {
     added: wakeAfter(planner.onLocalAdd),
     ready: wakeAfter(planner.markJobsAvailable),
-    interrupted: () => executor.probeSoon(),
+    interrupted: () => executor.heartbeats.probeSoon(),
   }
   const subscriptions = [
     store.watch(name, 'ready', wakeAfter(planner.onNotification)),

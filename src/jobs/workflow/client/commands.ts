@@ -202,7 +202,6 @@ export async function forceRun(client: JobClient, id: string, reason: string): P
   })
   if (!isForced) return false
   reportEnd(node, { workflow, id }, 'failed', reason)
-  node.observer.count('workflowsEnded', { name: workflow, status: 'failed' })
   // If this fails, a worker notifies the parent later.
   const job = await client.getStored(id).catch(() => undefined)
   if (job?.state === 'reporting') await client.internals.notifyParent(job)
