@@ -77,6 +77,8 @@ export class History {
   deadlineAtMs: number | undefined
   /** The total length of all entries, in characters. */
   textLength = 0
+  /** The position of the last entry with a time. The entries after it can be the same in any execution. */
+  lastTimedAt = 0
   hasCompensations = false
   hasCleanup = false
   /** Incremented by each operator command, which invalidates any replay in memory. */
@@ -137,6 +139,7 @@ export class History {
     const at = this.stored.length
     this.#apply(entry, at, stored.key)
     if (progressEntryTypes.has(entry.type)) this.lastExecutedTurn = at
+    if ('atMs' in entry) this.lastTimedAt = at
     this.stored.push(stored)
     this.textLength += stored.value.length
   }

@@ -84,8 +84,38 @@ it.each([
   })(),
 )
 
+it(
+  'replays a run whose tail was lost and written again, although the last entry is the same',
+  withWorkflows(async ({ node, pass }) => {
+    const made = workflow(node, 'w', {}, async (_, flow) => {
+      await Promise.all(Array.from({ length: 32 }, (_, index) => flow.step(`s${index}`, () => {})))
+      const seat = await flow.step('reserve', () => 'lost seat')
+      flow.emit('status', 'reserved')
+      await flow.waitForSignal('end')
+      return seat
+    })
+    await made.begin(null, { id: 'run' })
+    await pass(1_000)
+
+    // After a failover, another worker has run the last step again.
+    const store = await node.port('jobs')
+    const stored = await store.journal('w', 'run', 0, 100)
+    const from = stored.findIndex(({ value }) => value.includes('lost seat'))
+    const rerun = (value) =>
+      value.replace('lost seat', 'new seat').replace(/(?<="atMs":)\d+/, (ms) => Number(ms) + 500)
+    const entries = stored.map((one, at) => (at < from ? one : { ...one, value: rerun(one.value) }))
+    await store.exchange('w', { writes: [{ id: 'run', clears: true, entries }] })
+
+    await made.signal('run', 'end', null)
+    await pass(1_000)
+    expect(await made.find('run')).toMatchObject({ result: 'new seat' })
+  }),
+)
+
 const executionOf = (stored, textLength = 0) => ({
-  replay: { history: { stored, length: stored.length, textLength } },
+  replay: {
+    history: { stored, length: stored.length, lastTimedAt: stored.length - 1, textLength },
+  },
 })
 const entries = Array.from({ length: 50 }, (_, index) => ({ value: `${index}` }))
 

@@ -82,15 +82,18 @@ export function createExecutionCache(client: JobClient): ExecutionCache {
       const { history, halted } = execution.replay
       if (halted !== undefined || job.entries < history.length) return undefined
       // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
-      const [[first], [last, ...later]] = await retryWhileLeased(context, async () =>
+      const { stored, lastTimedAt } = history
+      const [[first], tail] = await retryWhileLeased(context, async () =>
         Promise.all([
           (await client.open()).journal(name, job.id, 0, 1),
-          client.journal(job.id, history.length - 1),
+          client.journal(job.id, lastTimedAt),
         ]),
       )
-      const { stored } = history
-      const isPrefix = first?.value === stored[0]?.value && last?.value === stored.at(-1)?.value
-      return isPrefix ? { execution, later } : undefined
+      const known = stored.slice(lastTimedAt)
+      const isPrefix =
+        first?.value === stored[0]?.value &&
+        known.every(({ value }, index) => value === tail[index]?.value)
+      return isPrefix ? { execution, later: tail.slice(known.length) } : undefined
     },
     keep({ id, createdAtMs, input, meta }, execution) {
       const { history } = execution.replay
