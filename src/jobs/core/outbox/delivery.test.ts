@@ -114,6 +114,25 @@ test('only a miss needs the database', async ({ mail, node }) => {
   await expect(mail.cancel('a')).rejects.toMatchObject(notApplied('no answer'))
 })
 
+test('misses do not pile up behind a database that does not answer', async (fixture) => {
+  const { mail, node, pass } = fixture
+  const store = await node.port('database')
+  const { run } = store
+  let statements = 0
+  store.run = async () => {
+    statements += 1
+    await pass(60_000)
+    throw new OutcomeUnknownError('timeout')
+  }
+  const misses = Promise.allSettled(Array.from({ length: 200 }, (_, n) => mail.find(`${n}`)))
+  const failure = { reason: notApplied('no answer within 15 s') }
+  expect(await Promise.race([misses, pass(16_000)])).toMatchObject(Array(200).fill(failure))
+  await pass(50_000)
+  expect(statements).toBe(1)
+  store.run = run
+  expect(await mail.find('other')).toBeUndefined()
+})
+
 test('an id is unknown in an open transaction, and without the table', async ({
   mail,
   database,

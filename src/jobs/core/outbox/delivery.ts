@@ -65,7 +65,8 @@ async function pollOutbox(
   const fail = (outboxStatus: 'waiting' | 'dead', state: string): Delivery => ({
     error: new UnavailableError(`"${id}" of "${name}" ${state}`, { details: { id, outboxStatus } }),
   })
-  let rows = await findPendingRows(node, database, name, id)
+  let rows = await findPendingRows(node, database, name, id, deadlineMs)
+  if (rows === undefined) throw new Error(`no answer within ${deliveryTimeoutMs / 1_000} s`)
   // A transaction may look up the job that it has begun, and the relay cannot run before its commit.
   if (access === 'read' && rows.some(({ isDirty }) => isDirty)) return {}
   // Later rows do not extend the wait.
@@ -78,7 +79,7 @@ async function pollOutbox(
       )
     }
     await sleep(timers, exponentialMs(pollBackoff, polls), { signal })
-    rows = await findPendingRows(node, database, name, id)
+    rows = (await findPendingRows(node, database, name, id, deadlineMs)) ?? rows
   }
   const dead = rows.find((row) => row.reason !== undefined)
   if (dead?.reason === undefined) return {}

@@ -19,12 +19,20 @@ export interface PendingRow {
   readonly isDirty: boolean
 }
 
+interface Lookup {
+  readonly prefix: string
+  readonly deadlineMs: number
+}
+
+/** `undefined` if the database has not answered by the deadline. */
+type LookupResult = readonly PendingRow[] | undefined
+
 /** Stored format. The row ids of release 0.3 are hexadecimal. */
 const marker = 'job-'
 const prefixLength = 24
 const hashKey = new Uint8Array(32)
 const batchMax = 64
-const lookups = new WeakMap<HoldfastNode, (prefix: string) => Promise<readonly PendingRow[]>>()
+const lookups = new WeakMap<HoldfastNode, (lookup: Lookup) => Promise<LookupResult>>()
 
 export const outboxPath = (node: HoldfastNode): string => `${node.namespace}/${outboxName}`
 
@@ -43,20 +51,31 @@ export function findPendingRows(
   database: DatabaseStore,
   name: string,
   id: string,
-): Promise<readonly PendingRow[]> {
+  deadlineMs: number,
+): Promise<LookupResult> {
+  const { clock, timers } = node.runtime
   const lookup =
     lookups.get(node) ??
-    createBatcher<string, readonly PendingRow[]>({
-      defer: node.runtime.timers.defer,
+    createBatcher<Lookup, LookupResult>({
+      defer: timers.defer,
       inFlightMax: 1,
       sizeMax: batchMax,
-      async send(prefixes) {
+      async send(batch) {
+        // Otherwise the queue would grow without bound while statements time out.
+        if (batch.every((one) => one.deadlineMs <= clock.monotonicMs())) return []
+        const prefixes = batch.map(({ prefix }) => prefix)
         const rows = await selectRows(database, outboxPath(node), prefixes)
         return prefixes.map((prefix) => rows.filter((row) => row.id.startsWith(prefix)))
       },
     })
   lookups.set(node, lookup)
-  return lookup(toPrefix(node, name, id))
+  return new Promise((resolve, reject) => {
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
+    const timer = timers.schedule(leftMs, () => resolve(undefined))
+    lookup({ prefix: toPrefix(node, name, id), deadlineMs })
+      .finally(() => timer.cancel())
+      .then(resolve, reject)
+  })
 }
 
 async function selectRows(
