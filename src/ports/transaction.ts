@@ -49,7 +49,10 @@ export interface PartStatement {
   /** With `?` for each value, in every dialect; there is no other `?` in it. */
   readonly text: string
   readonly values: readonly PartValue[]
-  /** For `DatabaseStore.run`: this read may join a transaction that the user keeps open on a shared SQLite connection. */
+  /**
+   * For `DatabaseStore.run`: this read must not wait for a transaction that the user keeps open on SQLite. On a shared
+   * connection, it joins that transaction.
+   */
   readonly allowsDirtyRead?: boolean
 }
 

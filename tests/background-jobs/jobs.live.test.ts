@@ -30,6 +30,18 @@ function file() {
   return join(folder, 'shop.db')
 }
 
+test("a miss does not wait for the write lock of the outbox's file", async () => {
+  const path = file()
+  const node = nodeWith({ otherwise: sqlite(file()), database: sqlite(path) })
+  const mail = job(node, 'mail')
+  await node.start()
+  const connection = new DatabaseSync(path, { timeout: 5_000 })
+  onTestFinished(() => connection.close())
+  connection.exec('BEGIN IMMEDIATE')
+  expect(await mail.find('a')).toBeUndefined()
+  expect(await mail.cancel('a')).toBe(false)
+}, 30_000)
+
 describe('a handler in a worker thread', () => {
   async function resizing(options) {
     const node = nodeWith({ otherwise: sqlite(file()) })

@@ -20,8 +20,9 @@ import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 export function databaseFromFile(file: SqlFile): DatabaseStore {
   return {
     dialect: 'sqlite',
-    async run({ text, values }) {
+    async run({ text, values, allowsDirtyRead }) {
       const { results } = await file.run({
+        mode: allowsDirtyRead ? 'read' : 'write',
         statements: [{ sql: numberPlaceholders(text, '?'), parameters: values.map(toSqliteValue) }],
       })
       const { rows = [], changes = 0 } = results[0] ?? {}
