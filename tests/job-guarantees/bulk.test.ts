@@ -52,6 +52,23 @@ describe.each(Object.entries(kinds))('a %s:', (_, define) => {
     })
   }
 
+  test('a filter whose conditions would be ignored changes nothing', async (fixture) => {
+    const made = await filled(fixture)
+    for (const filter of [
+      Promise.resolve({ group: 'a' }),
+      new Map([['group', 'a']]),
+      new URLSearchParams('group=a'),
+      new Set(['a']),
+      new Date(0),
+      { id: undefined },
+    ]) {
+      for (const method of ['cancelAll', 'retryAll', 'discardAll'])
+        await expect(made[method](filter)).rejects.toMatchObject({ outcome: 'invalid' })
+    }
+    const paging = { after: undefined, limit: undefined, order: undefined, signal: undefined }
+    expect(await made.cancelAll(paging)).toBe(3)
+  })
+
   test('retryAll leaves what was cancelled, and discardAll what has not ended', async (fixture) => {
     const made = await filled(fixture)
     await Promise.all([made.cancel('a'), made.pause()])

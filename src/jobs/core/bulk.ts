@@ -41,6 +41,7 @@ export async function applyToAll(
   const subject = `${command.method}() of ${client.subject}`
   // Strict, because a misspelled condition would select every job.
   toPageRequests({ observer: node.observer, strict: true }, subject, statusesByKind[kind], filter)
+  requireConditions(subject, filter)
   const status = selectStatuses(client, subject, command, filter)
   const store = await client.open()
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
@@ -106,19 +107,29 @@ export async function applyToAll(
   }
 }
 
+/** A condition that is ignored would select every job. Those of a promise or a `Map` are not properties. */
+function requireConditions(subject: string, filter: Filter): void {
+  const type = Object.prototype.toString.call(filter).slice('[object '.length, -1)
+  if (type !== 'Object') {
+    throw new InvalidArgumentError(
+      `filter of ${subject} is a ${type}, which would select all; expected a plain object`,
+    )
+  }
+  const { after: _after, limit: _limit, order: _order, signal: _signal, ...conditions } = filter
+  for (const [name, value] of Object.entries(conditions)) {
+    if (value !== undefined && (name !== 'tags' || Object.keys(value).length > 0)) continue
+    throw new InvalidArgumentError(
+      `${name} of ${subject} is empty, which would select all; expected a value, or no such property`,
+    )
+  }
+}
+
 function selectStatuses(
   client: JobClient,
   subject: string,
   { statuses, defaultStatuses = statuses }: BulkCommand,
   filter: Filter,
 ): readonly StoredStatus[] {
-  for (const name of ['status', 'group', 'tags', 'fromMs', 'toMs'] as const) {
-    const isEmpty = name === 'tags' && Object.keys(filter.tags ?? {}).length === 0
-    if (!Object.hasOwn(filter, name) || (filter[name] !== undefined && !isEmpty)) continue
-    throw new InvalidArgumentError(
-      `${name} of ${subject} is empty, which would select all; expected a value, or no such property`,
-    )
-  }
   const requested = [filter.status ?? defaultStatuses].flat()
   const applicable = requested.filter((status) => statuses.includes(status))
   if (applicable.length === 0 && requested.length > 0) {
