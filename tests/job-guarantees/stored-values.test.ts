@@ -113,3 +113,34 @@ test('setting a schedule as it is writes nothing', async ({ node, pass }) => {
   Object.assign(await node.port('records'), { put: fail })
   await made.set('k', { everyMs: 60_000 })
 })
+
+for (const [who, options] of [
+  ['no secret', {}],
+  ['another secret', { secrets: ['t'.repeat(43)] }],
+] as const) {
+  test(`a process with ${who} adds no value to an encrypted job`, async ({ deploy }) => {
+    const { app: owner } = await deploy((on) => job(on, 'j'), { secrets: ['s'.repeat(43)] })
+    const { app: other } = await deploy((on) => job(on, 'j'), options)
+    const refusal = { code: 'unavailable', outcome: 'not-applied' }
+    const { id } = await owner.begin(1)
+    await expect(other.reschedule(id, { input: 2 })).rejects.toMatchObject(refusal)
+    expect([await other.reschedule(id, { priority: 1 }), await other.cancel(id)]).toEqual([
+      true,
+      true,
+    ])
+    expect(await other.reschedule(id, { input: 2 })).toBe(false)
+    await expect(other.retry(id)).rejects.toMatchObject(refusal)
+    await expect(other.retryAll({ status: 'cancelled' })).rejects.toMatchObject(refusal)
+    expect(await owner.find(id)).toMatchObject({ status: 'cancelled', input: 1 })
+  })
+}
+
+test('reschedule replaces an input that is not encrypted though it must be', async ({
+  node,
+  deploy,
+}) => {
+  const { app } = await deploy((on) => job(on, 'j'), { secrets: ['s'.repeat(43)] })
+  const { id } = await job(node, 'j').begin(1)
+  expect(await app.reschedule(id, { input: 2 })).toBe(true)
+  expect(await app.find(id)).toMatchObject({ input: 2 })
+})
