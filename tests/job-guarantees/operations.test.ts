@@ -67,6 +67,27 @@ describe('short retention', () => {
     expect(reasons).toEqual(['cancelled'])
   })
 
+  test('a cancel is no lost lease if retainedMax has deleted the job', async ({
+    node,
+    deploy,
+    pass,
+    events,
+  }) => {
+    const reasons = []
+    const worker = await deploy((own) =>
+      job(own, 'mail', { retainedMax: 0 }).consume((_, { signal }) =>
+        aborted(signal).then(() => reasons.push(signal.reason.code)),
+      ),
+    )
+    const mail = job(node, 'mail', { retainedMax: 0 })
+    const { id } = await mail.begin(0)
+    await pass(1_000)
+    worker.pause(3_000)
+    await mail.cancel(id)
+    await pass(15_000)
+    expect([reasons, events('jobLeaseLost')]).toEqual([['cancelled'], []])
+  })
+
   test('run gets its result after the store has once refused to keep it', async ({
     node,
     deploy,

@@ -292,7 +292,8 @@ export class LeasedJob implements Claim {
     const { subject, options } = this.#holder.client
     const { id } = this.job
     // Without retention, a cancelled job is gone at once.
-    const hasZeroRetention = options.retainMs === 0 && this.stopReason === undefined
+    const hasZeroRetention =
+      (options.retainMs === 0 || options.retainedMax === 0) && this.stopReason === undefined
     if (written.outcome === 'absent' ? hasZeroRetention : written.status === 'cancelled') {
       return new CancelledError(`"${id}" of ${subject} was cancelled`, { details: { id } })
     }
