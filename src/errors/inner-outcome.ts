@@ -31,15 +31,27 @@ export function afterPossibleEffect(error: unknown): unknown {
   return new OutcomeUnknownError(message, { cause: error })
 }
 
-/** A copy with the same class, code, message, details, stack and cause, whose outcome is `unknown`. */
-export function withUnknownOutcome<Thrown>(error: Thrown): Thrown {
-  if (!isHoldfastError(error) || error.outcome === 'unknown') return error
+/**
+ * A copy with the same class, code, message, details, stack and cause, whose outcome is `unknown`.
+ * @param details added to those of the copy.
+ */
+export function withUnknownOutcome<Thrown>(
+  error: Thrown,
+  details?: HoldfastError['details'],
+): Thrown {
+  if (!isHoldfastError(error) || (error.outcome === 'unknown' && !details)) return error
   const copy: HoldfastError = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
   return Object.defineProperties(copy, {
     ...Object.getOwnPropertyDescriptors(error),
     stack: { value: error.stack, writable: true, configurable: true },
     outcome: { value: 'unknown', enumerable: true, writable: true, configurable: true },
-    [inner]: { value: error.outcome },
+    details: {
+      value: details ? { ...error.details, ...details } : error.details,
+      enumerable: true,
+      writable: true,
+      configurable: true,
+    },
+    [inner]: { value: innerOutcomeOf(error) },
   }) as Thrown
 }
 

@@ -54,7 +54,10 @@ export interface Beginning<Input, Result, Options = BeginOptions> {
     input: Input,
     options?: Options,
   ): Joined<Tx, BegunInTransaction>
-  /** `begin`, and then `wait`. A failure of the work is a result, not a rejection. `signal` ends only the wait. */
+  /**
+   * `begin`, and then `wait`. A failure of the work is a result, not a rejection. `signal` ends only the wait. If the wait
+   * fails, the work continues, and the error has its id in `details.id`.
+   */
   run(input: Input, options?: Options & Waiting): Promise<JobEnd<Result>>
 }
 

@@ -228,7 +228,7 @@ export async function run(
       ? waitForEnd(context, subscription)
       : wait(context, id, options, context.getExpired)
     return await ending.catch((error: unknown) => {
-      throw withUnknownOutcome(error)
+      throw withUnknownOutcome(error, { id })
     })
   } finally {
     subscription.stop()
