@@ -42,7 +42,7 @@ const turnsMax = 256
 export interface ReplayOptions {
   readonly runtime: Runtime
   readonly about: TurnListener['about']
-  /** `false` for a run that release 0.3 began. */
+  /** Whether calls must come in their recorded order. It is `false` for a run that release 0.3 began. */
   readonly isStrict: boolean
   /** The last turn that an earlier execution counts as having run. `flow.patched` depends on it. */
   readonly lastExecutedTurn: number
@@ -77,7 +77,7 @@ export class Replay {
   readonly callsByError: Map<unknown, Call> = new Map()
   readonly #onStray: ReplayOptions['onStray']
   readonly #completions: Completions
-  /** Values that the function has got in an earlier turn than the one that made them. */
+  /** Recorded values that this replay has requested in an earlier turn than the one that recorded them. */
   readonly #takenEarly = new Set<ValueRecord>()
   #previousTurn = beforeFirstTurn
   #lastDelivered = ''
@@ -116,7 +116,7 @@ export class Replay {
     return this.turns.run(1, () => new Promise((resolve) => resolve(run())).then(onReturn, onThrow))
   }
 
-  /** Leaves the function where it is, and runs its `onCancel` handlers in its place, the last one first. */
+  /** Abandons the workflow function, and runs its `onCancel` handlers in reverse order. */
   startCleanup(): Promise<void> {
     for (const call of this.pending) this.#settle(call, 'aborted')
     this.calls.clear()
@@ -207,7 +207,7 @@ export class Replay {
     return false
   }
 
-  /** @throws the arguments are wrong, or the call is one too many. */
+  /** Registers a flow call. @throws the arguments are invalid, or the run has reached `callsMax`. */
   call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
     if (last?.state === 'pending' && !last.plan.hasHandle) {
@@ -263,7 +263,7 @@ export class Replay {
       if (turn < (record.turn ?? turn)) this.#takenEarly.add(record)
       return record.value as Value
     }
-    // An earlier call of this name was added, and has taken the value of this one.
+    // A deploy has inserted an earlier call with this name, which received the value recorded for this one.
     const isShifted =
       previous !== undefined &&
       ((previous.turn === turn && this.#takenEarly.has(previous)) ||

@@ -66,7 +66,7 @@ export class Segment {
       context.wasInterrupted,
     )
     replay.lastExecutedTurn = lastExecutedTurn(context, history)
-    // An exit under a stream of signals can leave another status behind.
+    // `run` sets `compensating` to block signals that keep it from ending. That status remains if the run then did not end.
     const isRunning = history.parked === undefined && history.stop === undefined
     if (isRunning && context.claim.job.status !== 'running') journal.status = 'running'
   }
@@ -88,7 +88,7 @@ export class Segment {
         if (await this.#exit(exit, conflicts))
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
         conflicts += 1
-        // Block further signals for the two round trips until the end. Only this status does that.
+        // New signals keep invalidating the final write. `compensating` is the only status that rejects them until the run ends.
         if (exit.kind === 'end' && conflicts >= conflictsMax) journal.status = 'compensating'
         else await journal.read()
       }
@@ -274,7 +274,7 @@ export class Segment {
     }
   }
 
-  /** `Infinity` once the timeout can change nothing. After the function's end or a stop, it only gives up the steps that still run. */
+  /** When the run times out, or `Infinity` if that would have no effect. After an end or a stop, it only abandons running steps. */
   get #deadlineAtMs(): number {
     const atMs = runDeadlineAtMs(this.#context, this.#history)
     if (atMs === undefined || this.#history.isPastPivot) return Infinity

@@ -61,7 +61,7 @@ export class StepAttempt {
   readonly isUndo: boolean
   readonly key: string
   readonly startedAtMs: number
-  /** The journal shows that it has started. */
+  /** Whether the journal already records that this attempt has started. */
   isAnnounced: boolean
   /** Its entry is in the journal, or on its way there. */
   hasEnded = false
@@ -309,7 +309,7 @@ export class StepAttempt {
     // An earlier attempt may have stored the signal in a run that has expired since.
     const isKnown = isNotSent && this.#stepContext.attempt === 1
     const error = toJobError(thrown, isKnown ? thrown.outcome : 'unknown')
-    // An `invalid` error would come again. Its outcome is that of one call, so the step may still have had an effect.
+    // A retry would repeat an `invalid` error. That outcome describes one inner call, so the step may still have had an effect.
     const isFinal =
       isRefused || isNotSent || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'
     if (!isFinal) {
