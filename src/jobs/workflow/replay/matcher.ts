@@ -14,6 +14,7 @@ const isMarker = (kind: string): boolean => kind === 'patched' || kind === 'onCa
 export class Matcher {
   /** The latest turn so far. */
   turn: number = firstTurn
+  /** Whether the `onCancel` handlers are running in place of the workflow function. */
   isCleanup = false
   readonly #history: History
   readonly #isStrict: boolean
