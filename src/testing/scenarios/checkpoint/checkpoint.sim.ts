@@ -12,8 +12,8 @@
  *   two-owners  No advance of a generation succeeds after a newer generation's claim returned.
  *   stuck       After healing every item gets its effect and the checkpoint reaches the end.
  */
+
 import { openSqliteStores } from '../../../drivers/sqlite/stores.ts'
-import { HoldfastError } from '../../../errors.ts'
 import {
   type Checkpoint,
   type Checkpoints,
@@ -22,6 +22,7 @@ import {
 import { lowWatermark } from '../../../primitives/checkpoint/low-watermark.ts'
 import { type Runtime, type SqlFile, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
+import { attempt, untilSuccess } from '../retries.sim.ts'
 
 export interface PositionTrialOptions {
   /** A bug to plant: the item counts as finished before its effect is durable. */
@@ -59,8 +60,8 @@ async function carry(
   options: PositionTrialOptions,
   claims: ClaimsJudge,
 ): Promise<void> {
-  const all = await persistently(runtime, () => openPositions(runtime, options))
-  const effects = await persistently(runtime, () => openEffects(runtime))
+  const all = await untilSuccess(runtime, () => openPositions(runtime, options))
+  const effects = await untilSuccess(runtime, () => openEffects(runtime))
   for (;;) {
     const position = await attempt(all.claim('carry', runtime.identity.process))
     if (position !== undefined) {
@@ -111,8 +112,8 @@ async function observe(
   options: PositionTrialOptions,
   claims: ClaimsJudge,
 ): Promise<void> {
-  const all = await persistently(runtime, () => openPositions(runtime, options))
-  const effects = await persistently(runtime, () => openEffects(runtime))
+  const all = await untilSuccess(runtime, () => openPositions(runtime, options))
+  const effects = await untilSuccess(runtime, () => openEffects(runtime))
   let highest = 0n
   for (;;) {
     const least = claims.furthest()
@@ -191,22 +192,4 @@ async function openPositions(
 
 function openEffects(runtime: Runtime): Promise<SqlFile> {
   return runtime.sql.open({ path: '/effects.db', migrations: [table] })
-}
-
-/** Failures with a known shape are part of life here; anything else fails the run. */
-async function attempt<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if (error instanceof HoldfastError && error.outcome !== 'invalid') return undefined
-    throw error
-  }
-}
-
-async function persistently<Value>(runtime: Runtime, open: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const opened = await attempt(open())
-    if (opened !== undefined) return opened
-    await sleep(runtime.timers, 100)
-  }
 }

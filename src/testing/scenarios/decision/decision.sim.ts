@@ -10,6 +10,7 @@
  *   lost-request   Who takes over sees every request that was stored and not answered.
  *   no-progress    After healing, everything that was opened is taken up and settled.
  */
+
 import { HoldfastError } from '../../../errors.ts'
 import { silentObserver } from '../../../observability/observer.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
@@ -23,6 +24,7 @@ import {
 import type { Decision, Decisions, Ownership } from '../../../primitives/decision/types.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
+import { untilSuccess } from '../retries.sim.ts'
 import { type RecordFaults, trialRecords } from './unreliable-store.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
@@ -91,7 +93,7 @@ async function work(
   const { random, timers, identity } = runtime
   const roll = (sides: number): number => Math.floor(random.fraction('work') * sides)
   const by = `${identity.process}/${identity.incarnation.slice(0, 6)}`
-  const { all, runner, kind } = await persistently(runtime, () =>
+  const { all, runner, kind } = await untilSuccess(runtime, () =>
     siteOf(runtime, plant, (own) => attempt(() => hold(world, runtime, own, by, judge))),
   )
   let asked = 0
@@ -271,7 +273,7 @@ function toldJudge(world: World): ToldJudge {
 
 /** On a good line: whatever is open must be taken up, and end. */
 async function settleAll(runtime: Runtime, judge: ToldJudge): Promise<void> {
-  const { all } = await persistently(runtime, () =>
+  const { all } = await untilSuccess(runtime, () =>
     siteOf(runtime, {}, async (own) => {
       judge.outcome(
         own.key.slice(prefix.length),
@@ -281,7 +283,7 @@ async function settleAll(runtime: Runtime, judge: ToldJudge): Promise<void> {
   )
   for (const id of judge.ids()) {
     for (;;) {
-      const found = await persistently(runtime, () => all.find<Count, Verdict>(prefix + id))
+      const found = await untilSuccess(runtime, () => all.find<Count, Verdict>(prefix + id))
       judge.read(id, found)
       if (found === undefined || found.status === 'settled') break
       await sleep(runtime.timers, 200)
@@ -296,16 +298,5 @@ async function attempt(work: () => Promise<void>): Promise<void> {
   } catch (error) {
     if (error instanceof HoldfastError && error.outcome !== 'invalid') return
     throw error
-  }
-}
-
-async function persistently<T>(runtime: Runtime, open: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await open()
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
-      await sleep(runtime.timers, 100)
-    }
   }
 }

@@ -7,6 +7,7 @@
  *   forgotten     Once `save` has returned, every later attempt goes on from there.
  *   no-progress   After healing, every key gets its answer.
  */
+
 import { openDatabase } from '../../../drivers/sqlite/sql-database.ts'
 import { HoldfastError } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
@@ -20,6 +21,7 @@ import { createIdempotentKeys } from '../../../transactions/idempotency/idempote
 import type { KeyAttempt } from '../../../transactions/idempotency/key-attempt.ts'
 import type { World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
 export interface IdempotencyPlant {
@@ -85,7 +87,7 @@ function judging(world: World, answers: Map<string, string>): Judges {
 
 async function open(runtime: Runtime, plant: IdempotencyPlant, share: number) {
   const { durability = 'full' } = plant
-  const [records, db] = await persistently(runtime, () =>
+  const [records, db] = await untilSuccess(runtime, () =>
     Promise.all([
       trialRecords(runtime, { share, durability }),
       openDatabase(runtime, { path: '/bank.db', migrations: [effectOnceTables, tables] }),
@@ -180,16 +182,5 @@ async function verify(
   }
   for (const key of answers.keys()) {
     if (!times.has(key)) return world.fail('twice', `${key} was answered, but not paid`)
-  }
-}
-
-async function persistently<T>(runtime: Runtime, work: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await work()
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
-      await sleep(runtime.timers, 100)
-    }
   }
 }

@@ -8,12 +8,14 @@
  *   two-answers   A buyer who asks again hears the same.
  *   no-progress   After healing there are ids, and every buyer has an answer.
  */
+
 import { snowflakeIds } from '../../../coordination/ids/snowflake.ts'
-import { HoldfastError, OutcomeUnknownError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { attempt, untilSuccess } from '../retries.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
 export interface IdsPlant {
@@ -44,7 +46,7 @@ export function idsTrial(plant: IdsPlant = {}): (world: World) => void {
     const judges = judging(world)
     for (const name of ['a', 'b', 'c']) {
       machine.process(name, async (runtime) => {
-        const records = await persistently(runtime, () => open(runtime, plant, 0.15))
+        const records = await untilSuccess(runtime, () => open(runtime, plant, 0.15))
         await Promise.all([
           makeIds(world, runtime, records, judges),
           takeSegments(runtime, records, judges),
@@ -123,7 +125,7 @@ async function buy(
     judges.asks(buyer)
     for (let tries = 0; judges.buyers.get(buyer) === undefined; tries += 1) {
       const id = forgetful ? `${buyer}-${tries}` : buyer
-      const sold = await persistently(runtime, async () => ({
+      const sold = await untilSuccess(runtime, async () => ({
         left: await records.add(...place, { ...buying, id }),
       }))
       judges.answered(buyer, sold.left !== undefined)
@@ -145,7 +147,7 @@ async function judgeAll(
   judges.made(
     'snowflake',
     runtime.identity.incarnation,
-    await persistently(runtime, () => ids.next()),
+    await untilSuccess(runtime, () => ids.next()),
   )
   for (const buyer of [...judges.buyers.keys()].sort()) {
     const left = await records.add(...place, { ...buying, id: buyer })
@@ -179,20 +181,3 @@ async function open(
 
 const roll = (runtime: Runtime, sides: number): number =>
   Math.floor(runtime.random.fraction('rolls') * sides)
-
-async function attempt<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if (error instanceof HoldfastError && error.outcome !== 'invalid') return undefined
-    throw error
-  }
-}
-
-async function persistently<Value>(runtime: Runtime, work: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const done = await attempt(work().then((value) => ({ value })))
-    if (done !== undefined) return done.value
-    await sleep(runtime.timers, 100)
-  }
-}

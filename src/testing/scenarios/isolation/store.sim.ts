@@ -2,6 +2,7 @@
  * The scenario of the transactional store: clients in two processes read and append to a few lists, and roll some
  * transactions back, under faults. The isolation checker reads what they saw, and what a last recovery finds.
  */
+
 import { isHoldfastError, refuse } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -12,7 +13,7 @@ import {
   type ListStep,
 } from '../../../verification/isolation/index.ts'
 import type { Scenario, World } from '../../world.ts'
-import { persistently } from '../saga/participants.sim.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 export const storeFaultsMs = 1_500
 const keys = ['a', 'b', 'c', 'd', 'e']
@@ -54,7 +55,7 @@ export function storeTrial(
     world.afterHealing('recovery', async (runtime) => {
       const node = world.node(runtime)
       const steps = keys.map((key): ListStep => ({ kind: 'read', key, value: null }))
-      await persistently(runtime, () => transact(world, node, control, steps, false))
+      await untilSuccess(runtime, () => transact(world, node, control, steps, false))
       await node.stop()
     })
     world.check(isolated('list-append', { level }))

@@ -13,13 +13,14 @@
  *   lost-update    Each accepted write adds one to the value that the one before it left.
  *   no-progress    After healing the work goes on.
  */
+
 import { acceptFence, fenceTable } from '../../../coordination/lock/fence.ts'
 import { openSqliteStores, type SqliteStores } from '../../../drivers/sqlite/stores.ts'
-import { HoldfastError } from '../../../errors.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import { type HeldLease, leaseHolder } from '../../../primitives/lease/lease-holder.ts'
 import { type Runtime, type SqlFile, type SqlStatement, sleep } from '../../../runtime/index.ts'
 import type { Machine, Process, World } from '../../simulator/world.ts'
+import { attempt, untilSuccess } from '../retries.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
 export interface LeasePlant {
@@ -92,7 +93,7 @@ function stoppedAtWorst(store: LeaseStore, runtime: Runtime, process: Process): 
 }
 
 async function evict(runtime: Runtime): Promise<void> {
-  const stores = await persistently(runtime, () => openLeases(runtime))
+  const stores = await untilSuccess(runtime, () => openLeases(runtime))
   for (;;) {
     await sleep(runtime.timers, 500 + runtime.random.fraction('evict') * 3_000)
     if (stores.leases.inspection) await attempt(stores.leases.inspection.evict(name))
@@ -111,8 +112,8 @@ interface Work {
 /** Takes the lease, does guarded work, gives it back, for ever. */
 async function work({ world, runtime, plant, evictions, ...hooks }: Work): Promise<void> {
   const upTo = (limitMs: number): number => Math.floor(runtime.random.fraction('work') * limitMs)
-  const { leases } = await persistently(runtime, () => openLeases(runtime))
-  const resource = await persistently(runtime, () => openResource(runtime))
+  const { leases } = await untilSuccess(runtime, () => openLeases(runtime))
+  const resource = await untilSuccess(runtime, () => openResource(runtime))
   const holder = leaseHolder(runtime, hooks.store(leases), { ttlMs })
   for (;;) {
     await sleep(runtime.timers, upTo(400))
@@ -243,22 +244,4 @@ function openLeases(runtime: Runtime): Promise<SqliteStores> {
 
 function openResource(runtime: Runtime): Promise<SqlFile> {
   return runtime.sql.open({ path: '/resource.db', migrations: [fenceTable, resourceTables] })
-}
-
-/** Failures with a known shape are part of life here; anything else fails the run. */
-async function attempt<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if (error instanceof HoldfastError && error.outcome !== 'invalid') return undefined
-    throw error
-  }
-}
-
-async function persistently<Value>(runtime: Runtime, open: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const opened = await attempt(open())
-    if (opened !== undefined) return opened
-    await sleep(runtime.timers, 100)
-  }
 }

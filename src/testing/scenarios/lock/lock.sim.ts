@@ -11,15 +11,17 @@
  *   freed-early Leaving an inner entry does not end the outer one.
  *   no-progress Nobody waits for ever: after healing, transfers go on between all pairs (no deadlock).
  */
+
 import { acceptFence, fenceTable } from '../../../coordination/lock/fence.ts'
 import type { Held } from '../../../coordination/lock/held.ts'
 import type { HeldTogether } from '../../../coordination/lock/held-together.ts'
 import { type Lock, lock } from '../../../coordination/lock/lock.ts'
 import { sqlite } from '../../../drivers/sqlite/index.ts'
-import { ClosedError, HoldfastError } from '../../../errors.ts'
+import { ClosedError } from '../../../errors.ts'
 import { holdfast } from '../../../node/index.ts'
 import { type Runtime, type SqlFile, type SqlRow, sleep } from '../../../runtime/index.ts'
 import type { Process, World } from '../../simulator/world.ts'
+import { attempt, untilSuccess } from '../retries.sim.ts'
 
 export type AcquireAll = (
   accounts: Lock,
@@ -86,7 +88,7 @@ async function teller(context: Teller): Promise<void> {
   const otherwise = sqlite('/leases.db')
   const node = holdfast({ namespace: 'trial', otherwise, runtime, observe: [] })
   const locked = lock(node, 'account', { ttlMs })
-  const bank = await persistently(runtime, () => openBank(runtime))
+  const bank = await untilSuccess(runtime, () => openBank(runtime))
   await Promise.all([flow(context, locked, bank), flow(context, locked, bank)])
 }
 
@@ -201,22 +203,4 @@ async function rows(bank: SqlFile, sql: string): Promise<readonly SqlRow[]> {
 
 function openBank(runtime: Runtime): Promise<SqlFile> {
   return runtime.sql.open({ path: '/bank.db', migrations: [fenceTable, bankTables] })
-}
-
-/** Failures with a known shape are part of life here; anything else fails the run. */
-async function attempt<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if (error instanceof HoldfastError && error.outcome !== 'invalid') return undefined
-    throw error
-  }
-}
-
-async function persistently<Value>(runtime: Runtime, open: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const opened = await attempt(open())
-    if (opened !== undefined) return opened
-    await sleep(runtime.timers, 100)
-  }
 }

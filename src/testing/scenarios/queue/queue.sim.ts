@@ -13,8 +13,9 @@
  *   once          no effect twice
  *   order         effects of one key are in the order sent
  */
+
 import { openDatabase } from '../../../drivers/sqlite/sql-database.ts'
-import { HoldfastError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
 import { type Delivery, queue } from '../../../messaging/index.ts'
 import { holdfast } from '../../../node/index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -27,6 +28,7 @@ import {
 } from '../../../transactions/idempotency/idempotent-effect.ts'
 import { changedQueues } from '../../changed-queues.ts'
 import type { Process, World } from '../../simulator/world.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 export interface QueueTrialOptions {
   /** A bug to plant in the store. */
@@ -299,29 +301,23 @@ function startNode(
   runtime: Runtime,
   breakStore = (store: QueueStore): QueueStore => store,
 ): Promise<HoldfastNode> {
-  return persistently(runtime, async () => {
-    const queues = changedQueues('/queue.db', breakStore)
-    const node = holdfast({ namespace: 'trial', queues, runtime })
-    await node.port('queues')
-    await node.start()
-    return node
-  })
-}
-
-function openLedger(runtime: Runtime): Promise<SqlDatabase> {
-  return persistently(runtime, () =>
-    openDatabase(runtime, { path: '/ledger.db', migrations: [ledgerTables] }),
+  return untilSuccess(
+    runtime,
+    async () => {
+      const queues = changedQueues('/queue.db', breakStore)
+      const node = holdfast({ namespace: 'trial', queues, runtime })
+      await node.port('queues')
+      await node.start()
+      return node
+    },
+    200,
   )
 }
 
-/** A file may be busy while a process that was stopped in a commit holds it. */
-async function persistently<T>(runtime: Runtime, open: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await open()
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
-      await sleep(runtime.timers, 200)
-    }
-  }
+function openLedger(runtime: Runtime): Promise<SqlDatabase> {
+  return untilSuccess(
+    runtime,
+    () => openDatabase(runtime, { path: '/ledger.db', migrations: [ledgerTables] }),
+    200,
+  )
 }

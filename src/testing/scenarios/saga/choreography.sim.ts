@@ -5,6 +5,7 @@
  *   wrong-end  It ends as the first ending event in the topic says.
  *   repeated   No event is among its steps twice.
  */
+
 import { UnavailableError } from '../../../errors.ts'
 import { topic } from '../../../messaging/index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -13,7 +14,7 @@ import { choreography } from '../../../transactions/index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { faultKinds } from '../../simulator/faults/fault-plan.ts'
 import type { Scenario, World } from '../../world.ts'
-import { persistently } from './participants.sim.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 /** A step of the wall clock moves the timeout by as much. */
 export const choreographyFaults: readonly FaultKind[] = faultKinds.filter(
@@ -52,7 +53,7 @@ export function choreographyTrial(): Scenario {
     world.process('shop', async (node) => {
       for (const order of orders) {
         await sleep(node.runtime.timers, 600)
-        await persistently(node.runtime, () => send(node, order, 'placed'))
+        await untilSuccess(node.runtime, () => send(node, order, 'placed'))
       }
     })
     world.process('carrier', async (node) => {
@@ -81,7 +82,7 @@ async function verify(
   const deliveries = deliveriesOf(node)
   const untilMs = world.nowMs() + 300_000
   for (const order of orders) {
-    const find = () => persistently(node.runtime, () => deliveries.find(order))
+    const find = () => untilSuccess(node.runtime, () => deliveries.find(order))
     let view = await find()
     while (view?.end === undefined || firstEnds.get(order) === undefined) {
       if (world.nowMs() > untilMs) return world.fail('stuck', `order ${order} is ${view?.status}`)

@@ -2,13 +2,15 @@
  * The participants of the saga trial: a store room and a bank, each on its own machine with its own
  * database, asked over streams that break. Every effect leaves a row, so that doing it twice shows.
  */
+
 import { openDatabase } from '../../../drivers/sqlite/sql-database.ts'
-import { HoldfastError, OutcomeUnknownError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../errors.ts'
 import type { SqlDatabase } from '../../../ports/sql-database.ts'
 import { type Runtime, type SqlRow, type SqlStatement, sleep } from '../../../runtime/index.ts'
 import { effectOnceTables } from '../../../transactions/idempotency/idempotent-effect.ts'
 import { type Participant, participant } from '../../../transactions/participant/participant.ts'
 import type { World } from '../../simulator/world.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 export const initialStock = 4
 export const initialBalance = 250
@@ -41,7 +43,7 @@ export type PlantedParticipant = (sound: Participant, db: SqlDatabase) => Partic
 export function participants(world: World, plant: PlantedParticipant = (sound) => sound): void {
   for (const place of ['stock', 'bank'] as const) {
     world.machine(place).process(place, async (runtime) => {
-      const db = await persistently(runtime, () =>
+      const db = await untilSuccess(runtime, () =>
         openDatabase(runtime, {
           path: '/participant.db',
           migrations: [effectOnceTables, place === 'stock' ? stockTables : bankTables],
@@ -171,16 +173,4 @@ export async function ask(runtime: Runtime, place: Place, request: Request): Pro
     stream.write(new TextEncoder().encode(JSON.stringify(request)))
     stream.end()
   })
-}
-
-/** Repeats what is safe to repeat until it works. */
-export async function persistently<T>(runtime: Runtime, work: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await work()
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
-      await sleep(runtime.timers, 100)
-    }
-  }
 }

@@ -28,6 +28,7 @@ import { type Saga, type SagaStep, type StepContext, saga } from '../../../trans
 import { callOf } from '../../../transactions/steps/step-context.ts'
 import type { Process, World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { untilSuccess } from '../retries.sim.ts'
 import { nodeOnRecords } from './node-on-records.sim.ts'
 import { type OutcomeChecker, outcomeChecker } from './outcome-checker.sim.ts'
 import {
@@ -37,7 +38,6 @@ import {
   type Place,
   type PlantedParticipant,
   participants,
-  persistently,
   type Request,
 } from './participants.sim.ts'
 import { withWriteFaults } from './write-faults.sim.ts'
@@ -96,7 +96,7 @@ export function sagaTrial(plant: SagaPlant = {}): (world: World) => void {
 
 async function open(world: World, runtime: Runtime, plant: SagaPlant, checker: OutcomeChecker) {
   const { durability = 'full' } = plant
-  const records = await persistently(runtime, () => trialRecords(runtime, { durability }))
+  const records = await untilSuccess(runtime, () => trialRecords(runtime, { durability }))
   const node = nodeOnRecords(runtime, plant.store?.(records) ?? records)
   return { node, orders: definition(world, node, plant, checker) }
 }
@@ -226,10 +226,10 @@ function inBranches(
 async function operate(runtime: Runtime, orders: Orders, checker: OutcomeChecker): Promise<void> {
   for (let isOpen = true; isOpen; ) {
     await sleep(runtime.timers, 1_000)
-    isOpen = (await persistently(runtime, () => orders.find(parkedId)))?.status !== 'ended'
-    const retried = persistently(runtime, () => orders.retry(parkedId))
+    isOpen = (await untilSuccess(runtime, () => orders.find(parkedId)))?.status !== 'ended'
+    const retried = untilSuccess(runtime, () => orders.retry(parkedId))
     await sleep(runtime.timers, runtime.random.fraction('minds') ** 6 * 50)
-    const isForced = await persistently(runtime, () => orders.force(parkedId, 'enough'))
+    const isForced = await untilSuccess(runtime, () => orders.force(parkedId, 'enough'))
     if (isForced) checker.ended(parkedId, 'mixed')
     await retried
   }
@@ -285,7 +285,7 @@ async function changeMinds(
       if (roll() >= 0.3) continue
       runtime.tasks.spawn('cancel', async () => {
         await sleep(runtime.timers, roll() ** 3 * cancelWithinMs)
-        const answer = await persistently(runtime, () => orders.cancel(id, 'changed my mind'))
+        const answer = await untilSuccess(runtime, () => orders.cancel(id, 'changed my mind'))
         if (answer) checker.cancelled(id)
       })
     }
@@ -305,7 +305,7 @@ async function verify(
   // Both orchestrators may have taken the last turn.
   for (let number = 1; number <= 2 * ordersEach + 1; number += 1) {
     const id = `order-${number}`
-    const view = await persistently(runtime, () => orders.find(id))
+    const view = await untilSuccess(runtime, () => orders.find(id))
     if (view === undefined) continue
     const end = await mustEnd(world, runtime, orders, checker, id)
     if (end !== undefined) ends.set(id, end)
@@ -314,7 +314,7 @@ async function verify(
       world.reached('timeout')
   }
   const look = (place: Place, tables: string) =>
-    persistently(runtime, () =>
+    untilSuccess(runtime, () =>
       ask(runtime, place, { verb: 'dump', key: tables, saga: '', amount: 0 }),
     ) as Promise<Record<string, SqlRow[]>>
   const stock = await look('stock', 'shelf reservation shipment')
@@ -353,13 +353,13 @@ async function mustEnd(
   // A clock that was an hour ahead before a power cut makes due times late by up to that hour.
   const untilMs = world.nowMs() + 2 * 3_600_000
   for (let pauseMs = 250; world.nowMs() < untilMs; pauseMs = Math.min(30_000, pauseMs * 1.2)) {
-    const view = await persistently(runtime, () => orders.find(id))
+    const view = await untilSuccess(runtime, () => orders.find(id))
     if (view === undefined) return void world.fail('lost-saga', `${id} was begun and is not there`)
     if (view.end !== undefined) {
       checker.ended(id, view.end.status)
       return view.end
     }
-    if (view.status === 'parked') await persistently(runtime, () => orders.retry(id))
+    if (view.status === 'parked') await untilSuccess(runtime, () => orders.retry(id))
     await sleep(runtime.timers, pauseMs)
   }
   return void world.fail('lost-saga', `${id} does not end`)

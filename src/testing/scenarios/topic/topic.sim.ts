@@ -12,9 +12,10 @@
  *   once          no effect twice
  *   order         effects of one key are in the order sent
  */
+
 import { sqlite } from '../../../drivers/sqlite/index.ts'
 import { openDatabase } from '../../../drivers/sqlite/sql-database.ts'
-import { HoldfastError, outcomeOf } from '../../../errors.ts'
+import { outcomeOf } from '../../../errors.ts'
 import { type Delivery, topic } from '../../../messaging/index.ts'
 import { holdfast } from '../../../node/index.ts'
 import type { Driver } from '../../../ports/driver.ts'
@@ -27,6 +28,7 @@ import {
   effectOnceTables,
 } from '../../../transactions/idempotency/idempotent-effect.ts'
 import type { Process, World } from '../../simulator/world.ts'
+import { untilSuccess } from '../retries.sim.ts'
 
 export interface TopicTrialOptions {
   /** A bug to plant in the store. */
@@ -245,30 +247,24 @@ function startNode(
   runtime: Runtime,
   change = (store: LogStore): LogStore => store,
 ): Promise<HoldfastNode> {
-  return persistently(runtime, async () => {
-    const drivers = { logs: changedLogs(change), otherwise: sqlite(path) }
-    const node = holdfast({ namespace: 'trial', ...drivers, runtime })
-    await node.port('logs')
-    await node.port('records')
-    await node.start()
-    return node
-  })
-}
-
-function openLedger(runtime: Runtime): Promise<SqlDatabase> {
-  return persistently(runtime, () =>
-    openDatabase(runtime, { path: '/ledger.db', migrations: [ledgerTables] }),
+  return untilSuccess(
+    runtime,
+    async () => {
+      const drivers = { logs: changedLogs(change), otherwise: sqlite(path) }
+      const node = holdfast({ namespace: 'trial', ...drivers, runtime })
+      await node.port('logs')
+      await node.port('records')
+      await node.start()
+      return node
+    },
+    200,
   )
 }
 
-/** A file may be busy while a process that was stopped in a commit holds it. */
-async function persistently<Opened>(runtime: Runtime, open: () => Promise<Opened>) {
-  for (;;) {
-    try {
-      return await open()
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
-      await sleep(runtime.timers, 200)
-    }
-  }
+function openLedger(runtime: Runtime): Promise<SqlDatabase> {
+  return untilSuccess(
+    runtime,
+    () => openDatabase(runtime, { path: '/ledger.db', migrations: [ledgerTables] }),
+    200,
+  )
 }
