@@ -19,7 +19,7 @@ const codeFields = ['code', 'errno', 'originalCode']
 const depthMax = 4
 
 /** The codes of the error and of all that it wraps, as text: `40001`, `1213`, `SQLITE_BUSY`, `P2034`. Never throws. */
-export function errorCodes(error: unknown, depth = 0): readonly string[] {
+function errorCodes(error: unknown, depth = 0): readonly string[] {
   if (typeof error !== 'object' || error === null || depth > depthMax) return []
   try {
     const codes = codeFields

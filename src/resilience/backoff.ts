@@ -14,7 +14,7 @@ export function requireBackoff({ baseMs, capMs }: Backoff): void {
   requireInteger('backoff.capMs', capMs, baseMs, 86_400_000)
 }
 
-export const jitters: readonly NonNullable<Backoff['jitter']>[] = [
+const jitters: readonly NonNullable<Backoff['jitter']>[] = [
   'full',
   'equal',
   'decorrelated',

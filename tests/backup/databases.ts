@@ -65,7 +65,7 @@ export function poolOf({ host, port }: EngineServer, options: pg.PoolConfig = {}
 }
 
 /** The server reuses its log as soon as it may. */
-export const shortLog = { wal_keep_size: '0', min_wal_size: '2MB', max_wal_size: '4MB' }
+const shortLog = { wal_keep_size: '0', min_wal_size: '2MB', max_wal_size: '4MB' }
 
 export async function postgresLedger(
   given?: EngineServer,

@@ -24,7 +24,7 @@ export interface Fixture {
 }
 
 /** Every backoff gets this share of its jitter, so that its length is exact. */
-export const jitterShare = 0.5
+const jitterShare = 0.5
 
 function withFixedJitter(runtime) {
   const { random } = runtime

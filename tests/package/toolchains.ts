@@ -71,7 +71,7 @@ const printed = 'tour().then((seen) => console.log(JSON.stringify(seen)))'
 const withRequire = `import { createRequire } from 'node:module'
 const require = createRequire(import.meta.url)\n`
 
-export const expectedTour = {
+const expectedTour = {
   lock: 'held',
   message: 'soap',
   saga: 'card declined',

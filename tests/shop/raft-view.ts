@@ -13,7 +13,7 @@ export interface RaftPart {
 }
 
 /** The members that answer, as they see themselves. */
-export async function raftView({ url }: RunningShop): Promise<readonly RaftPart[]> {
+async function raftView({ url }: RunningShop): Promise<readonly RaftPart[]> {
   const snapshots = await firstView(url)
   return Object.values(snapshots).flatMap((published) =>
     Object.entries(published).flatMap(([name, part]) =>

@@ -73,7 +73,7 @@ export function toFinding(finding: ServerFinding): Finding {
 }
 
 /** A server or client may quote a password without its URL, as Redis does with the arguments of an unknown command. */
-export function redactPassword(message: string, url: string): string {
+function redactPassword(message: string, url: string): string {
   const passwords = [/:\/\/[^:@]*:(.+)@/, /[?&]password=([^&#]+)/].flatMap(
     (pattern) => pattern.exec(url)?.[1] ?? [],
   )

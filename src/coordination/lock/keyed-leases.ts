@@ -36,7 +36,7 @@ export const lockAliases = {
   leaseMs: 'ttlMs',
   expire: 'ttlMs',
 } as const
-export const lockNames: OptionNames = optionNames<LockOptions>(
+const lockNames: OptionNames = optionNames<LockOptions>(
   { ttlMs: true, holdMaxMs: true, fair: true, fence: true },
   lockAliases,
 )

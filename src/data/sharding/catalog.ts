@@ -126,7 +126,7 @@ function* isLooseOnSqlite({ sql }: Shard, table: string, key: string): Steps<boo
 }
 
 /** `column < part` and the like. Integers are written out, because MariaDB may compare a text with them as floats. */
-export function comparisonSql(
+function comparisonSql(
   column: string,
   sign: string,
   part: string | bigint,

@@ -15,7 +15,7 @@ export interface Contact extends Member {
 }
 
 /** A total order on which all members agree: the address decides between equal ids. */
-export function isCloser(target: number, first: Member, other: Member): boolean {
+function isCloser(target: number, first: Member, other: Member): boolean {
   if (first.id === other.id) return first.address < other.address
   return (first.id ^ target) >>> 0 < (other.id ^ target) >>> 0
 }

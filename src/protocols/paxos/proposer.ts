@@ -98,7 +98,7 @@ export function proposerStep<Value>(
 }
 
 /** The heart of Paxos: of all that a quorum accepted, only that of the highest ballot can be chosen. */
-export function highestAcceptance<Value>(
+function highestAcceptance<Value>(
   acceptances: readonly (Acceptance<Value> | undefined)[],
 ): Acceptance<Value> | undefined {
   let best: Acceptance<Value> | undefined

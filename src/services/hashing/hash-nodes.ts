@@ -36,7 +36,7 @@ export interface WeightedNode {
   readonly weight: number
 }
 
-export const nodesMax = 1_000
+const nodesMax = 1_000
 const weightRange = { min: 0.1, max: 100 }
 
 /** In the order given. @throws {InvalidArgumentError} */

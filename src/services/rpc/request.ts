@@ -84,7 +84,7 @@ export interface Request extends RequestHead {
   readonly payload: Uint8Array
 }
 
-export const headersBytesMax = 8_192
+const headersBytesMax = 8_192
 
 const fixedBytes = 8
 const keyedFlag = 1

@@ -26,7 +26,7 @@ export interface FinishedRun {
 }
 
 /** The minimum number of events in a run without clients or final checks. */
-export const eventsMin = 10_000
+const eventsMin = 10_000
 /** The minimum number of faults that must hit a target. */
 export const strikesMin = 3
 

@@ -25,7 +25,7 @@ export type Scope =
   | { readonly kind: 'test' | 'node' }
   | { readonly kind: 'call'; readonly caller: Scope }
 
-export const testScope: Scope = { kind: 'test' }
+const testScope: Scope = { kind: 'test' }
 export const nodeScope: Scope = { kind: 'node' }
 
 /** Node's `Timeout`. It has no public way to ask whether it is still pending. */

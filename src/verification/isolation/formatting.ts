@@ -26,7 +26,7 @@ export function listText(list: readonly Scalar[] | null): string {
 
 export const nameText = (transaction: number): string => `T${transaction}`
 
-export function stepText(step: ListStep | RegisterStep): string {
+function stepText(step: ListStep | RegisterStep): string {
   const key = scalarText(step.key)
   if (step.kind === 'append') return `append ${scalarText(step.value)} to ${key}`
   if (step.kind === 'write') return `write ${key} = ${scalarText(step.value)}`

@@ -175,7 +175,7 @@ const isolatedPoints = (points: readonly (number | null)[]): (number | null)[] =
   points.map((value, at) => ((points[at - 1] ?? points[at + 1] ?? null) === null ? value : null))
 
 /** Builds an SVG path with gaps at missing values. With `floor`, each segment becomes a closed area. */
-export function buildPath(
+function buildPath(
   points: readonly (number | null)[],
   x: (index: number) => number,
   y: (value: number) => number,

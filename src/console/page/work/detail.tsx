@@ -71,7 +71,7 @@ export function EntryPage(props: {
   )
 }
 
-export function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.Element {
+function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.Element {
   const { id, notes = [], facts, values, attemptList = [], timeline, logs = [] } = detail
   return (
     <>

@@ -32,7 +32,7 @@ export interface StoreSnapshot {
 }
 
 export const childrenMax = 250
-export const needsWorker = 'waiting-for-a-worker'
+const needsWorker = 'waiting-for-a-worker'
 /** Allows for clock skew, and for the time that an idle worker needs to fetch the job. */
 const graceMs = 1_000
 /** A parent stores the id of a child before it adds the child. */

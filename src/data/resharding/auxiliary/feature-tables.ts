@@ -8,7 +8,7 @@ import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
 import { query } from '../schema/engine.ts'
 
-export const featureTables = [
+const featureTables = [
   'holdfast_effects',
   'holdfast_inbox',
   'holdfast_answer',

@@ -63,7 +63,7 @@ export async function replicate(set: ShardSet, from: Shard, signal?: AbortSignal
 }
 
 /** The newest state among the databases that answer. */
-export async function pollStates(
+async function pollStates(
   shards: readonly Shard[],
   signal?: AbortSignal,
 ): Promise<{ newest: Holder | undefined; isLevel: boolean; failures: readonly unknown[] }> {

@@ -16,7 +16,7 @@ import type { MachineState } from './state.ts'
 
 /** Version 0.1 wrote 1. */
 export const snapshotFormat: number = 2
-export const chunkBytesMax: number = 262_144
+const chunkBytesMax: number = 262_144
 /** Lines are gathered until they have this many characters. */
 const textChars = 65_536
 

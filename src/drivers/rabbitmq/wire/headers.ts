@@ -58,7 +58,7 @@ export function toBuffer(text: string): Buffer {
 }
 
 /** Whether a header can have this name without an effect on RabbitMQ or on this driver. */
-export const isPlainName = (name: string): boolean =>
+const isPlainName = (name: string): boolean =>
   isShort(name) && !/^(B?CC|holdfast|x-death|x-(delivery|acquired)-count)$/.test(name)
 
 const isPriority = (text: string): boolean => /^\d{1,3}$/.test(text) && Number(text) < 256

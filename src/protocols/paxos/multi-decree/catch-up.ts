@@ -84,7 +84,7 @@ function recordChosen(state: PaxosState, { slot, ballot, value }: PlacedEntry): 
   }
 }
 
-export function sendSnapshotChunk(state: PaxosState, to: NodeId, position: number): void {
+function sendSnapshotChunk(state: PaxosState, to: NodeId, position: number): void {
   const { snapshot } = state.durable
   if (snapshot === undefined) return
   const { slot, configurations } = snapshot

@@ -13,7 +13,7 @@ import { RpcProtocolError } from '../rpc-error.ts'
 export const frameHeadBytes = 10
 
 /** Format versions this code can speak, lowest and highest. */
-export const wireVersions: { readonly min: number; readonly max: number } = { min: 1, max: 1 }
+const wireVersions: { readonly min: number; readonly max: number } = { min: 1, max: 1 }
 
 /** Bodies longer than this are cut into chunks of this size. */
 export const chunkBytes = 16_384

@@ -43,9 +43,9 @@ export interface DiscoveryTrial {
   readonly converged?: (tookMs: number) => void
 }
 
-export const trialTtlMs = 2_000
+const trialTtlMs = 2_000
 /** Waiting for a session (10 s at most), its life, the hold, the watch's pause (5 s), and polls. */
-export const convergenceMsMax = 30_000
+const convergenceMsMax = 30_000
 
 /** Of 100 ms each: the slowest poll takes 1.2 s, a slow disk some more. */
 const ticksUntilHeard = 40
