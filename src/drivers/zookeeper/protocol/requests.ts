@@ -46,8 +46,6 @@ export type Change =
   | { readonly set: string; readonly value: string; readonly version: number }
   | { readonly delete: string; readonly version: number }
 
-export type Read = { readonly kind: 'exists' | 'get' | 'children'; readonly path: string }
-
 export const pathOf = (change: Change): string =>
   'create' in change ? change.create : 'set' in change ? change.set : change.delete
 
