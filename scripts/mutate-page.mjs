@@ -28,8 +28,8 @@ These mutants need at least one fault:
 
 export function page(clean, found, counts) {
   const rows = found.map(({ mutant, seed, judge, measure }) => {
-    const { id, breaks, file, trial, blind, least } = mutant
-    const by = seed === undefined ? `${trial}: ${judge}` : `${trial}: \`${judge}\``
+    const { id, breaks, file, scenario, blind, least } = mutant
+    const by = seed === undefined ? `${scenario}: ${judge}` : `${scenario}: \`${judge}\``
     const faults =
       measure === undefined
         ? ['', '', '']

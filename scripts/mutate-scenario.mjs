@@ -14,7 +14,7 @@ const minutesMax = 15
 /** See `failureText` in src/testing/simulator/expect-clean.ts. */
 const failedSeed = /seed (\d+) failed at [\d.]+ ms: (.+?): (.*)/
 
-export async function runTrial(folder, { kind, file, name }, seeds, { measures = false } = {}) {
+export async function runScenario(folder, { kind, file, name }, seeds, { measures = false } = {}) {
   const report = join(folder, 'report.json')
   const measure = join(folder, 'measure.json')
   for (const path of [report, measure]) rmSync(path, { force: true })

@@ -18,10 +18,10 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { live } from '../tests/mutants/live.mjs'
 import { mutants } from '../tests/mutants/mutants.mjs'
-import { trials } from '../tests/mutants/scenarios.mjs'
+import { scenarios } from '../tests/mutants/scenarios.mjs'
 import { copyOfTree } from './mutate-copy.mjs'
 import { page } from './mutate-page.mjs'
-import { runTrial } from './mutate-scenario.mjs'
+import { runScenario } from './mutate-scenario.mjs'
 import { root } from './sources.mjs'
 
 const { values: asked } = parseArgs({
@@ -60,10 +60,10 @@ function chosen() {
 const line = (mark, name, seconds, text) =>
   console.log(`${mark.padEnd(9)} ${name.padEnd(36)} ${seconds.toFixed(1).padStart(6)} s  ${text}`)
 
-async function cleanTrials(copy, names, seeds) {
+async function runUnmutated(copy, names, seeds) {
   const results = []
   for (const name of names) {
-    const verdict = await runTrial(copy.folder, trials[name], seeds)
+    const verdict = await runScenario(copy.folder, scenarios[name], seeds)
     line(verdict.status === 'clean' ? 'clean' : 'NOT CLEAN', name, verdict.seconds, verdict.text)
     results.push({ name, ...verdict })
   }
@@ -75,7 +75,7 @@ async function findMutants(copy, list, seeds) {
   for (const mutant of list) {
     const restore = copy.apply(mutant)
     const measures = asked.measure === true
-    const verdict = await runTrial(copy.folder, trials[mutant.trial], seeds, { measures })
+    const verdict = await runScenario(copy.folder, scenarios[mutant.scenario], seeds, { measures })
     restore()
     line(
       verdict.status === 'found' ? 'found' : 'NOT FOUND',
@@ -117,9 +117,9 @@ function keep(half) {
 
 /** @returns how many were wrong */
 async function tryClean(copy, list) {
-  const names = [...new Set(list.map(({ trial }) => trial))]
+  const names = [...new Set(list.map(({ scenario }) => scenario))]
   const seeds = Number(asked['clean-seeds'] ?? asked.seeds)
-  const clean = await cleanTrials(copy, names, seeds)
+  const clean = await runUnmutated(copy, names, seeds)
   const wrong = clean.filter(({ status }) => status !== 'clean').length
   if (asked.write === true && list.length === mutants.length && wrong === 0) {
     const results = clean.map(({ name, status, seconds }) => ({ name, status, seconds }))

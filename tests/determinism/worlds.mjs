@@ -9,8 +9,8 @@ import { roundRobinPicker } from '../../dist/services/balancing/round-robin.js'
 import { rpcClient } from '../../dist/services/rpc/client.js'
 import { rpcServer } from '../../dist/services/rpc/server.js'
 import { procedure, service } from '../../dist/services/rpc/service.js'
-import { paxosTrial, paxosTrialFaults } from '../../dist/testing/scenarios/paxos/paxos.sim.js'
-import { raftTrial, raftTrialFaults } from '../../dist/testing/scenarios/raft/raft.sim.js'
+import { paxosScenario, paxosScenarioFaults } from '../../dist/testing/scenarios/paxos/paxos.sim.js'
+import { raftScenario, raftScenarioFaults } from '../../dist/testing/scenarios/raft/raft.sim.js'
 
 const forever = () => new Promise(() => {})
 const utf8 = {
@@ -251,13 +251,13 @@ export const worlds = {
   language: { scenario: language, options: { seeds: 10 } },
   raft: {
     // Among them one with pre-shared keys (5) and one with five voters (8).
-    scenario: raftTrial(),
-    options: { seeds: 8, faults: raftTrialFaults, durationMs: 1_500, livenessMs: 60_000 },
+    scenario: raftScenario(),
+    options: { seeds: 8, faults: raftScenarioFaults, durationMs: 1_500, livenessMs: 60_000 },
   },
   paxos: {
-    scenario: paxosTrial(),
+    scenario: paxosScenario(),
     options: {
-      ...{ seeds: 10, faults: paxosTrialFaults, faultsMax: 24 },
+      ...{ seeds: 10, faults: paxosScenarioFaults, faultsMax: 24 },
       ...{ durationMs: 6_000, livenessMs: 60_000 },
     },
   },

@@ -1,5 +1,5 @@
 /** Bugs in consensus groups and coherent caches: a command twice, two decisions, an old read. */
-const of = (trial) => (id, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const of = (scenario) => (id, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const [ofGroup, ofCache] = [of('consensus'), of('mesi')]
 
 export const agreement = [

@@ -1,5 +1,5 @@
 /** Bugs in backups, before their cases on a real Postgres. */
-const mutant = (id, file, from, to, breaks) => ({ id, trial: 'backups', file, from, to, breaks })
+const mutant = (id, file, from, to, breaks) => ({ id, scenario: 'backups', file, from, to, breaks })
 
 export const backups = [
   mutant(

@@ -3,9 +3,9 @@
  * a look at the cases. `node scripts/mutate.mjs --live --blind`
  */
 /* biome-ignore-all lint/suspicious/noTemplateCurlyInString: mutants are source text. */
-const mutant = (id, trial, file, from, to, breaks) => ({
+const mutant = (id, scenario, file, from, to, breaks) => ({
   id,
-  trial,
+  scenario,
   file: `src/drivers/${file}`,
   from,
   to,

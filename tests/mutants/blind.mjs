@@ -2,8 +2,8 @@
  * Chosen blind: by reading the production file alone, before the scenario that should find them had
  * been looked at. They say how good the scenarios are at what nobody had in mind.
  */
-const mutant = (id, trial, file, from, to, breaks) => ({
-  ...{ id, trial, file, from, to, breaks },
+const mutant = (id, scenario, file, from, to, breaks) => ({
+  ...{ id, scenario, file, from, to, breaks },
   blind: true,
 })
 

@@ -1,5 +1,5 @@
 /** Bugs in caches: an old value that stays, and a write that is lost. */
-const mutant = (id, file, from, to, breaks) => ({ id, trial: 'cache', file, from, to, breaks })
+const mutant = (id, file, from, to, breaks) => ({ id, scenario: 'cache', file, from, to, breaks })
 
 export const caches = [
   mutant(

@@ -1,7 +1,7 @@
 /** Bugs in atomic commitment: TCC, two-phase and three-phase commit. */
-const mutant = (id, trial, file, from, to, breaks) => ({
+const mutant = (id, scenario, file, from, to, breaks) => ({
   id,
-  trial,
+  scenario,
   file: `src/transactions/${file}`,
   from,
   to,

@@ -1,7 +1,7 @@
 /** Bugs that show when folders are wiped, members move, or members are replaced. */
-const mutant = (id, trial, file, from, to, breaks) => ({
+const mutant = (id, scenario, file, from, to, breaks) => ({
   id: `deploy-${id}`,
-  ...{ trial, file: `src/${file}.ts`, from, to, breaks },
+  ...{ scenario, file: `src/${file}.ts`, from, to, breaks },
 })
 const host = 'protocol-hosts/raft'
 

@@ -1,6 +1,6 @@
 /** Bugs in the SQLite driver and the cluster, and in the queue on top. */
 /* biome-ignore-all lint/suspicious/noTemplateCurlyInString: mutants are source text. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const embedded = 'src/drivers/sqlite'
 
 export const drivers = [

@@ -37,7 +37,7 @@ export const eventSourcing = [
   ],
 ].map(([id, file, from, to, breaks]) => ({
   id,
-  trial: 'event-sourcing',
+  scenario: 'event-sourcing',
   file: `src/data/event-sourcing/${file}`,
   from,
   to,

@@ -1,5 +1,5 @@
 /** Bugs in transactions, services and resilience. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const rpc = 'src/services/rpc'
 const registration = 'src/primitives/registration'
 const outbox = 'src/messaging/outbox'

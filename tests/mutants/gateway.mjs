@@ -1,6 +1,6 @@
 /** Bugs in what the reverse proxy sends again, and in what it then says. */
 const file = 'src/services/gateway/reverse-proxy.ts'
-const mutant = (id, from, to, breaks) => ({ id, trial: 'proxy', file, from, to, breaks })
+const mutant = (id, from, to, breaks) => ({ id, scenario: 'proxy', file, from, to, breaks })
 
 export const proxying = [
   mutant(

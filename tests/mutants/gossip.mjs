@@ -1,7 +1,7 @@
 /** Bugs in the failure detectors, in gossip and in the CRDTs. */
-const before = (trial) => (id, file, from, to, breaks) => ({
+const before = (scenario) => (id, file, from, to, breaks) => ({
   id,
-  trial,
+  scenario,
   file: `src/${file}.ts`,
   from,
   to,

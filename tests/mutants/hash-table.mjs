@@ -51,7 +51,7 @@ export const hashTable = [
   ],
 ].map(([id, file, from, to, breaks]) => ({
   id,
-  trial: 'kademlia',
+  scenario: 'kademlia',
   file: `src/protocols/kademlia/${file}`,
   from,
   to,

@@ -1,5 +1,5 @@
 /** Bugs in what must happen once: idempotency keys, and ids that never come twice. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const keys = 'src/transactions/idempotency'
 const ids = 'src/coordination/ids'
 

@@ -1,5 +1,5 @@
 /** Planted bugs of the transactional store: the isolation checker must find each. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
 const store = 'src/transactions/transactional-store'
 

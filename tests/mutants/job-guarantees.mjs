@@ -1,7 +1,7 @@
 /** Wrong defaults and bounds of jobs and workflows. No scenario sees them; the tests of the guides' guarantees do. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'jobGuarantees',
+  scenario: 'jobGuarantees',
   file: `src/jobs/${file}.ts`,
   from,
   to,

@@ -1,7 +1,7 @@
 /** Bugs in map-reduce and training: a wrong answer, a job that never ends, or files that stay. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'jobs',
+  scenario: 'jobs',
   file: `src/compute/${file}.ts`,
   from,
   to,

@@ -1,7 +1,7 @@
 /** Bugs in keyspaces. */
-const mutant = (id, file, from, to, breaks, trial = 'keyspaceLives') => ({
+const mutant = (id, file, from, to, breaks, scenario = 'keyspaceLives') => ({
   id: `keyspace-${id}`,
-  trial,
+  scenario,
   file: `src/protocols/keyspace/${file}.ts`,
   from,
   to,

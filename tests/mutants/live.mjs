@@ -4,7 +4,7 @@ import { backups } from './backups.mjs'
 import { blindDrivers } from './blind-drivers.mjs'
 import { onReplicas } from './replicas.mjs'
 
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
 const redis = [
   mutant(

@@ -1,7 +1,7 @@
 /** Bugs in the collection of log files. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'logCollection',
+  scenario: 'logCollection',
   file: `src/log-collector/${file}`,
   from,
   to,

@@ -1,6 +1,6 @@
 /** Bugs in logs and rates on SQLite, and in the topics on top of logs. */
 /* biome-ignore-all lint/suspicious/noTemplateCurlyInString: mutants are source text. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const sqlite = 'src/drivers/sqlite/logs'
 const shared = 'src/drivers/shared/logs'
 const topic = 'src/messaging/topic'

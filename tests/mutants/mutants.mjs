@@ -4,7 +4,7 @@
  * not. `scripts/mutate.mjs` applies them one by one, to a copy.
  *
  *   from     stands in the file exactly once; if it no longer does, the mutant is stale and fails
- *   trial    a name of `scenarios.mjs`
+ *   scenario a name of `scenarios.mjs`
  *   blind    chosen without a look at the scenario
  *   fast     of the small set that runs with every change
  *   least    the fewest faults with which it can show, worked out by hand; `why` says what it needs

@@ -1,5 +1,5 @@
 /** Mutations of decisions and checkpoints. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
 export const kernels = [
   mutant(

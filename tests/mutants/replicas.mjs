@@ -1,7 +1,14 @@
 /** Bugs in failover and in read-write splitting. */
 const before =
-  (trial) =>
-  ([id, file, from, to, breaks]) => ({ id, trial, file: `src/data/${file}.ts`, from, to, breaks })
+  (scenario) =>
+  ([id, file, from, to, breaks]) => ({
+    id,
+    scenario,
+    file: `src/data/${file}.ts`,
+    from,
+    to,
+    breaks,
+  })
 
 export const failover = [
   [

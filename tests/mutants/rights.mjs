@@ -1,5 +1,5 @@
 /** Mutations of leases, locks and elections. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const held = 'src/primitives/lease/held-lease.ts'
 
 export const rights = [

@@ -2,7 +2,7 @@
 export const rollouts = [
   {
     id: 'rollback-keeps-the-canary',
-    trial: 'rollout',
+    scenario: 'rollout',
     file: 'src/services/rollout/traffic-split.ts',
     from: 'isCommitted ? canary?.release : split.present',
     to: 'canary?.release',
@@ -10,7 +10,7 @@ export const rollouts = [
   },
   {
     id: 'end-told-before-the-split',
-    trial: 'rollout',
+    scenario: 'rollout',
     file: 'src/services/rollout/rollout-part.ts',
     from: "found?.status === 'resolved'",
     to: 'false',

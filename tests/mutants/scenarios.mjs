@@ -10,7 +10,7 @@ const store = (name) => scenario('src/testing/scenarios/isolation/store.sim.test
 const operations = (name) =>
   scenario('src/testing/scenarios/consensus/operations.sim.test.ts', name)
 
-export const trials = {
+export const scenarios = {
   lease: scenario('src/testing/scenarios/lease/lease.sim.test.ts', 'no old token is accepted'),
   eviction: scenario('src/testing/scenarios/lease/lease.sim.test.ts', 'an evicted holder is told'),
   decision: scenario(

@@ -1,7 +1,7 @@
 /** Bugs in the ranking and the replication of search. */
-const mutant = (id, trial, file, from, to, breaks) => ({
+const mutant = (id, scenario, file, from, to, breaks) => ({
   id,
-  trial,
+  scenario,
   file: `src/data/search/${file}`,
   from,
   to,

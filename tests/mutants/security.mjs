@@ -2,7 +2,7 @@
 export const security = [
   {
     id: 'unknown-secret-is-dead-letter',
-    trial: 'rotation',
+    scenario: 'rotation',
     file: 'src/node/encryption/messages.ts',
     from: "if (outcomeOf(error) !== 'invalid') return message",
     to: '',

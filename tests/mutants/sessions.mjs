@@ -1,7 +1,7 @@
 /** Bugs in the sessions of visitors. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'logins',
+  scenario: 'logins',
   file: `src/data/sessions/${file}`,
   from,
   to,

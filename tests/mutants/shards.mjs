@@ -1,7 +1,7 @@
 /** Bugs in shards and in the moving of their buckets. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'resharding',
+  scenario: 'resharding',
   file: `src/data/${file}`,
   from,
   to,

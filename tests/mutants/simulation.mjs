@@ -1,5 +1,5 @@
 /** Bugs in the simulator: a world that is kinder, crueller or less honest than it says. */
-const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
+const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const simulation = 'src/testing/simulator'
 
 export const simulated = [

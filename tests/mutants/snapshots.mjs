@@ -1,7 +1,7 @@
 /** Bugs in Chandy–Lamport snapshots and their channels. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'cuts',
+  scenario: 'cuts',
   file: `src/protocols/chandy-lamport/${file}.ts`,
   from,
   to,

@@ -3,8 +3,8 @@
  * Mutations of the checkers: false comfort, and false alarm. Their own tests must find them, beside
  * the definition.
  */
-const mutant = (id, trial, file, from, to, breaks) => ({
-  ...{ id, trial, from, to },
+const mutant = (id, scenario, file, from, to, breaks) => ({
+  ...{ id, scenario, from, to },
   file: `src/verification/${file}`,
   breaks: `judge: ${breaks}`,
 })

@@ -52,9 +52,9 @@ export const windows = [
     'a takeover doubles results',
     'aggregation',
   ],
-].map(([id, file, from, to, breaks, trial = 'windows']) => ({
+].map(([id, file, from, to, breaks, scenario = 'windows']) => ({
   id,
-  trial,
+  scenario,
   file: `src/compute/windows/${file}`,
   from,
   to,

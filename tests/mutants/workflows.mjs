@@ -1,7 +1,7 @@
 /** Bugs in workflows: work that is repeated, effects that are not undone, replays that differ, and lost signals. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  trial: 'workflow',
+  scenario: 'workflow',
   file: `src/jobs/workflow/${file}.ts`,
   from,
   to,

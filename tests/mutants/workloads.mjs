@@ -2,7 +2,7 @@
 export const workloads = [
   {
     id: 'stale-agent-given-up',
-    trial: 'workload',
+    scenario: 'workload',
     file: 'src/compute/workload/scheduler.ts',
     from: 'report.silentMs >= report.value.ttlMs && (await evictAgent(report))',
     to: 'report.isStale',
@@ -10,7 +10,7 @@ export const workloads = [
   },
   {
     id: 'watchdog-without-deadline',
-    trial: 'workload',
+    scenario: 'workload',
     file: 'src/compute/agent/agent.ts',
     from: 'lease.remainingMs() - marginMs',
     to: '3_600_000',
@@ -18,7 +18,7 @@ export const workloads = [
   },
   {
     id: 'draining-copy-not-counted',
-    trial: 'workload',
+    scenario: 'workload',
     file: 'src/compute/workload/placement.ts',
     from: 'specification.fence && all.length',
     to: 'specification.fence && active.length',
@@ -26,7 +26,7 @@ export const workloads = [
   },
   {
     id: 'room-taken-before-it-is-free',
-    trial: 'workload',
+    scenario: 'workload',
     file: 'src/compute/workload/placement.ts',
     from: 'fits(now, specification) && ',
     to: '',

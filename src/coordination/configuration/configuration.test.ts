@@ -3,7 +3,7 @@ import { OutcomeUnknownError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { sleep } from '../../runtime/index.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { inVirtualTime } from '../../testing/simulator/node/index.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { configuration } from './configuration.ts'
@@ -145,7 +145,7 @@ describe('configuration', () => {
 describe('a change whose answer got lost', () => {
   const stored = (value: number) => ({ version: 1, value })
   const withRecords = (body: (records: RecordStore) => Promise<void>) => () =>
-    inVirtualTime(async (_world, runtime) => body(await trialRecords(runtime)))
+    inVirtualTime(async (_world, runtime) => body(await openUnreliableRecords(runtime)))
 
   /** Loses the first answer, or the request itself, after `meanwhile`. */
   function losing(

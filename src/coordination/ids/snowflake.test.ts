@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { type Clock, type Runtime, sleep } from '../../runtime/index.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { inVirtualTime } from '../../testing/simulator/node/index.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { type Snowflake, snowflake, snowflakeIds } from './snowflake.ts'
@@ -34,7 +34,8 @@ function settable(runtime: Runtime): { readonly runtime: Runtime; set(byMs: numb
 function withRecords(
   body: (records: RecordStore, runtime: Runtime) => Promise<void>,
 ): () => Promise<void> {
-  return () => inVirtualTime(async (_world, runtime) => body(await trialRecords(runtime), runtime))
+  return () =>
+    inVirtualTime(async (_world, runtime) => body(await openUnreliableRecords(runtime), runtime))
 }
 
 describe('snowflake', () => {

@@ -35,7 +35,7 @@ function withFleet(body: (fleet: Fleet, runtime: Runtime) => Promise<void>): Pro
   return inVirtualTime(async (world: World, runtime: Runtime) => {
     const speaks = new Map<string, Versions>()
     const cluster = clusterWorld(world, {
-      trial: ({ identity }) => ({ host: { versions: speaks.get(identity.machine) ?? old } }),
+      setup: ({ identity }) => ({ host: { versions: speaks.get(identity.machine) ?? old } }),
     })
     const leaderOf = (name: string): string | undefined =>
       cluster.living.get(name)?.member.status().leader

@@ -8,7 +8,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
 import { killableRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { type DecisionKind, type DecisionRunner, decisionRunner } from './decision-runner.ts'
 import type { Ownership } from './types.ts'
 
@@ -24,7 +24,7 @@ async function runnerOn(
   kinds: readonly Kind[],
   { records, observer = silentObserver }: { records?: RecordStore; observer?: Observer } = {},
 ): Promise<DecisionRunner> {
-  const store = records ?? (await trialRecords(runtime))
+  const store = records ?? (await openUnreliableRecords(runtime))
   const runner = decisionRunner({ runtime, records: store, observer })
   for (const kind of kinds) runner.add(kind)
   runner.start()
@@ -46,7 +46,7 @@ describe('takeover', () => {
       })
       // Its store outlives it: a paused process comes back to a store that answers.
       const first = await runnerOn(mortal.runtime, [doomed], {
-        records: await trialRecords(runtime),
+        records: await openUnreliableRecords(runtime),
       })
       await first.open(doomed, '1', () => ({ n: 0 }))
       const seen: unknown[] = []
@@ -86,7 +86,7 @@ describe('takeover', () => {
     inVirtualTime(async (_world, runtime) => {
       const events: string[] = []
       const observer = { ...silentObserver, event: (name: string) => events.push(name) }
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       const write = { space: 'decision', expected: 'absent', dueInMs: 0 } as const
       await records.put({ ...write, key: 'job/a/bad', value: '{"format":2}' })
       const value =
@@ -162,7 +162,7 @@ describe('work in flight', () => {
       })
       const opener = decisionRunner({
         runtime,
-        records: await trialRecords(runtime),
+        records: await openUnreliableRecords(runtime),
         observer: silentObserver,
       })
       for (const kind of [slow, quick]) opener.add(kind)
@@ -182,7 +182,7 @@ describe('work in flight', () => {
     inVirtualTime(async (_world, runtime) => {
       const heard: number[] = []
       const kinds = [kindOf('job/strange/', settle), kindOf('job/mine/', settle)] as const
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       const opener = decisionRunner({ runtime, records, observer: silentObserver })
       for (const kind of kinds) opener.add(kind)
       for (let index = 0; index < 150; index += 1) await opener.open(kinds[0], `${index}`, () => 0)
@@ -200,7 +200,7 @@ describe('work in flight', () => {
 describe('a process with nothing to do', () => {
   it('looks once in five seconds at most, whatever the others do', () =>
     inVirtualTime(async (_world, runtime) => {
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       let calls = 0
       const counting: RecordStore = {
         ...records,
@@ -241,7 +241,7 @@ describe('a process with nothing to do', () => {
 
   it('refuses an engine without due times at its start, by name', () =>
     inVirtualTime(async (_world, runtime) => {
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       const capabilities = { ...records.capabilities, due: false, dueStepMs: 0 }
       const starting = runnerOn(runtime, [], { records: { ...records, capabilities } })
       await expect(starting).rejects.toThrow(CapabilityMissingError)

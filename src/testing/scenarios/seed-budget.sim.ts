@@ -5,7 +5,7 @@
 import { env } from 'node:process'
 
 /** Set by the project `trials` in `vitest.config.ts`. */
-export const isLongTrial: boolean = env.HOLDFAST_TRIALS === 'long'
+export const isLongRun: boolean = env.HOLDFAST_TRIALS === 'long'
 
 export interface SeedBudget {
   /** Enough to reach every label that the test asks for. */
@@ -14,5 +14,5 @@ export interface SeedBudget {
 }
 
 export function seedBudget({ short, long }: SeedBudget): number {
-  return Number(env.HOLDFAST_SEEDS ?? (isLongTrial ? long : short))
+  return Number(env.HOLDFAST_SEEDS ?? (isLongRun ? long : short))
 }

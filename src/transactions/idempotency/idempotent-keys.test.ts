@@ -8,7 +8,7 @@ import {
 import type { RecordStore } from '../../ports/record-store.ts'
 import { type Runtime, sleep, type Timers } from '../../runtime/index.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import type { World } from '../../testing/simulator/world.ts'
 import { createIdempotentKeys, type IdempotentKeys } from './idempotent-keys.ts'
 
@@ -20,7 +20,7 @@ function withKeys(
   body: (keys: IdempotentKeys, runtime: Runtime, world: World) => Promise<void>,
 ): Promise<void> {
   return inVirtualTime(async (world, runtime) => {
-    const keys = createIdempotentKeys(runtime, await trialRecords(runtime), options)
+    const keys = createIdempotentKeys(runtime, await openUnreliableRecords(runtime), options)
     await body(keys, runtime, world)
   })
 }
@@ -84,7 +84,7 @@ describe('one key, one answer', () => {
 describe('cost', () => {
   it('a key is two writes, and no timer of its own', () =>
     inVirtualTime(async (_world, runtime) => {
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       const calls = { put: 0, get: 0, take: 0, timers: 0 }
       const counted: RecordStore = {
         ...records,
@@ -186,7 +186,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const told: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = createIdempotentKeys(own, await trialRecords(own), options)
+        const mine = createIdempotentKeys(own, await openUnreliableRecords(own), options)
         const answer = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await attempt.save({ charged: 'c-7' })
           await sleep(own.timers, 300)
@@ -211,7 +211,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const told: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = createIdempotentKeys(own, await trialRecords(own), options)
+        const mine = createIdempotentKeys(own, await openUnreliableRecords(own), options)
         const answer = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await sleep(own.timers, 300)
           await attempt.save('too late')

@@ -14,7 +14,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { nodeOnRecords } from '../../testing/scenarios/saga/node-on-records.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { idempotency } from './idempotency.ts'
@@ -46,7 +46,7 @@ it.each([
 it(
   'a store that fails after the work does not say not-applied',
   withNode(async ({ node: { runtime } }) => {
-    const records = await trialRecords(runtime)
+    const records = await openUnreliableRecords(runtime)
     let isDown = false
     const put = (write) =>
       isDown ? Promise.reject(new UnavailableError('down')) : records.put(write)

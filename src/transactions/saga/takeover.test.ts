@@ -8,7 +8,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { sleep } from '../../runtime/index.ts'
 import { killableRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import { nodeOnRecords } from '../../testing/scenarios/saga/node-on-records.sim.ts'
 import { saga } from './saga.ts'
 
@@ -16,7 +16,7 @@ const retry = { attemptsMax: 3, baseMs: 10, capMs: 50 }
 const ttlMs = 1_000
 
 const nodeOf = async (runtime, options = {}) =>
-  nodeOnRecords(runtime, await trialRecords(runtime), options)
+  nodeOnRecords(runtime, await openUnreliableRecords(runtime), options)
 
 /** Effects by id, as an idempotent participant would keep them; undone ids are closed for ever. */
 interface Ledger {
@@ -81,7 +81,10 @@ async function dieAt(fatal: number, ending: Ending, input: unknown = {}): Promis
       mortal.die()
       return new Promise(() => {})
     }
-    const doomed = nodeOnRecords(mortal.runtime, counted(await trialRecords(mortal.runtime), tick))
+    const doomed = nodeOnRecords(
+      mortal.runtime,
+      counted(await openUnreliableRecords(mortal.runtime), tick),
+    )
     const first = journey(doomed, ledger, ending, tick)
     runtime.tasks.spawn('doomed', async () => {
       await first.run(input, { id: '1' })
@@ -243,7 +246,7 @@ describe('shutdown', () => {
           .step('a', { run })
           .step('b', { run })
       }
-      const records = await trialRecords(runtime)
+      const records = await openUnreliableRecords(runtime)
       const [first, second] = [nodeOnRecords(runtime, records), nodeOnRecords(runtime, records)]
       await two(first, 'first').begin({}, { id: '1' })
       await sleep(runtime.timers, 100)

@@ -4,7 +4,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type PositionTrialOptions, positionTrial } from './checkpoint.sim.ts'
+import { type PositionScenarioOptions, positionScenario } from './checkpoint.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
 /** A shared machine is slow at times; a seed takes some 20 ms on an idle one. */
@@ -15,7 +15,7 @@ const options = { faults, durationMs: 2_000, livenessMs: 120_000 }
 it(
   'G-6: an effect may be repeated, and is never skipped',
   async () => {
-    const report = await simulate({ ...options, seeds }, positionTrial())
+    const report = await simulate({ ...options, seeds }, positionScenario())
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
     expect(report.reached['an effect was repeated'] ?? 0).toBeGreaterThan(seeds / 10)
@@ -26,8 +26,8 @@ it(
 )
 
 describe('planted bugs are found', () => {
-  const found = async (plant: PositionTrialOptions): Promise<SimulationReport> =>
-    simulate({ ...options, seeds: 100, failuresMax: 1 }, positionTrial(plant))
+  const found = async (plant: PositionScenarioOptions): Promise<SimulationReport> =>
+    simulate({ ...options, seeds: 100, failuresMax: 1 }, positionScenario(plant))
 
   it('the checkpoint moves before the effect is durable', async () => {
     expect((await found({ finishFirst: true })).failures[0]?.name).toBe('skipped')

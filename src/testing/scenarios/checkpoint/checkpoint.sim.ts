@@ -24,7 +24,7 @@ import { type Runtime, type SqlFile, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 
-export interface PositionTrialOptions {
+export interface PositionScenarioOptions {
   /** A bug to plant: the item counts as finished before its effect is durable. */
   readonly finishFirst?: boolean
   /** A bug to plant: wraps the position that a worker has claimed. */
@@ -37,7 +37,7 @@ const itemsCount = 80n
 const concurrency = 8
 const table = 'CREATE TABLE effect (item INTEGER PRIMARY KEY, times INTEGER NOT NULL)'
 
-export function positionTrial(options: PositionTrialOptions = {}): (world: World) => void {
+export function positionScenario(options: PositionScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
     const claims = claimsJudge(world)
@@ -57,7 +57,7 @@ export function positionTrial(options: PositionTrialOptions = {}): (world: World
 
 async function carry(
   runtime: Runtime,
-  options: PositionTrialOptions,
+  options: PositionScenarioOptions,
   claims: ClaimsJudge,
 ): Promise<void> {
   const all = await untilSuccess(runtime, () => openPositions(runtime, options))
@@ -109,7 +109,7 @@ const effectOf = (item: bigint) => ({
 async function observe(
   world: World,
   runtime: Runtime,
-  options: PositionTrialOptions,
+  options: PositionScenarioOptions,
   claims: ClaimsJudge,
 ): Promise<void> {
   const all = await untilSuccess(runtime, () => openPositions(runtime, options))
@@ -183,7 +183,7 @@ function claimsJudge(world: World): ClaimsJudge {
 
 async function openPositions(
   runtime: Runtime,
-  { durability = 'full' }: PositionTrialOptions,
+  { durability = 'full' }: PositionScenarioOptions,
 ): Promise<Checkpoints> {
   const place = { path: '/positions.db', namespace: 'trial' }
   const { records } = await openSqliteStores({ runtime, ...place, durability })

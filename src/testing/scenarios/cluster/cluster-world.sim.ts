@@ -31,7 +31,7 @@ export interface ClusterWorldOptions {
   /** Small, so that snapshots happen. Default 100_000. */
   readonly snapshotEveryEntries?: number
   /** Plants bugs. */
-  readonly trial?: (runtime: Runtime, machine: ClusterMachine) => MemberOverrides
+  readonly setup?: (runtime: Runtime, machine: ClusterMachine) => MemberOverrides
   /** Plants bugs between the ports and the cluster. */
   readonly through?: (link: Link) => Link
   /** Default 300. */
@@ -62,7 +62,7 @@ export interface ClusterWorld extends SimulatedDriver<'leases' | 'registry' | 'r
 const port = 4_100
 
 export function clusterWorld(world: World, options: ClusterWorldOptions = {}): ClusterWorld {
-  const { members = 3, prefix = 'm', electionMs = 300, trial } = options
+  const { members = 3, prefix = 'm', electionMs = 300, setup } = options
   const machines = Array.from({ length: members }, (_, index) => `${prefix}${index + 1}`)
   const addressOf = (name: string): string => `${name}:${port}`
   const peers = Object.fromEntries(machines.map((name) => [name, addressOf(name)]))
@@ -73,7 +73,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
     for (;;) {
       living.delete(name)
       const machine = clusterMachine()
-      const planted = trial?.(runtime, machine) ?? {}
+      const planted = setup?.(runtime, machine) ?? {}
       try {
         const member = await startMember(
           runtime,

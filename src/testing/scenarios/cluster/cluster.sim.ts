@@ -36,7 +36,7 @@ export const clusterFaults: readonly FaultKind[] = [
   'wall-clock-step',
 ]
 
-export interface ClusterTrial
+export interface ClusterScenarioOptions
   extends Pick<ClusterWorldOptions, 'trial' | 'through' | 'members' | 'snapshotEveryEntries'> {
   /** Which of the workloads. Default all. */
   readonly parts?: readonly ('leases' | 'registry' | 'records')[]
@@ -46,14 +46,14 @@ export interface ClusterTrial
   readonly lastsMs?: number
 }
 
-export function clusterTrial(options: ClusterTrial = {}): (world: World) => void {
-  const { parts = ['leases', 'registry', 'records'], lastsMs = 10_000, trial } = options
+export function clusterScenario(options: ClusterScenarioOptions = {}): (world: World) => void {
+  const { parts = ['leases', 'registry', 'records'], lastsMs = 10_000, setup } = options
   const { through, compared = true } = options
   return (world) => {
     const cluster = clusterWorld(world, {
       members: options.members ?? 3,
       snapshotEveryEntries: options.snapshotEveryEntries ?? 60,
-      ...(trial === undefined ? {} : { trial }),
+      ...(setup === undefined ? {} : { setup }),
       ...(through === undefined ? {} : { through }),
     })
     if (parts.includes('leases')) {

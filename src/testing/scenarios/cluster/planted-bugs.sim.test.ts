@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
-import { clusterFaults, clusterTrial } from './cluster.sim.ts'
+import { clusterFaults, clusterScenario } from './cluster.sim.ts'
 import { plantedBugs } from './planted-bugs.sim.ts'
 
 const options = { durationMs: 10_000, livenessMs: 300_000 } as const
@@ -9,13 +9,16 @@ describe('the judges find that', () => {
   for (const {
     name,
     verdicts,
-    trial,
+    setup,
     seeds,
     firstSeed = 1,
     faults = clusterFaults,
   } of plantedBugs) {
     it(`G-14: ${name}`, async () => {
-      const report = await simulate({ ...options, faults, seeds, firstSeed }, clusterTrial(trial))
+      const report = await simulate(
+        { ...options, faults, seeds, firstSeed },
+        clusterScenario(setup),
+      )
       const [failure] = report.failures
       expect(verdicts, `${failure?.seed}: ${failure?.message}`).toContain(failure?.name)
     })
@@ -23,8 +26,8 @@ describe('the judges find that', () => {
 
   it('G-14: nothing is wrong where nothing was planted', async () => {
     const [alone] = plantedBugs
-    const { trial: _, ...workload } = alone?.trial ?? {}
+    const { setup: _, ...workload } = alone?.setup ?? {}
     const faults = alone?.faults ?? []
-    expectClean(await simulate({ ...options, faults, seeds: 10 }, clusterTrial(workload)), 3)
+    expectClean(await simulate({ ...options, faults, seeds: 10 }, clusterScenario(workload)), 3)
   })
 })

@@ -12,13 +12,13 @@ import {
 import type { ClusterMachine } from '../../../drivers/cluster/state-machine/state-machine.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
-import type { ClusterTrial } from './cluster.sim.ts'
+import type { ClusterScenarioOptions } from './cluster.sim.ts'
 
 export interface PlantedBug {
   readonly name: string
   /** Any of these is right. */
   readonly verdicts: readonly string[]
-  readonly trial: ClusterTrial
+  readonly setup: ClusterScenarioOptions
   /** Default: all that a cluster must survive. */
   readonly faults?: readonly FaultKind[]
   /** Within how many seeds it must be found. */
@@ -92,7 +92,7 @@ const without = (line: string, word: string, change: (value: never) => unknown):
  */
 const alone = {
   faults: ['partition', 'one-way-partition', 'kill', 'machine-crash', 'half-open'],
-  trial: { members: 1, snapshotEveryEntries: 3, compared: false },
+  setup: { members: 1, snapshotEveryEntries: 3, compared: false },
 } as const
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -101,10 +101,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     verdicts: ['linearizable(record)'],
     seeds: 60,
     ...alone,
-    trial: {
-      ...alone.trial,
+    setup: {
+      ...alone.setup,
       parts: ['records'],
-      trial: appliedThrough(({ number: _, ...command }) => command),
+      setup: appliedThrough(({ number: _, ...command }) => command),
     },
   },
   {
@@ -112,10 +112,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     verdicts: ['linearizable(record)'],
     seeds: 150,
     ...alone,
-    trial: {
-      ...alone.trial,
+    setup: {
+      ...alone.setup,
       parts: ['records'],
-      trial: restoredThrough((line) =>
+      setup: restoredThrough((line) =>
         without(line, 'client', (client: object) => ({ ...client, answers: [] })),
       ),
     },
@@ -126,10 +126,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     seeds: 200,
     firstSeed: 136,
     faults: [...alone.faults, 'wall-clock-step'],
-    trial: {
-      ...alone.trial,
+    setup: {
+      ...alone.setup,
       parts: ['leases'],
-      trial: restoredThrough((line) =>
+      setup: restoredThrough((line) =>
         without(line, 'machine', (counts: object) => ({
           ...{ ...counts, lastNumber: '~n0', wallOffsetMs: 0 },
         })),
@@ -140,20 +140,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'each leader stamps by its own clock',
     verdicts: ['exclusion', 'fence'],
     seeds: 20,
-    trial: {
+    setup: {
       parts: ['leases'],
       compared: false,
-      trial: stampedBy((runtime) => () => Math.floor(runtime.clock.monotonicMs())),
+      setup: stampedBy((runtime) => () => Math.floor(runtime.clock.monotonicMs())),
     },
   },
   {
     name: 'a leader who leads again counts on from where it first began: leases get shorter',
     verdicts: ['exclusion', 'fence'],
     seeds: 40,
-    trial: {
+    setup: {
       parts: ['leases'],
       compared: false,
-      trial: stampedBy((runtime, firstMs) => {
+      setup: stampedBy((runtime, firstMs) => {
         const beganMs = runtime.clock.monotonicMs()
         return () => firstMs + Math.floor(runtime.clock.monotonicMs() - beganMs)
       }),
@@ -163,10 +163,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'whoever registers takes the key from its living owner',
     verdicts: ['ghost'],
     seeds: 10,
-    trial: {
+    setup: {
       parts: ['registry'],
       compared: false,
-      trial: appliedThrough((command, machine) => {
+      setup: appliedThrough((command, machine) => {
         const [, key] = command.with
         if (command.call === 'registry.register') {
           const { registry } = machine.keyspace(command.in ?? '')

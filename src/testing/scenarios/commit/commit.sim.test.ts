@@ -2,14 +2,14 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { commitTrial } from './commit.sim.ts'
+import { commitScenario } from './commit.sim.ts'
 import { ways } from './transfers.sim.ts'
 
 it('TP-2, TC-8: money is conserved and every transfer ends', async () => {
   const seeds = seedBudget({ short: 4, long: 40 })
   const report = await simulate(
     { faults: 'all', durationMs: 6_000, livenessMs: 300_000, seeds },
-    commitTrial(),
+    commitScenario(),
   )
   expectClean(report, seeds / 2)
   const ends = ways.flatMap((way) => [`${way} committed`, `${way} rolled-back`])

@@ -28,7 +28,7 @@ import {
 const workMs = 6_000
 const pauseMs = 3_000
 
-export function commitTrial(): (world: World) => void {
+export function commitScenario(): (world: World) => void {
   return (world) => {
     const banks = banksOf(world)
     const engine = world.embedded()

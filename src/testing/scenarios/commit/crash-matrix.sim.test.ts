@@ -4,7 +4,7 @@ import type { End } from '../../../ports/durable.ts'
 import { sleep } from '../../../runtime/index.ts'
 import type { Process } from '../../simulator/world.ts'
 import { inVirtualTime, type World } from '../../world.ts'
-import { isLongTrial } from '../seed-budget.sim.ts'
+import { isLongRun } from '../seed-budget.sim.ts'
 import {
   type Banks,
   banksOf,
@@ -91,7 +91,7 @@ describe.each([
     const cells = [...labels].flatMap((at) =>
       Object.entries(strikes).map(([fault, strike]) => ({ at, fault, strike })),
     )
-    const stride = isLongTrial ? 1 : 7
+    const stride = isLongRun ? 1 : 7
     for (const { at, fault, strike } of cells.filter((_, index) => index % stride === 0)) {
       await afterFault({ way, isRefused, at, strike }, async (fixture) => {
         const { status } = await fixture.successor.run({ id: 't', isRefused }, { id: 't' })

@@ -9,7 +9,7 @@ import { DecisionOwnership } from '../../../primitives/decision/decision-ownersh
 import type { Decisions } from '../../../primitives/decision/types.ts'
 import type { Runtime } from '../../../runtime/index.ts'
 import { inVirtualTime } from '../../index.ts'
-import { trialRecords } from './unreliable-store.sim.ts'
+import { openUnreliableRecords } from './unreliable-store.sim.ts'
 
 export interface DecisionFixture {
   readonly all: Decisions
@@ -26,7 +26,7 @@ export const tombstoneMs = 60_000
 
 export function withDecisions(body: (fixture: DecisionFixture) => Promise<void>): Promise<void> {
   return inVirtualTime(async (_world, runtime) => {
-    const sound = await trialRecords(runtime)
+    const sound = await openUnreliableRecords(runtime)
     let losses = 0
     const records: RecordStore = {
       ...sound,

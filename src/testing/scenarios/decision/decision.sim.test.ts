@@ -5,7 +5,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type DecisionPlant, decisionTrial } from './decision.sim.ts'
+import { type DecisionPlant, decisionScenario } from './decision.sim.ts'
 
 const seeds = seedBudget({ short: 30, long: 150 })
 const faults: readonly FaultKind[] = [
@@ -21,7 +21,7 @@ const share = 0.2
 
 describe('the decision kernel under faults', () => {
   it('G-1, G-4, G-5: one outcome, no state lost, no save of an old epoch', async () => {
-    const report = await simulate({ ...options, seeds }, decisionTrial({ share }))
+    const report = await simulate({ ...options, seeds }, decisionScenario({ share }))
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
     expect(report.reached['a late owner was refused'] ?? 0).toBeGreaterThan(seeds / 4)
@@ -34,7 +34,7 @@ describe('the decision kernel under faults', () => {
 describe('planted bugs are found', () => {
   const judges = ['two-outcomes', 'lost-state', 'reopened', 'stale-save']
   const found = (plant: DecisionPlant): Promise<SimulationReport> =>
-    simulate({ ...options, seeds: 200 }, decisionTrial(plant))
+    simulate({ ...options, seeds: 200 }, decisionScenario(plant))
 
   it('a late decision overwrites the first one', async () => {
     const decisions: DecisionPlant['decisions'] = (sound, records) => ({

@@ -25,7 +25,7 @@ import type { Decision, Decisions, Ownership } from '../../../primitives/decisio
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
-import { type RecordFaults, trialRecords } from './unreliable-store.sim.ts'
+import { openUnreliableRecords, type RecordFaults } from './unreliable-store.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
 export interface DecisionPlant extends RecordFaults {
@@ -48,7 +48,7 @@ const ttlMs = 1_000
 const idsMax = 6
 const machineName = 'm'
 
-export function decisionTrial(plant: DecisionPlant = {}): (world: World) => void {
+export function decisionScenario(plant: DecisionPlant = {}): (world: World) => void {
   return (world) => {
     const judge = toldJudge(world)
     const machine = world.machine(machineName)
@@ -73,7 +73,7 @@ async function siteOf(
   plant: DecisionPlant,
   handler: (own: Job, isNew: boolean) => Promise<void>,
 ): Promise<Site> {
-  const records = await trialRecords(runtime, plant)
+  const records = await openUnreliableRecords(runtime, plant)
   const store = plant.store?.(records) ?? records
   const sound = decisions(runtime, store)
   const runner = decisionRunner({ runtime, records: store, observer: silentObserver, lookMs: 400 })

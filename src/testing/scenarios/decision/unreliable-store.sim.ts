@@ -16,7 +16,7 @@ export interface RecordFaults {
   readonly durability?: 'full' | 'relaxed'
 }
 
-export async function trialRecords(
+export async function openUnreliableRecords(
   runtime: Runtime,
   { share = 0, durability = 'full' }: RecordFaults = {},
 ): Promise<RecordStore> {

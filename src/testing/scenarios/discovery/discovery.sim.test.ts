@@ -4,14 +4,18 @@ import { leftValue } from '../../../primitives/registration/membership-list.ts'
 import { expectClean } from '../../simulator/expect-clean.ts'
 import { simulate } from '../../simulator/node/index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type DiscoveryTrial, discoveryFaults, discoveryTrial } from './discovery.sim.ts'
+import {
+  type DiscoveryScenarioOptions,
+  discoveryFaults,
+  discoveryScenario,
+} from './discovery.sim.ts'
 
 const seeds = seedBudget({ short: 50, long: 200 })
 
-const run = (seeds: number, trial: DiscoveryTrial) =>
+const run = (seeds: number, setup: DiscoveryScenarioOptions) =>
   simulate(
     { seeds, faults: discoveryFaults, faultsMax: 6, durationMs: 10_000 },
-    discoveryTrial(trial),
+    discoveryScenario(setup),
   )
 
 it('RG-1, RG-3, RG-4, LB-1: under faults lists stay sane and agree after healing', async () => {

@@ -35,7 +35,7 @@ export const discoveryFaults: readonly FaultKind[] = [
   'wall-clock-drift',
 ]
 
-export interface DiscoveryTrial {
+export interface DiscoveryScenarioOptions {
   /** Plants a bug on the side of the instances, or of the consumers. */
   readonly breakInstances?: (registry: Registry) => Registry
   readonly breakConsumers?: (registry: Registry, runtime: Runtime) => Registry
@@ -43,7 +43,7 @@ export interface DiscoveryTrial {
   readonly converged?: (tookMs: number) => void
 }
 
-const trialTtlMs = 2_000
+const scenarioTtlMs = 2_000
 /** Waiting for a session (10 s at most), its life, the hold, the watch's pause (5 s), and polls. */
 const convergenceMsMax = 30_000
 
@@ -66,7 +66,7 @@ interface Truth {
   phase: 'rough' | 'calm' | 'outage'
 }
 
-export function discoveryTrial(trial: DiscoveryTrial = {}): (world: World) => void {
+export function discoveryScenario(setup: DiscoveryScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const truth: Truth = {
       standing: new Map(),
@@ -77,10 +77,10 @@ export function discoveryTrial(trial: DiscoveryTrial = {}): (world: World) => vo
     }
     const host = world.machine('host')
     for (const name of instances) {
-      host.process(name, (runtime) => instance(world, runtime, truth, name, trial))
+      host.process(name, (runtime) => instance(world, runtime, truth, name, setup))
     }
     for (const name of ['east', 'west']) {
-      host.process(name, (runtime) => consumer(world, runtime, truth, name, trial))
+      host.process(name, (runtime) => consumer(world, runtime, truth, name, setup))
     }
     world.client('clock', (runtime) => sleep(runtime.timers, 10_000))
     world.afterHealing('every list equals the instances that stand', async (runtime) => {
@@ -94,7 +94,7 @@ export function discoveryTrial(trial: DiscoveryTrial = {}): (world: World) => vo
       await agreement(world, runtime, truth)
       const before = [...truth.views].map(([name, view]) => ({ name, list: view.endpoints() }))
       truth.phase = 'outage'
-      await sleep(runtime.timers, 3 * trialTtlMs)
+      await sleep(runtime.timers, 3 * scenarioTtlMs)
       for (const { name, list } of before) {
         const view = truth.views.get(name)
         if (view?.state !== 'stale') world.fail('outage', `${name} did not notice it`)
@@ -103,7 +103,7 @@ export function discoveryTrial(trial: DiscoveryTrial = {}): (world: World) => vo
       world.reached('a list outlived an outage')
       truth.phase = 'calm'
       const tookMs = await agreement(world, runtime, truth)
-      if (tookMs !== undefined) trial.converged?.(tookMs)
+      if (tookMs !== undefined) setup.converged?.(tookMs)
     })
   }
 }
@@ -143,7 +143,7 @@ async function instance(
   runtime: Runtime,
   truth: Truth,
   name: string,
-  { breakInstances }: DiscoveryTrial,
+  { breakInstances }: DiscoveryScenarioOptions,
 ): Promise<void> {
   truth.standing.delete(name)
   truth.settled.delete(name)
@@ -156,7 +156,7 @@ async function instance(
   const open = (): SharedSession =>
     sharedSession(runtime, {
       registry: async () => registry,
-      ...{ ttlMs: trialTtlMs, owner: name, observer: silentObserver },
+      ...{ ttlMs: scenarioTtlMs, owner: name, observer: silentObserver },
     })
   let session = open()
   const enter = () => registerInstance(session, { ...about, observer: silentObserver })
@@ -168,7 +168,7 @@ async function instance(
     if (lot < 0.2) {
       weak.cut(true)
       world.reached('an instance was cut off')
-      await restMs(3 * trialTtlMs)
+      await restMs(3 * scenarioTtlMs)
       weak.cut(false)
     } else if (lot < 0.4) {
       await current.update({ weight: 1 + Math.floor(runtime.random.fraction('instance') * 9) })
@@ -194,7 +194,7 @@ async function instance(
     }
   }
   // A session that was cut off until now may yet turn out to be lost.
-  await sleep(runtime.timers, trialTtlMs)
+  await sleep(runtime.timers, scenarioTtlMs)
   while (!current.isRegistered) await sleep(runtime.timers, 50)
   truth.settled.add(name)
   while (truth.phase === 'calm') await sleep(runtime.timers, 50)
@@ -212,7 +212,7 @@ async function consumer(
   runtime: Runtime,
   truth: Truth,
   name: string,
-  { breakConsumers }: DiscoveryTrial,
+  { breakConsumers }: DiscoveryScenarioOptions,
 ): Promise<void> {
   const chance = (share: number): boolean => runtime.random.fraction('consumer') < share
   const weak = cutOffRuntime(runtime)
@@ -275,7 +275,7 @@ async function consumer(
   })
   let cutForMs = 0
   for (;;) {
-    if (truth.phase === 'rough' && cutForMs <= 0 && chance(0.01)) cutForMs = 3 * trialTtlMs
+    if (truth.phase === 'rough' && cutForMs <= 0 && chance(0.01)) cutForMs = 3 * scenarioTtlMs
     if (truth.phase !== 'rough') cutForMs = truth.phase === 'outage' ? 1 : 0
     weak.cut(cutForMs > 0)
     cutForMs -= 100

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { gossipDurationMs, gossipTrial } from './gossip.sim.ts'
+import { gossipDurationMs, gossipScenario } from './gossip.sim.ts'
 
 const faults = [
   'kill',
@@ -18,7 +18,7 @@ it('GO-3, GO-4, SM-7: replicas and lists of members converge after healing', asy
   const seeds = seedBudget({ short: 2, long: 16 })
   const report = await simulate(
     { faults, durationMs: gossipDurationMs, livenessMs: 300_000, seeds },
-    gossipTrial(),
+    gossipScenario(),
   )
   expectClean(report, seeds / 2)
   expect(report.reached['a member was suspect'] ?? 0).toBeGreaterThan(0)

@@ -32,7 +32,7 @@ async function takePart(node: HoldfastNode) {
 
 export const gossipDurationMs = 5_000
 
-export function gossipTrial(): (world: World) => void {
+export function gossipScenario(): (world: World) => void {
   return (world) => {
     const running = new Map<string, Awaited<ReturnType<typeof takePart>>>()
     const attempted: string[] = []

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type IdempotencyPlant, idempotencyTrial } from './idempotency.sim.ts'
+import { type IdempotencyPlant, idempotencyScenario } from './idempotency.sim.ts'
 
 const seeds = seedBudget({ short: 50, long: 200 })
 const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
@@ -10,7 +10,7 @@ const options = { faults, durationMs: 5_000, livenessMs: 120_000 }
 
 describe('idempotency keys under faults', () => {
   it('IK-1, IK-3, IK-4: one answer and one effect per key', async () => {
-    const report = await simulate({ ...options, seeds }, idempotencyTrial())
+    const report = await simulate({ ...options, seeds }, idempotencyScenario())
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
     for (const label of ['executed', 'replayed', 'in-progress', 'a takeover']) {
@@ -22,7 +22,7 @@ describe('idempotency keys under faults', () => {
 describe('planted bugs are found', () => {
   const found = async (plant: IdempotencyPlant, kinds = faults): Promise<string | undefined> => {
     const run = { ...options, faults: kinds, seeds: 150 }
-    return (await simulate(run, idempotencyTrial(plant))).failures[0]?.name
+    return (await simulate(run, idempotencyScenario(plant))).failures[0]?.name
   }
 
   it('IK-4: the effect is not tied to the key', async () => {

@@ -20,7 +20,7 @@ import {
 import { createIdempotentKeys } from '../../../transactions/idempotency/idempotent-keys.ts'
 import type { KeyAttempt } from '../../../transactions/idempotency/key-attempt.ts'
 import type { World } from '../../simulator/world.ts'
-import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
@@ -48,7 +48,7 @@ const retainMs = 7 * 86_400_000
 const options = { name: 'pay', holdMs, retainMs }
 const keysMax = 6
 
-export function idempotencyTrial(plant: IdempotencyPlant = {}): (world: World) => void {
+export function idempotencyScenario(plant: IdempotencyPlant = {}): (world: World) => void {
   return (world) => {
     const answers = new Map<string, string>()
     const judges = judging(world, answers)
@@ -89,7 +89,7 @@ async function open(runtime: Runtime, plant: IdempotencyPlant, share: number) {
   const { durability = 'full' } = plant
   const [records, db] = await untilSuccess(runtime, () =>
     Promise.all([
-      trialRecords(runtime, { share, durability }),
+      openUnreliableRecords(runtime, { share, durability }),
       openDatabase(runtime, { path: '/bank.db', migrations: [effectOnceTables, tables] }),
     ]),
   )

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type IdsPlant, idsTrial } from './ids.sim.ts'
+import { type IdsPlant, idsScenario } from './ids.sim.ts'
 
 const seeds = seedBudget({ short: 40, long: 300 })
 const faults: readonly FaultKind[] = [
@@ -11,7 +11,7 @@ const faults: readonly FaultKind[] = [
 const options = { faults, durationMs: 4_000, livenessMs: 120_000 }
 
 it('SQ-2, SQ-3, SQ-6: no id comes twice, and nothing is oversold', async () => {
-  const report = await simulate({ ...options, seeds }, idsTrial())
+  const report = await simulate({ ...options, seeds }, idsScenario())
   expectClean(report)
   expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
   for (const label of ['no id for now', 'sold', 'sold out']) {
@@ -22,7 +22,7 @@ it('SQ-2, SQ-3, SQ-6: no id comes twice, and nothing is oversold', async () => {
 describe('planted bugs are found', () => {
   const found = async (plant: IdsPlant): Promise<string | undefined> => {
     const run = { ...options, seeds: 150, failuresMax: 1 }
-    return (await simulate(run, idsTrial(plant))).failures[0]?.name
+    return (await simulate(run, idsScenario(plant))).failures[0]?.name
   }
 
   it('SQ-3: a worker number is taken whoever has it', async () => {

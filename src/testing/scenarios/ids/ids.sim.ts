@@ -14,7 +14,7 @@ import { OutcomeUnknownError } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
-import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
@@ -40,7 +40,7 @@ const place = ['counter', 'stock'] as const
 /** Longer than the wall clock may be set forward: a step counts as time that has passed. */
 const buying = { by: -1, min: -Number(stock), retainMs: 604_800_000 }
 
-export function idsTrial(plant: IdsPlant = {}): (world: World) => void {
+export function idsScenario(plant: IdsPlant = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
     const judges = judging(world)
@@ -166,7 +166,7 @@ async function open(
   { store, durability = 'full' }: IdsPlant,
   share: number,
 ): Promise<RecordStore> {
-  const records = await trialRecords(runtime, { share, durability })
+  const records = await openUnreliableRecords(runtime, { share, durability })
   const chance = (): number => runtime.random.fraction('bad-line-of-additions')
   const unreliable: RecordStore = {
     ...records,

@@ -23,7 +23,7 @@ const processes = [
   { name: 'rare', clients: 1, pauseMs: 600 },
 ]
 
-export function storeTrial(
+export function storeScenario(
   control: ConcurrencyControl,
   level: IsolationLevel = 'strict-serializable',
 ): Scenario {

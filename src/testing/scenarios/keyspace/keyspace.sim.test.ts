@@ -2,8 +2,8 @@ import { expect, it } from 'vitest'
 import { replicated } from '../../../data/index.ts'
 import { expectClean, simulate } from '../../index.ts'
 import { cacheScenario } from '../cache/cache.sim.ts'
-import { isLongTrial, seedBudget } from '../seed-budget.sim.ts'
-import { sessionsTrial } from '../sessions/sessions.sim.ts'
+import { isLongRun, seedBudget } from '../seed-budget.sim.ts'
+import { sessionsScenario } from '../sessions/sessions.sim.ts'
 import { keyspaceScenario } from './keyspace.sim.ts'
 import { replacementScenario } from './replacement.sim.ts'
 
@@ -25,18 +25,18 @@ it.each(['started', 'hasty'] as const)('replaced members keep the data: %s', asy
   expect(expectClean(report, seeds).reached['the end']).toBe(seeds)
 })
 
-it.runIf(isLongTrial)(
+it.runIf(isLongRun)(
   'SS-1, SS-2, SS-5: replicated sessions lose no change and no logout',
   async () => {
     const seeds = seedBudget({ short: 1, long: 2 })
-    const scenario = sessionsTrial(replicated({ members, copies: 3, folder: '/data' }))
+    const scenario = sessionsScenario(replicated({ members, copies: 3, folder: '/data' }))
     const report = await simulate({ faults, seeds, durationMs: 3_000 }, scenario)
     expectClean(report, seeds / 2)
     expect(report.reached['a request came after the logout']).toBeGreaterThan(0)
   },
 )
 
-it.runIf(isLongTrial)('CI-1, CO-5: a cache on the nodes gives no old value', async () => {
+it.runIf(isLongRun)('CI-1, CO-5: a cache on the nodes gives no old value', async () => {
   const seeds = seedBudget({ short: 1, long: 2 })
   const report = await simulate({ faults, seeds, durationMs: 4_000 }, (world) =>
     cacheScenario(world, { members, copies: 2 + (world.seed % 2) }),

@@ -7,7 +7,7 @@ import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { simulate } from '../../simulator/node/index.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type LeasePlant, leaseTrial } from './lease.sim.ts'
+import { type LeasePlant, leaseScenario } from './lease.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
 /** A shared machine is slow at times; a seed takes some 20 ms on an idle one. */
@@ -19,7 +19,7 @@ describe('the lease kernel under faults', () => {
   it(
     'LK-1, LK-3, LK-4, LK-6, LK-8: no old token is accepted, no update lost, work goes on',
     async () => {
-      const report = await simulate({ ...options, seeds }, leaseTrial())
+      const report = await simulate({ ...options, seeds }, leaseScenario())
       expectClean(report)
       expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
       // The trial went where it hurts, in a good part of its worlds.
@@ -35,7 +35,7 @@ it(
   async () => {
     const report = await simulate(
       { ...options, seeds: Math.ceil(seeds / 3) },
-      leaseTrial({ evictions: true }),
+      leaseScenario({ evictions: true }),
     )
     expectClean(report)
   },
@@ -44,7 +44,7 @@ it(
 
 describe('planted bugs are found', () => {
   const found = async (plant: LeasePlant, evictions = false): Promise<SimulationReport> =>
-    simulate({ ...options, seeds: 200, failuresMax: 1 }, leaseTrial({ plant, evictions }))
+    simulate({ ...options, seeds: 200, failuresMax: 1 }, leaseScenario({ plant, evictions }))
 
   it('validity counted from the response', async () => {
     const late = (runtime: Runtime, lease: Lease, ttlMs: number): Lease => ({

@@ -30,7 +30,7 @@ export interface LeasePlant {
   readonly noFence?: boolean
 }
 
-export interface LeaseTrialOptions {
+export interface LeaseScenarioOptions {
   readonly plant?: LeasePlant
   /** An operator frees the name by force now and then. */
   readonly evictions?: boolean
@@ -48,7 +48,7 @@ const resourceTables = `
   CREATE TABLE accepted (place INTEGER PRIMARY KEY, token INTEGER NOT NULL, value INTEGER NOT NULL);
 `
 
-export function leaseTrial(options: LeaseTrialOptions = {}): (world: World) => void {
+export function leaseScenario(options: LeaseScenarioOptions = {}): (world: World) => void {
   const { plant = {}, evictions = false } = options
   return (world) => {
     const machine = world.machine('m')

@@ -5,7 +5,7 @@ import { simulate, simulationTestWith } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type AcquireAll, type LockTrialOptions, lockTrial } from './lock.sim.ts'
+import { type AcquireAll, type LockScenarioOptions, lockScenario } from './lock.sim.ts'
 
 const simulationTest = simulationTestWith(it)
 const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
@@ -18,12 +18,12 @@ simulationTest(
     seeds: seedBudget({ short: 50, long: 150 }),
     reachedMin: { 'an old token was refused at writing': 0.001 },
   },
-  lockTrial(),
+  lockScenario(),
 )
 
 describe('planted bugs are found', () => {
-  const found = async (plant: LockTrialOptions): Promise<SimulationReport> =>
-    simulate({ ...options, seeds: 100, failuresMax: 1 }, lockTrial(plant))
+  const found = async (plant: LockScenarioOptions): Promise<SimulationReport> =>
+    simulate({ ...options, seeds: 100, failuresMax: 1 }, lockScenario(plant))
 
   it('locks taken in the order they are named', async () => {
     const inOrderNamed: AcquireAll = async (accounts, keys) => {

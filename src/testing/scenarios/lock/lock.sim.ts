@@ -29,7 +29,7 @@ export type AcquireAll = (
   runtime: Runtime,
 ) => Promise<Pick<HeldTogether, 'held' | 'release'>>
 
-export interface LockTrialOptions {
+export interface LockScenarioOptions {
   /** A bug to plant: another way to lock several keys. */
   readonly acquireAll?: AcquireAll
   /** A bug to plant: the accounts do not look at tokens. */
@@ -47,7 +47,7 @@ const bankTables = `
   CREATE TABLE transfer (place INTEGER PRIMARY KEY, pair TEXT NOT NULL);
 `
 
-export function lockTrial(options: LockTrialOptions = {}): (world: World) => void {
+export function lockScenario(options: LockScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
     const judge = flowsJudge(world)
@@ -79,7 +79,7 @@ export function lockTrial(options: LockTrialOptions = {}): (world: World) => voi
 interface Teller {
   readonly world: World
   readonly runtime: Runtime
-  readonly options: LockTrialOptions
+  readonly options: LockScenarioOptions
   granted(held: Held): void
 }
 

@@ -2,10 +2,10 @@
 import { it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { logCollectionTrial, logFaults } from './log-collection.sim.ts'
+import { logCollectionScenario, logFaults } from './log-collection.sim.ts'
 
 it('LG-1, LG-3: each line is stored once, in the order of its file', async () => {
   const seeds = seedBudget({ short: 2, long: 20 })
   const options = { faults: logFaults, durationMs: 2_000, livenessMs: 120_000, seeds }
-  expectClean(await simulate(options, logCollectionTrial()), seeds / 2)
+  expectClean(await simulate(options, logCollectionScenario()), seeds / 2)
 })

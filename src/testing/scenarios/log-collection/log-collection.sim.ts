@@ -59,7 +59,7 @@ function check(world: World, found: readonly string[], count: number): void {
   }
 }
 
-export function logCollectionTrial(): (world: World) => void {
+export function logCollectionScenario(): (world: World) => void {
   return (world) => {
     const machine = world.machine('host')
     const steps = Array.from({ length: filesCount }, (_, file) =>

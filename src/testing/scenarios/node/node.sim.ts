@@ -18,7 +18,7 @@ import type { EmbeddedEngine } from '../../engine-models/embedded-engine.ts'
 import type { Process } from '../../simulator/world.ts'
 import type { World } from '../../world.ts'
 
-export interface NodeTrialOptions {
+export interface NodeScenarioOptions {
   /** Plants a bug: the number is written without a look at its version. */
   readonly noFence?: boolean
 }
@@ -33,7 +33,9 @@ const number = { space: 'trial', key: 'sum' } as const
 const ttlMs = 1_500
 const nodesPerProcess = 4
 
-export function nodeTrial({ noFence = false }: NodeTrialOptions = {}): (world: World) => void {
+export function nodeScenario({
+  noFence = false,
+}: NodeScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const sum: Sum = { confirmed: 0, possible: 0 }
     const store = world.embedded()

@@ -38,7 +38,7 @@ const tables = [
   'CREATE TABLE effect (key INTEGER NOT NULL, value INTEGER NOT NULL)',
 ]
 
-export function outboxTrial(plant: OutboxPlant = {}): (world: World) => void {
+export function outboxScenario(plant: OutboxPlant = {}): (world: World) => void {
   return (world) => {
     const database = userDatabase(...tables)
     const seen = new Map<number, number>()

@@ -4,17 +4,17 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulateOptions } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { paxosTrial, paxosTrialFaults } from './paxos.sim.ts'
-import { plantedTrials } from './planted-bugs.sim.ts'
+import { paxosScenario, paxosScenarioFaults } from './paxos.sim.ts'
+import { mutantScenarios } from './planted-bugs.sim.ts'
 
 const seeds = seedBudget({ short: 30, long: 60 })
 const options: SimulateOptions = {
-  ...{ faults: paxosTrialFaults, durationMs: 6_000, faultsMax: 24, livenessMs: 60_000 },
+  ...{ faults: paxosScenarioFaults, durationMs: 6_000, faultsMax: 24, livenessMs: 60_000 },
 }
 
 describe('Paxos on trial', () => {
   it('PX-1, PX-3, PX-5: one copy, one row, each command once, and it goes on', async () => {
-    const report = await simulate({ ...options, seeds }, paxosTrial())
+    const report = await simulate({ ...options, seeds }, paxosScenario())
     expectClean(report, seeds * 0.75)
     for (const label of [
       'a hole was filled',
@@ -34,8 +34,8 @@ describe('Paxos on trial', () => {
 
   it('PX-4: the same with five members, and a small quorum for commands', async () => {
     const members = ['a', 'b', 'c', 'd', 'e']
-    const trial = paxosTrial({ members, quorums: { prepare: 4, accept: 2 }, changes: 0 })
-    expectClean(await simulate({ ...options, seeds: Math.ceil(seeds / 6) }, trial))
+    const scenario = paxosScenario({ members, quorums: { prepare: 4, accept: 2 }, changes: 0 })
+    expectClean(await simulate({ ...options, seeds: Math.ceil(seeds / 6) }, scenario))
   })
 })
 
@@ -55,12 +55,15 @@ const firstSeeds: Readonly<Record<string, number>> = {
 
 describe('negative controls: each bug is found', () => {
   it.each(Object.entries(firstSeeds))('%s', async (name, firstSeed) => {
-    const trial = plantedTrials[name]
-    if (trial === undefined) throw new Error('there is no such bug')
+    const scenario = mutantScenarios[name]
+    if (scenario === undefined) throw new Error('there is no such bug')
     const faults: readonly FaultKind[] = name.includes('lost its disk')
-      ? [...paxosTrialFaults, 'machine-loss']
-      : paxosTrialFaults
-    const report = await simulate({ ...options, faults, firstSeed, seeds: 120 }, paxosTrial(trial))
+      ? [...paxosScenarioFaults, 'machine-loss']
+      : paxosScenarioFaults
+    const report = await simulate(
+      { ...options, faults, firstSeed, seeds: 120 },
+      paxosScenario(scenario),
+    )
     const [failure] = report.failures
     stdout.write(`${name}: seed ${failure?.seed}, ${failure?.name}\n`)
     expect(['agreement', 'not linearizable']).toContain(failure?.name)

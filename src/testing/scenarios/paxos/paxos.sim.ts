@@ -32,7 +32,7 @@ import type { Scenario } from '../../simulator/simulate.ts'
 import type { Process, World } from '../../simulator/world.ts'
 import { keyValueMachine, type StoreCommand } from './key-value.sim.ts'
 
-export const paxosTrialFaults: readonly FaultKind[] = [
+export const paxosScenarioFaults: readonly FaultKind[] = [
   'kill',
   'machine-crash',
   'pause',
@@ -47,7 +47,7 @@ export const paxosTrialFaults: readonly FaultKind[] = [
   'sync-failure',
 ]
 
-export interface PaxosTrial {
+export interface PaxosScenarioOptions {
   readonly quorums?: Quorums
   readonly members?: readonly string[]
   readonly commandsEach?: number
@@ -62,7 +62,7 @@ export interface PaxosTrial {
 type Step = Operation<KeyValueInput, KeyValueOutput>
 
 interface Group {
-  readonly trial: PaxosTrial
+  readonly setup: PaxosScenarioOptions
   readonly members: readonly string[]
   readonly configuration: Configuration
   /** Live members' own views, for the judge. */
@@ -86,16 +86,16 @@ interface Seen {
 const spare = 'd'
 const keys = ['x', 'y', 'z']
 
-export function paxosTrial(trial: PaxosTrial = {}): Scenario {
+export function paxosScenario(setup: PaxosScenarioOptions = {}): Scenario {
   return (world) => {
-    const { members = ['a', 'b', 'c'], changes = 0.4 } = trial
+    const { members = ['a', 'b', 'c'], changes = 0.4 } = setup
     const addresses = Object.fromEntries(members.map((name) => [name, `${name}:7400`]))
     const group: Group = {
-      ...{ trial, members, states: new Map(), chosen: new Map(), history: [] },
+      ...{ setup, members, states: new Map(), chosen: new Map(), history: [] },
       ...{ processes: new Map(), marked: new Set() },
       configuration: {
         ...{ members, addresses, retired: [] },
-        quorums: trial.quorums ?? quorums(members.length),
+        quorums: setup.quorums ?? quorums(members.length),
       },
       // By the seed's own digits: no draw that a fault could shift.
       mustChange: (world.seed * 0.618_034) % 1 < changes,
@@ -124,15 +124,15 @@ export function paxosTrial(trial: PaxosTrial = {}): Scenario {
 }
 
 async function member(world: World, runtime: Runtime, group: Group, name: string): Promise<void> {
-  const { trial, configuration } = group
+  const { setup, configuration } = group
   const store = keyValueMachine()
   let hadLeader: string | undefined
   const host = await paxosHost(runtime, {
     ...{ id: name, address: `${name}:7400`, folder: '/paxos' },
     genesis: { configuration, alpha: 8 },
-    machine: trial.machine?.(store) ?? store,
+    machine: setup.machine?.(store) ?? store,
     ...{ electionMs: 400, heartbeatMs: 100, snapshotEvery: 12, keep: 4, segmentBytes: 8_192 },
-    storage: (storage, id) => unsteady(runtime, trial.storage?.(storage, id) ?? storage),
+    storage: (storage, id) => unsteady(runtime, setup.storage?.(storage, id) ?? storage),
     protocol: watched(world, restless(runtime, group)),
     watch(state, out) {
       if (group.states.get(name)?.state !== state) group.states.set(name, { state, checked: 0 })
@@ -204,8 +204,8 @@ function unsteady(runtime: Runtime, storage: PaxosStorage): PaxosStorage {
 }
 
 /** Stands now and then although there is a leader: that must cost time at most. */
-function restless(runtime: Runtime, { trial, isRestless }: Group): PaxosProtocol {
-  const protocol = trial.protocol ?? { step, take }
+function restless(runtime: Runtime, { setup, isRestless }: Group): PaxosProtocol {
+  const protocol = setup.protocol ?? { step, take }
   if (!isRestless) return protocol
   return {
     ...protocol,
@@ -253,7 +253,7 @@ async function operator(
 }
 
 async function client(world: World, runtime: Runtime, group: Group): Promise<void> {
-  const { commandsEach = 10 } = group.trial
+  const { commandsEach = 10 } = group.setup
   const process = runtime.identity.machine
   const chance = (): number => runtime.random.fraction('workload')
   const asking = await paxosClient(runtime, {

@@ -5,10 +5,10 @@ import { decode, encode } from '../../../protocol-hosts/paxos/codec.ts'
 import type { PaxosHostOptions } from '../../../protocol-hosts/paxos/types.ts'
 import { step, take } from '../../../protocols/paxos/paxos.ts'
 import type { PaxosInput } from '../../../protocols/paxos/types.ts'
-import type { PaxosTrial } from './paxos.sim.ts'
+import type { PaxosScenarioOptions } from './paxos.sim.ts'
 import { type PlantedBug, plantedBugs } from './protocol/planted-bugs.sim.ts'
 
-export const plantedTrials: Readonly<Record<string, PaxosTrial>> = {
+export const mutantScenarios: Readonly<Record<string, PaxosScenarioOptions>> = {
   ...Object.fromEntries(
     Object.entries(plantedBugs).map(([name, { forgets, ...bug }]) => {
       return [name, forgets === undefined ? bug : { ...bug, storage: forgetting(forgets) }]

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { composedQueueTrial } from './composed.sim.ts'
+import { composedQueueScenario } from './composed.sim.ts'
 
 const seeds = seedBudget({ short: 15, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
@@ -20,7 +20,7 @@ it(
   'QU-1, QU-6: a broker without ids stores each message once, loses none, and gives back what is taken back',
   async () => {
     const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
-    const report = await simulate({ ...options, seeds, firstSeed }, composedQueueTrial())
+    const report = await simulate({ ...options, seeds, firstSeed }, composedQueueScenario())
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
     expect(report.reached['a message was taken back'] ?? 0).toBeGreaterThan(0)
@@ -32,7 +32,7 @@ it('QD-3: a tombstone that expires with its id is found when the wall clock step
   const options = { faults: ['wall-clock-step'], durationMs: 5_000, livenessMs: 300_000 } as const
   const report = await simulate(
     { ...options, seeds: 8 },
-    composedQueueTrial('tombstone-expires-with-id'),
+    composedQueueScenario('tombstone-expires-with-id'),
   )
   expect(() => expectClean(report)).toThrow('came all the same')
 })

@@ -22,7 +22,7 @@ import type { World } from '../../simulator/world.ts'
 
 export type ComposedBug = 'tombstone-expires-with-id'
 
-interface Trial {
+interface ScenarioContext {
   readonly world: World
   readonly bug: ComposedBug | undefined
   readonly stored: Set<string>
@@ -41,25 +41,25 @@ const perProducer = 12
 const queue = 'orders'
 const retainMs = { orders: 604_800_000, reminders: 30_000 } as const
 
-export function composedQueueTrial(bug?: ComposedBug): (world: World) => void {
+export function composedQueueScenario(bug?: ComposedBug): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
-    const trial: Trial = {
+    const shared: ScenarioContext = {
       world,
       bug,
       ...{ stored: new Set(), takenBack: new Set(), doubtful: new Set() },
       ...{ handled: new Set(), fresh: new Set(), progress: new Map() },
     }
     for (const name of producers) {
-      machine.process(`producer-${name}`, (runtime) => produce(runtime, name, trial))
+      machine.process(`producer-${name}`, (runtime) => produce(runtime, name, shared))
     }
     for (const name of ['consumer-1', 'consumer-2']) {
-      machine.process(name, (runtime) => consume(runtime, queue, trial))
+      machine.process(name, (runtime) => consume(runtime, queue, shared))
     }
-    machine.process('reminder', (runtime) => remind(runtime, trial))
-    machine.process('reminded', (runtime) => consume(runtime, 'reminders', trial))
+    machine.process('reminder', (runtime) => remind(runtime, shared))
+    machine.process('reminded', (runtime) => consume(runtime, 'reminders', shared))
     const verify = async ({ timers }: Runtime): Promise<void> => {
-      const { progress, stored, handled, doubtful } = trial
+      const { progress, stored, handled, doubtful } = shared
       const isSent = () => producers.every((name) => (progress.get(name) ?? 0) >= perProducer)
       const isMissing = (id: string) => !handled.has(id) && !doubtful.has(id)
       // The world gives up after its time, and says what it waited for: no-loss.
@@ -71,9 +71,9 @@ export function composedQueueTrial(bug?: ComposedBug): (world: World) => void {
   }
 }
 
-async function produce(runtime: Runtime, name: string, trial: Trial): Promise<void> {
-  const { progress, stored, takenBack, doubtful, handled, world } = trial
-  const store = await openStore(runtime, trial)
+async function produce(runtime: Runtime, name: string, shared: ScenarioContext): Promise<void> {
+  const { progress, stored, takenBack, doubtful, handled, world } = shared
+  const store = await openStore(runtime, shared)
   const { timers, random } = runtime
   for (;;) {
     // Kept outside the process: a restarted producer goes on with the same message.
@@ -99,15 +99,15 @@ async function produce(runtime: Runtime, name: string, trial: Trial): Promise<vo
   }
 }
 
-async function remind(runtime: Runtime, trial: Trial): Promise<void> {
-  const store = await openStore(runtime, trial)
+async function remind(runtime: Runtime, shared: ScenarioContext): Promise<void> {
+  const store = await openStore(runtime, shared)
   for (let number = 0; number < perProducer; number += 1) {
     const id = runtime.random.id('reminder')
     try {
       await store.publish('reminders', { id, body: '', once: 'remembered', delayMs: 2_000 })
       if (await store.cancel('reminders', id)) {
-        if (trial.handled.has(id)) trial.world.fail('taken-back', `${id} had come already`)
-        trial.takenBack.add(id)
+        if (shared.handled.has(id)) shared.world.fail('taken-back', `${id} had come already`)
+        shared.takenBack.add(id)
       }
     } catch (error) {
       if (outcomeOf(error) === 'invalid') throw error
@@ -116,9 +116,9 @@ async function remind(runtime: Runtime, trial: Trial): Promise<void> {
   }
 }
 
-async function consume(runtime: Runtime, name: string, trial: Trial): Promise<void> {
-  const { world, handled, takenBack, fresh } = trial
-  const store = await openStore(runtime, trial)
+async function consume(runtime: Runtime, name: string, shared: ScenarioContext): Promise<void> {
+  const { world, handled, takenBack, fresh } = shared
+  const store = await openStore(runtime, shared)
   const inflow = store.receive(
     name,
     { inFlightMax: 4, ttlMs: 1_500 },
@@ -138,7 +138,7 @@ async function consume(runtime: Runtime, name: string, trial: Trial): Promise<vo
   await new Promise<never>(() => {}) // it works until it is killed
 }
 
-async function openStore(runtime: Runtime, { bug }: Trial): Promise<QueueStore> {
+async function openStore(runtime: Runtime, { bug }: ScenarioContext): Promise<QueueStore> {
   const context = { runtime, namespace: 'trial', observer: silentObserver }
   const { queues, records } = await sqlite('/composed.db').open(context)
   const put: typeof records.put = (write) =>

@@ -5,7 +5,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type QueueTrialOptions, queueTrial } from './queue.sim.ts'
+import { type QueueScenarioOptions, queueScenario } from './queue.sim.ts'
 
 const seeds = seedBudget({ short: 20, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
@@ -18,7 +18,7 @@ const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
 it(
   'QU-1, QU-2, QU-3, KO-1: no loss, no phantom, one effect, order by key',
   async () => {
-    const report = await simulate({ ...options, seeds, firstSeed }, queueTrial())
+    const report = await simulate({ ...options, seeds, firstSeed }, queueScenario())
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
     expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
@@ -30,15 +30,15 @@ it(
 it(
   'QD-1: no message comes early while the clock is right',
   async () => {
-    const trial = queueTrial({ steadyClock: true })
-    expectClean(await simulate({ ...options, faults: steady, seeds, firstSeed }, trial))
+    const scenario = queueScenario({ steadyClock: true })
+    expectClean(await simulate({ ...options, faults: steady, seeds, firstSeed }, scenario))
   },
   timeoutMs,
 )
 
 describe('planted bugs are found', () => {
-  const found = (plant: QueueTrialOptions): Promise<SimulationReport> =>
-    simulate({ ...options, seeds: 100, failuresMax: 1 }, queueTrial(plant))
+  const found = (plant: QueueScenarioOptions): Promise<SimulationReport> =>
+    simulate({ ...options, seeds: 100, failuresMax: 1 }, queueScenario(plant))
 
   it('the acknowledgement before the effect', async () => {
     const { failures } = await found({ ackFirst: true })
@@ -73,8 +73,11 @@ describe('planted bugs are found', () => {
       publish: (name, message) =>
         store.publish(name, message.delayMs ? { ...message, delayMs: 50 } : message),
     })
-    const trial = queueTrial({ breakStore, steadyClock: true })
-    const report = await simulate({ ...options, faults: steady, seeds: 20, failuresMax: 1 }, trial)
+    const scenario = queueScenario({ breakStore, steadyClock: true })
+    const report = await simulate(
+      { ...options, faults: steady, seeds: 20, failuresMax: 1 },
+      scenario,
+    )
     expect(report.failures[0]?.name).toBe('early')
   }, 180_000)
 

@@ -30,7 +30,7 @@ import { changedQueues } from '../../changed-queues.ts'
 import type { Process, World } from '../../simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
-export interface QueueTrialOptions {
+export interface QueueScenarioOptions {
   /** A bug to plant in the store. */
   readonly breakStore?: (store: QueueStore) => QueueStore
   /** A bug to plant in the handler: the effect follows the acknowledgement. */
@@ -68,7 +68,7 @@ const keys = ['a', 'b', 'c', 'delayed'] as const
 const perKey = 12
 const ttlMs = 1_500
 
-export function queueTrial(options: QueueTrialOptions = {}): (world: World) => void {
+export function queueScenario(options: QueueScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
     /** By key, the numbers whose `send` returned, and those that may have been stored. */
@@ -112,7 +112,7 @@ interface Production {
   readonly sent: Map<string, Set<number>>
   readonly tried: Map<string, Set<number>>
   readonly progress: Map<string, number>
-  readonly breakStore: QueueTrialOptions['breakStore']
+  readonly breakStore: QueueScenarioOptions['breakStore']
 }
 
 /** Sends the numbers of one key, one after the other, each until its `send` has returned. */
@@ -201,7 +201,7 @@ function watched(store: QueueStore, { world, runtime, process, settled }: Watch)
 async function consume(
   world: World,
   runtime: Runtime,
-  options: QueueTrialOptions,
+  options: QueueScenarioOptions,
   taken: Map<string, number>,
 ): Promise<void> {
   const ledger = await openLedger(runtime)

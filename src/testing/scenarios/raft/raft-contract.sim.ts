@@ -28,7 +28,7 @@ export interface LiveMember {
   readonly machine: KvMachine
 }
 
-export interface Trial {
+export interface ScenarioContext {
   readonly world: World
   readonly history: History<KvInput, KvOutput>
   /** Machines whose members are the first ones. */
@@ -45,7 +45,7 @@ export interface Trial {
 }
 
 export interface RunningMember {
-  readonly trial: Trial
+  readonly context: ScenarioContext
   readonly runtime: Runtime
   readonly id: MemberId
   readonly host: RaftHost

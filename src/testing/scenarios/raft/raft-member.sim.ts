@@ -12,7 +12,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { World } from '../../simulator/world.ts'
 import { decodeAnswer, encodeCommand, type KvInput, kvMachine } from './kv-machine.sim.ts'
-import type { RunningMember, Trial } from './raft-contract.sim.ts'
+import type { RunningMember, ScenarioContext } from './raft-contract.sim.ts'
 import { operate } from './raft-operator.sim.ts'
 
 export const timing = { electionMs: 150, heartbeatMs: 40 } as const
@@ -22,13 +22,17 @@ function isBadLuck(error: unknown): boolean {
   return isHoldfastError(error) && error.outcome !== 'invalid'
 }
 
-export async function memberProgram(trial: Trial, name: string, real: Runtime): Promise<void> {
-  const runtime = trial.bug.runtime?.(real) ?? real
+export async function memberProgram(
+  context: ScenarioContext,
+  name: string,
+  real: Runtime,
+): Promise<void> {
+  const runtime = context.bug.runtime?.(real) ?? real
   let refusedName = false
   for (;;) {
     try {
-      const id = await identity(trial, name, runtime, refusedName)
-      refusedName = (await life(trial, name, id, runtime)) === 'removed'
+      const id = await identity(context, name, runtime, refusedName)
+      refusedName = (await life(context, name, id, runtime)) === 'removed'
     } catch (error) {
       if (!isBadLuck(error)) throw error
     }
@@ -38,12 +42,12 @@ export async function memberProgram(trial: Trial, name: string, real: Runtime): 
 
 /** From the start of a host to its stop. */
 async function life(
-  trial: Trial,
+  context: ScenarioContext,
   name: string,
   id: MemberId,
   runtime: Runtime,
 ): Promise<'removed' | 'stopped'> {
-  const { world, bug, founders } = trial
+  const { world, bug, founders } = context
   const made = kvMachine((message) => world.fail('misfed', `${id}: ${message}`))
   const machine = bug.machine?.(made) ?? made
   const isFounder = founders.includes(id)
@@ -72,10 +76,10 @@ async function life(
       segmentBytes: 8_192,
       ...(hasTls ? { secrets: [new Uint8Array(32).fill(1)] } : {}),
     },
-    { trustsNetwork: true, ...bug.parts, watch: trial.watch },
+    { trustsNetwork: true, ...bug.parts, watch: context.watch },
   )
-  trial.live.set(name, { id, host, machine })
-  const member: RunningMember = { trial, runtime, id, host, machine, running: () => running }
+  context.live.set(name, { id, host, machine })
+  const member: RunningMember = { context, runtime, id, host, machine, running: () => running }
   let running = true
   const ended = host.stopped.then((reason) => {
     running = false
@@ -84,7 +88,7 @@ async function life(
   const work = [client(member, 0), client(member, 1), operate(member)]
   const reason = await ended
   await Promise.all(work)
-  trial.live.delete(name)
+  context.live.delete(name)
   if (reason.kind === 'fault') world.fail('fault', `${id}: ${reason.error.stack}`)
   if (reason.kind === 'disk') world.reached('a member stopped because of its disk')
   return reason.kind === 'removed' ? 'removed' : 'stopped'
@@ -95,15 +99,15 @@ async function life(
  * comes back as a new member: that is the operator's part of the bargain.
  */
 async function identity(
-  trial: Trial,
+  context: ScenarioContext,
   name: string,
   { disk, random }: Runtime,
   isOver: boolean,
 ): Promise<MemberId> {
   const kept = await readText(disk, '/whoami')
   if (kept !== undefined && !isOver) return kept
-  const isFirst = trial.founders.includes(name) && !trial.begun.has(name)
-  const again = trial.bug.sameName === true && kept === undefined
+  const isFirst = context.founders.includes(name) && !context.begun.has(name)
+  const again = context.bug.sameName === true && kept === undefined
   const id = isFirst || again ? name : `${name}-${random.id('trial').slice(0, 6)}`
   const file = await disk.open('/whoami.new', 'create')
   await file.truncate(0)
@@ -112,7 +116,7 @@ async function identity(
   await file.close()
   await disk.rename('/whoami.new', '/whoami')
   await disk.syncDirectory('/')
-  trial.begun.add(name)
+  context.begun.add(name)
   return id
 }
 
@@ -126,13 +130,13 @@ async function readText(disk: Disk, path: string): Promise<string | undefined> {
 
 /** One operation after the other, each with a number of its own. */
 async function client(member: RunningMember, number: number): Promise<void> {
-  const { trial, runtime } = member
+  const { context, runtime } = member
   const upTo = (most: number): number =>
     Math.floor(runtime.random.fraction(`client-${number}`) * most)
   const session = runtime.random.id(`client-${number}`).slice(0, 8)
   let sequence = 0
-  while (member.running() && trial.phase !== 'quiet') {
-    await sleep(runtime.timers, 10 + upTo(trial.phase === 'working' ? 160 : 40))
+  while (member.running() && context.phase !== 'quiet') {
+    await sleep(runtime.timers, 10 + upTo(context.phase === 'working' ? 160 : 40))
     if (!member.running()) return
     const key = `k${upTo(3)}`
     const value = `${session}${sequence}`
@@ -153,21 +157,21 @@ async function client(member: RunningMember, number: number): Promise<void> {
   }
 }
 
-function served({ trial, id }: RunningMember): void {
-  trial.served.set(id, (trial.served.get(id) ?? 0) + 1)
+function served({ context, id }: RunningMember): void {
+  context.served.set(id, (context.served.get(id) ?? 0) + 1)
 }
 
 async function get(
   member: RunningMember,
   input: Extract<KvInput, { readonly type: 'get' }>,
 ): Promise<void> {
-  const { trial, host, machine } = member
-  const call = trial.history.call(input)
+  const { context, host, machine } = member
+  const call = context.history.call(input)
   try {
     await host.readBarrier(input.by, { timeoutMs: 400 })
     call.returned(machine.read(input.key))
     served(member)
-    if (input.by === 'lease') trial.world.reached('a read under the lease')
+    if (input.by === 'lease') context.world.reached('a read under the lease')
   } catch (error) {
     if (!isBadLuck(error)) throw error
     call.failed()
@@ -180,9 +184,9 @@ async function write(
   session: string,
   sequence: number,
 ): Promise<void> {
-  const { trial, runtime, host } = member
-  const { world } = trial
-  const call = trial.history.call(input)
+  const { context, runtime, host } = member
+  const { world } = context
+  const call = context.history.call(input)
   const command = encodeCommand({ session, sequence, lowest: sequence, input })
   let doubt = false
   for (let attempt = 0; attempt < 3 && member.running(); attempt += 1) {
@@ -197,7 +201,7 @@ async function write(
       if (!isBadLuck(error)) throw error
       if (outcomeOf(error) === 'unknown') {
         world.reached('an outcome was unknown')
-        doubt = trial.bug.forgetsDoubt !== true
+        doubt = context.bug.forgetsDoubt !== true
       } else world.reached('a command was refused')
     }
     await sleep(runtime.timers, 20)

@@ -6,13 +6,13 @@ import { isHoldfastError } from '../../../errors.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { ConfigurationChange } from '../../../protocols/raft/types.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { RunningMember, Trial } from './raft-contract.sim.ts'
+import type { RunningMember, ScenarioContext } from './raft-contract.sim.ts'
 
 export async function operate(member: RunningMember): Promise<void> {
-  const { trial, runtime, host, id } = member
-  const { world } = trial
+  const { context, runtime, host, id } = member
+  const { world } = context
   const upTo = (most: number): number => Math.floor(runtime.random.fraction('operator') * most)
-  while (member.running() && trial.phase !== 'quiet') {
+  while (member.running() && context.phase !== 'quiet') {
     await sleep(runtime.timers, 30 + upTo(170))
     if (!member.running()) return
     const { role, configuration } = host.status()
@@ -25,7 +25,7 @@ export async function operate(member: RunningMember): Promise<void> {
         await host.transfer(heirs[upTo(heirs.length)] ?? id, { timeoutMs: 300 })
         world.reached('leadership was handed over')
       } else {
-        const change = nextChange(trial, configuration, id, upTo)
+        const change = nextChange(context, configuration, id, upTo)
         if (change === undefined) continue
         await host.change(change, { timeoutMs: 500 })
         world.reached(`a change: ${change.kind}`)
@@ -38,7 +38,7 @@ export async function operate(member: RunningMember): Promise<void> {
 
 /** One step of an endless exchange: add whoever waits, promote him, remove one that is too many. */
 function nextChange(
-  { live, founders }: Trial,
+  { live, founders }: ScenarioContext,
   now: Configuration,
   self: MemberId,
   upTo: (most: number) => number,
@@ -69,7 +69,7 @@ function isNamed({ voters, learners }: Configuration, id: MemberId): boolean {
 }
 
 /** The machine of that member lost its disk, or its member was removed. */
-function runsAnother(live: Trial['live'], id: MemberId): boolean {
+function runsAnother(live: ScenarioContext['live'], id: MemberId): boolean {
   const there = live.get(id.split('-')[0] ?? '')
   return there !== undefined && there.id !== id
 }

@@ -1,16 +1,16 @@
 import { env } from 'node:process'
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
-import { isLongTrial } from '../seed-budget.sim.ts'
+import { isLongRun } from '../seed-budget.sim.ts'
 import { plantedBugs } from './planted-bugs.sim.ts'
-import { raftTrial, raftTrialFaults } from './raft.sim.ts'
+import { raftScenario, raftScenarioFaults } from './raft.sim.ts'
 
-const seeds = Number(env.HOLDFAST_SEEDS ?? (isLongTrial ? 40 : 12))
+const seeds = Number(env.HOLDFAST_SEEDS ?? (isLongRun ? 40 : 12))
 const options = { durationMs: 1_500, livenessMs: 60_000 }
 
 describe('a cluster under faults', () => {
   it(`RF-1 … RF-10: one history for all, over ${seeds} seeds`, async () => {
-    const report = await simulate({ ...options, seeds, faults: raftTrialFaults }, raftTrial())
+    const report = await simulate({ ...options, seeds, faults: raftScenarioFaults }, raftScenario())
     expectClean(report, Math.floor(seeds * 0.8))
     for (const label of [
       'three terms had leaders',
@@ -39,15 +39,15 @@ describe('the judges of the trial find', () => {
     name,
     breaks,
     bug,
-    faults = raftTrialFaults,
+    faults = raftScenarioFaults,
     lastsMs,
     firstSeed = 1,
   } of plantedBugs) {
     it(`G-14, ${breaks}: ${name}`, async () => {
       const longer = lastsMs === undefined ? {} : { durationMs: lastsMs, faultsMax: 60 }
       const report = await simulate(
-        { ...options, ...longer, firstSeed: isLongTrial ? 1 : firstSeed, seeds: bugSeeds, faults },
-        raftTrial({ bug, ...(lastsMs === undefined ? {} : { lastsMs }) }),
+        { ...options, ...longer, firstSeed: isLongRun ? 1 : firstSeed, seeds: bugSeeds, faults },
+        raftScenario({ bug, ...(lastsMs === undefined ? {} : { lastsMs }) }),
       )
       const [failure] = report.failures
       expect(failure, `not found in ${bugSeeds} seeds`).toBeDefined()

@@ -21,10 +21,10 @@ import { linearizable } from '../../../verification/checker.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { World } from '../../simulator/world.ts'
 import { type KvInput, type KvOutput, kvModel } from './kv-machine.sim.ts'
-import type { Bug, LiveMember, Trial } from './raft-contract.sim.ts'
+import type { Bug, LiveMember, ScenarioContext } from './raft-contract.sim.ts'
 import { memberProgram } from './raft-member.sim.ts'
 
-export const raftTrialFaults: readonly FaultKind[] = [
+export const raftScenarioFaults: readonly FaultKind[] = [
   'kill',
   'machine-crash',
   'pause',
@@ -42,7 +42,7 @@ export const raftTrialFaults: readonly FaultKind[] = [
   'machine-loss',
 ]
 
-export interface RaftTrialOptions {
+export interface RaftScenarioOptions {
   /** Voters; one seed in eight has five. Default 3. */
   readonly voters?: 3 | 5
   /** How long clients work before the healing, in virtual time. */
@@ -50,11 +50,11 @@ export interface RaftTrialOptions {
   readonly bug?: Bug
 }
 
-export function raftTrial(options: RaftTrialOptions = {}): (world: World) => void {
+export function raftScenario(options: RaftScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const votersMin = options.voters ?? (world.seed % 8 === 0 ? 5 : 3)
     const names = Array.from({ length: votersMin + 1 }, (_, index) => `m${index}`)
-    const trial: Trial = {
+    const context: ScenarioContext = {
       world,
       history: world.history<KvInput, KvOutput>(),
       founders: names.slice(0, votersMin),
@@ -68,10 +68,10 @@ export function raftTrial(options: RaftTrialOptions = {}): (world: World) => voi
     for (const name of names) {
       world
         .machine(name)
-        .process(`member-${name}`, (runtime) => memberProgram(trial, name, runtime))
+        .process(`member-${name}`, (runtime) => memberProgram(context, name, runtime))
     }
     world.client('clock', (runtime) => sleep(runtime.timers, options.lastsMs ?? 1_500))
-    world.afterHealing('all serve and agree', (runtime) => allServeAndAgree(trial, runtime))
+    world.afterHealing('all serve and agree', (runtime) => allServeAndAgree(context, runtime))
     world.check(linearizable(kvModel))
   }
 }
@@ -101,21 +101,21 @@ function watched(world: World): (state: RaftState) => void {
   }
 }
 
-async function allServeAndAgree(trial: Trial, runtime: Runtime): Promise<void> {
-  trial.phase = 'healed'
-  trial.served.clear()
+async function allServeAndAgree(context: ScenarioContext, runtime: Runtime): Promise<void> {
+  context.phase = 'healed'
+  context.served.clear()
   const rest = (): Promise<void> => sleep(runtime.timers, 20)
   const allServe = (): boolean => {
-    const all = members(trial)
-    return all.length > 0 && all.every(({ id }) => (trial.served.get(id) ?? 0) >= 2)
+    const all = members(context)
+    return all.length > 0 && all.every(({ id }) => (context.served.get(id) ?? 0) >= 2)
   }
   while (!allServe()) await rest()
-  trial.phase = 'quiet'
-  while (!agree(members(trial))) await rest()
+  context.phase = 'quiet'
+  while (!agree(members(context))) await rest()
 }
 
 /** Members that run, by the word of the latest leader; none while it is not followed by a majority. */
-function members({ live }: Trial): readonly LiveMember[] {
+function members({ live }: ScenarioContext): readonly LiveMember[] {
   const all = [...live.values()]
   const [leader] = all
     .map(({ host }) => host.status())

@@ -4,7 +4,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationFailure } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type StorageTrialOptions, storageTrial } from './storage.sim.ts'
+import { type StorageScenarioOptions, storageScenario } from './storage.sim.ts'
 
 const seeds = seedBudget({ short: 200, long: 400 })
 const faults: readonly FaultKind[] = [
@@ -18,7 +18,7 @@ const faults: readonly FaultKind[] = [
 const options = { faults, durationMs: 200, livenessMs: 60_000, faultsMax: 12 }
 
 it('RF-1, RF-7, RF-10: no crash makes a member forget a vote, an entry or a snapshot', async () => {
-  const report = await simulate({ ...options, seeds }, storageTrial())
+  const report = await simulate({ ...options, seeds }, storageScenario())
   expectClean(report)
   expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.6)
   for (const label of [
@@ -34,11 +34,11 @@ it('RF-1, RF-7, RF-10: no crash makes a member forget a vote, an entry or a snap
 
 describe('planted bugs are found', () => {
   async function found(
-    plant: StorageTrialOptions,
+    plant: StorageScenarioOptions,
     kinds: readonly FaultKind[] = faults,
   ): Promise<SimulationFailure | undefined> {
     const given = { ...options, faults: kinds, seeds: 400 }
-    const report = await simulate(given, storageTrial(plant))
+    const report = await simulate(given, storageScenario(plant))
     return report.failures[0]
   }
 
@@ -65,7 +65,7 @@ describe('planted bugs are found', () => {
   })
 
   it('RF-1: a vote is not synced', async () => {
-    const plant: StorageTrialOptions = {
+    const plant: StorageScenarioOptions = {
       storage: (storage) => ({
         ...storage,
         write: (batch) =>

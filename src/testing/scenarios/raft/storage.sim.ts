@@ -21,7 +21,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { World } from '../../simulator/world.ts'
 import { fileInMemory } from './memory-file.sim.ts'
 
-export interface StorageTrialOptions {
+export interface StorageScenarioOptions {
   /** A bug to plant: another disk. */
   readonly disk?: (disk: Disk) => Disk
   /** A bug to plant: another storage over the same folder. */
@@ -54,7 +54,7 @@ export const configuration: Configuration = {
   retired: [],
 }
 
-export function storageTrial(options: StorageTrialOptions = {}): (world: World) => void {
+export function storageScenario(options: StorageScenarioOptions = {}): (world: World) => void {
   const turns = options.turns ?? 40
   return (world) => {
     const safe = { term: 0, vote: undefined, entries: [], snapshotIndex: 0 }
@@ -79,7 +79,7 @@ async function life(
   world: World,
   runtime: Runtime,
   truth: Truth,
-  options: StorageTrialOptions,
+  options: StorageScenarioOptions,
 ): Promise<void> {
   const disk = options.disk?.(runtime.disk) ?? runtime.disk
   const real = await raftStorage(

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { reshardingTrial } from './resharding.sim.ts'
+import { reshardingScenario } from './resharding.sim.ts'
 
 const faults = [
   'kill',
@@ -16,7 +16,7 @@ it('SH-3, OR-1, OR-2, OR-5: no row is lost, doubled or stale', async () => {
   const seeds = seedBudget({ short: 2, long: 20 })
   const report = await simulate(
     { faults, durationMs: 6_000, livenessMs: 600_000, seeds },
-    reshardingTrial(),
+    reshardingScenario(),
   )
   expectClean(report, seeds / 2)
   expect(report.reached.committed ?? 0).toBeGreaterThan(0)

@@ -43,7 +43,7 @@ function remote(connection: UserDatabase, { timers, random }: Runtime): Database
   }
 }
 
-export function reshardingTrial(): (world: World) => void {
+export function reshardingScenario(): (world: World) => void {
   return (world) => {
     const table = 'CREATE TABLE visits (user_id INT, number INT)'
     const files = Object.entries({

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { sharedLimitTrial } from './shared-limit.sim.ts'
+import { sharedLimitScenario } from './shared-limit.sim.ts'
 
 const faults: readonly FaultKind[] = [
   ...(['kill', 'pause', 'machine-crash', 'partition', 'stream-break', 'slow-network'] as const),
@@ -11,7 +11,7 @@ const options = { faults, durationMs: 5_000, livenessMs: 120_000 }
 
 it('RT-1, RT-3: a limit over four processes never gives more than burst and rate', async () => {
   const seeds = seedBudget({ short: 12, long: 300 })
-  const report = await simulate({ ...options, seeds }, sharedLimitTrial())
+  const report = await simulate({ ...options, seeds }, sharedLimitScenario())
   expectClean(report, seeds / 2)
   for (const label of ['given', 'refused', 'the store was away']) {
     expect([label, (report.reached[label] ?? 0) > 0]).toEqual([label, true])
@@ -20,6 +20,6 @@ it('RT-1, RT-3: a limit over four processes never gives more than burst and rate
 
 it('RT-5: what is let in uncounted during an outage is found', async () => {
   const run = { ...options, seeds: 60, failuresMax: 1 }
-  const report = await simulate(run, sharedLimitTrial('allow'))
+  const report = await simulate(run, sharedLimitScenario('allow'))
   expect(report.failures[0]?.name).toBe('too-many')
 })

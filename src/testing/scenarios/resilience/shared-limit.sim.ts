@@ -22,7 +22,7 @@ interface Given {
 }
 
 /** @param outage `allow` is the bug to plant: what is let in uncounted is too many. */
-export function sharedLimitTrial(outage: Outage = 'refuse'): (world: World) => void {
+export function sharedLimitScenario(outage: Outage = 'refuse'): (world: World) => void {
   return (world) => {
     const given: Given[] = []
     const options = { rate: tokenBucket(rate), outage }

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { rolloutTrial } from './rollout.sim.ts'
+import { rolloutScenario } from './rollout.sim.ts'
 
 it('BG-1: each rollout ends one way, and the users are where its end says', async () => {
   const seeds = seedBudget({ short: 2, long: 15 })
   const options = { faults: 'all', durationMs: 12_000, livenessMs: 300_000, seeds } as const
-  const report = await simulate(options, rolloutTrial())
+  const report = await simulate(options, rolloutScenario())
   expectClean(report, seeds / 2)
   expect(report.reached['rolled-back'] ?? 0).toBeGreaterThan(0)
 })

@@ -32,7 +32,7 @@ const rules: RolloutOptions = {
   healthy: (next, present) => next.errorShare <= present.errorShare + 0.2,
 }
 
-export function rolloutTrial(): (world: World) => void {
+export function rolloutScenario(): (world: World) => void {
   return (world) => {
     const ends = new Map<string, string>()
     for (const release of ['first', ...releases]) {

@@ -35,7 +35,7 @@ export interface Entry {
 
 export type Ledger = RpcClient<(typeof ledger)['procedures']>
 
-export interface TrialOptions {
+export interface ScenarioOptions {
   /** Where a test plants its bug: what stands between the workload and the real client. */
   readonly disguise?: (client: Ledger) => Pick<Ledger, 'add' | 'put'>
   readonly callsPerClient?: number
@@ -50,7 +50,7 @@ interface Record {
 const servers = ['s1', 's2', 's3']
 const clients = ['c1', 'c2']
 
-export function badDay(options: TrialOptions = {}): Scenario {
+export function badDay(options: ScenarioOptions = {}): Scenario {
   const { disguise = (client) => client, callsPerClient = 24 } = options
   return (world) => {
     const records = new Map<string, Record>()

@@ -47,7 +47,7 @@ function deliveriesOf(node: HoldfastNode) {
   })
 }
 
-export function choreographyTrial(): Scenario {
+export function choreographyScenario(): Scenario {
   return (world) => {
     const firstEnds = new Map<string, string | undefined>()
     world.process('shop', async (node) => {

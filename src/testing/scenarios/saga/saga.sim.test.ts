@@ -5,8 +5,8 @@ import { effectMarker } from '../../../transactions/idempotency/idempotent-effec
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { choreographyFaults, choreographyTrial } from './choreography.sim.ts'
-import { faultsMs, type SagaPlant, sagaTrial } from './saga.sim.ts'
+import { choreographyFaults, choreographyScenario } from './choreography.sim.ts'
+import { faultsMs, type SagaPlant, sagaScenario } from './saga.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
 const options = { faults: 'all', durationMs: faultsMs, livenessMs: 20_000_000 } as const
@@ -15,7 +15,7 @@ describe('sagas under faults', () => {
   it(
     'SG-1, SG-2, SG-6: money is conserved, nothing is left reserved, every saga ends',
     async () => {
-      const report = await simulate({ ...options, seeds }, sagaTrial())
+      const report = await simulate({ ...options, seeds }, sagaScenario())
       expectClean(report)
       expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
       expect(report.reached.committed ?? 0).toBeGreaterThan(seeds / 2)
@@ -32,7 +32,7 @@ describe('sagas under faults', () => {
     'SG-4, SG-6: the same with parallel branches, a nested saga, a timeout and operators',
     async () => {
       const some = seedBudget({ short: 25, long: 100 })
-      const report = await simulate({ ...options, seeds: some }, sagaTrial({ branches: true }))
+      const report = await simulate({ ...options, seeds: some }, sagaScenario({ branches: true }))
       expectClean(report)
       for (const end of ['committed', 'rolled-back', 'timeout', 'mixed']) {
         expect(report.reached[end] ?? 0, end).toBeGreaterThan(0)
@@ -47,7 +47,7 @@ describe('sagas under faults', () => {
       const some = seedBudget({ short: 5, long: 25 })
       const report = await simulate(
         { ...options, faults: choreographyFaults, seeds: some },
-        choreographyTrial(),
+        choreographyScenario(),
       )
       expectClean(report)
       expect(Object.keys(report.reached)).toEqual(
@@ -63,7 +63,7 @@ describe('planted bugs are found', () => {
     plant: SagaPlant,
     kinds: readonly FaultKind[] | 'all' = 'all',
   ): Promise<string | undefined> => {
-    const report = await simulate({ ...options, faults: kinds, seeds: 300 }, sagaTrial(plant))
+    const report = await simulate({ ...options, faults: kinds, seeds: 300 }, sagaScenario(plant))
     return report.failures[0]?.name
   }
 

@@ -27,7 +27,7 @@ import { type Runtime, type SqlRow, sleep } from '../../../runtime/index.ts'
 import { type Saga, type SagaStep, type StepContext, saga } from '../../../transactions/index.ts'
 import { callOf } from '../../../transactions/steps/step-context.ts'
 import type { Process, World } from '../../simulator/world.ts'
-import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 import { nodeOnRecords } from './node-on-records.sim.ts'
 import { type OutcomeChecker, outcomeChecker } from './outcome-checker.sim.ts'
@@ -73,7 +73,7 @@ function isClosed(place: Place, nowMs: number): boolean {
   return (nowMs + (place === 'bank' ? 0 : 600)) % 1_200 < 300
 }
 
-export function sagaTrial(plant: SagaPlant = {}): (world: World) => void {
+export function sagaScenario(plant: SagaPlant = {}): (world: World) => void {
   return (world) => {
     participants(world, plant.participant)
     const checker = outcomeChecker(world)
@@ -96,7 +96,7 @@ export function sagaTrial(plant: SagaPlant = {}): (world: World) => void {
 
 async function open(world: World, runtime: Runtime, plant: SagaPlant, checker: OutcomeChecker) {
   const { durability = 'full' } = plant
-  const records = await untilSuccess(runtime, () => trialRecords(runtime, { durability }))
+  const records = await untilSuccess(runtime, () => openUnreliableRecords(runtime, { durability }))
   const node = nodeOnRecords(runtime, plant.store?.(records) ?? records)
   return { node, orders: definition(world, node, plant, checker) }
 }

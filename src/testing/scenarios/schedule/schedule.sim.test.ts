@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { scheduleTrial } from './schedule.sim.ts'
+import { scheduleScenario } from './schedule.sim.ts'
 
 const faults: readonly FaultKind[] = [
   ...(['kill', 'pause', 'machine-crash', 'partition', 'stream-break', 'slow-network'] as const),
@@ -11,7 +11,7 @@ const options = { faults, durationMs: 12_000, livenessMs: 300_000 }
 
 it('JS-1: no due time is run twice, and none is lost, when processes die', async () => {
   const seeds = seedBudget({ short: 12, long: 100 })
-  const report = await simulate({ ...options, seeds }, scheduleTrial())
+  const report = await simulate({ ...options, seeds }, scheduleScenario())
   expectClean(report, seeds / 2)
   expect(report.reached['a dead process was followed'] ?? 0).toBeGreaterThan(0)
 })

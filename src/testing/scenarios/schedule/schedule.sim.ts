@@ -14,7 +14,7 @@ import type { World } from '../../world.ts'
 
 const everyMs = 2_000
 
-export function scheduleTrial(): (world: World) => void {
+export function scheduleScenario(): (world: World) => void {
   return (world) => {
     const ended = new Set<number>()
     let firstMs = Number.POSITIVE_INFINITY

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { sessionsTrial } from './sessions.sim.ts'
+import { sessionsScenario } from './sessions.sim.ts'
 
 const faults = [
   'kill',
@@ -16,7 +16,7 @@ it('SS-1, SS-2, SS-3: no change is lost and no session comes back', async () => 
   const seeds = seedBudget({ short: 4, long: 100 })
   const report = await simulate(
     { faults, durationMs: 3_000, livenessMs: 300_000, seeds },
-    sessionsTrial(),
+    sessionsScenario(),
   )
   expectClean(report, seeds / 2)
   expect(report.reached['parallel changes met'] ?? 0).toBeGreaterThan(0)

@@ -32,7 +32,7 @@ interface Browser {
   readonly confirmed: number[]
 }
 
-export function sessionsTrial(store: SessionStore = central()): (world: World) => void {
+export function sessionsScenario(store: SessionStore = central()): (world: World) => void {
   return (world) => {
     const browsers: Browser[] = []
     const refused = new Set<number>()

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type SqliteTrial, sqliteFaults, sqliteTrial } from './sqlite.sim.ts'
+import { type SqliteScenarioOptions, sqliteFaults, sqliteScenario } from './sqlite.sim.ts'
 
 const seeds = seedBudget({ short: 15, long: 100 })
 const options = { faults: sqliteFaults, durationMs: 4_000, livenessMs: 300_000 }
 
 describe('queues and records in SQLite under faults', () => {
   it('QU-1, QU-2, G-4, IK-1: money moves once, jobs are done once, records are linearizable', async () => {
-    const report = await simulate({ ...options, seeds }, sqliteTrial())
+    const report = await simulate({ ...options, seeds }, sqliteScenario())
     expectClean(report, seeds / 2)
     expect(report.reached['a job was done']).toBe(seeds)
   })
@@ -18,14 +18,14 @@ interface Bug {
   readonly name: string
   /** Any of these is right. */
   readonly verdicts: readonly string[]
-  readonly trial: SqliteTrial
+  readonly setup: SqliteScenarioOptions
 }
 
 const bugs: readonly Bug[] = [
   {
     name: 'additions forget their ids',
     verdicts: ['balance'],
-    trial: {
+    setup: {
       broken: (records) => ({
         ...records,
         add: (space, key, { id: _, ...addition }) => records.add(space, key, addition),
@@ -35,17 +35,17 @@ const bugs: readonly Bug[] = [
   {
     name: 'an order is settled before its money was moved',
     verdicts: ['balance'],
-    trial: { settlesFirst: true },
+    setup: { settlesFirst: true },
   },
   {
     name: 'a power cut takes back what was confirmed',
     verdicts: ['balance', 'lost', 'linearizable(record)'],
-    trial: { durability: 'relaxed' },
+    setup: { durability: 'relaxed' },
   },
   {
     name: 'who took a job too long ago writes all the same',
     verdicts: ['job'],
-    trial: {
+    setup: {
       broken: (records) => ({
         ...records,
         async put(write) {
@@ -60,9 +60,9 @@ const bugs: readonly Bug[] = [
 ]
 
 describe('the judges find that', () => {
-  for (const { name, verdicts, trial } of bugs) {
+  for (const { name, verdicts, setup } of bugs) {
     it(`G-14: ${name}`, async () => {
-      const report = await simulate({ ...options, seeds: 60 }, sqliteTrial(trial))
+      const report = await simulate({ ...options, seeds: 60 }, sqliteScenario(setup))
       const [failure] = report.failures
       expect(verdicts, failure?.message).toContain(failure?.name)
     })

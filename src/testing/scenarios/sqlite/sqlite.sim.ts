@@ -27,7 +27,7 @@ export const sqliteFaults: readonly FaultKind[] = [
   'disk-full',
 ]
 
-export interface SqliteTrial extends SqliteOptions {
+export interface SqliteScenarioOptions extends SqliteOptions {
   /** Plants a bug in the records. */
   readonly broken?: (records: RecordStore) => RecordStore
   /** Plants a bug: an order is settled before its money was moved. */
@@ -57,8 +57,8 @@ const accounts = ['a', 'b', 'c'] as const
 const lastsMs = 4_000
 const foreverMs = 3_600_000
 
-export function sqliteTrial(trial: SqliteTrial = {}): (world: World) => void {
-  const { durability = 'full', broken = (records) => records, settlesFirst = false } = trial
+export function sqliteScenario(setup: SqliteScenarioOptions = {}): (world: World) => void {
+  const { durability = 'full', broken = (records) => records, settlesFirst = false } = setup
   return (world) => {
     const host = world.machine('host')
     const progress: Progress = { sent: [], jobs: 0 }

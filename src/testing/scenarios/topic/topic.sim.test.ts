@@ -5,7 +5,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type TopicTrialOptions, topicTrial } from './topic.sim.ts'
+import { type TopicScenarioOptions, topicScenario } from './topic.sim.ts'
 
 const seeds = seedBudget({ short: 20, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
@@ -23,7 +23,7 @@ const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
 it(
   'KO-1, KO-2, G-6: nothing lost, nothing passed over, one effect, order by key',
   async () => {
-    const report = await simulate({ ...options, seeds, firstSeed }, topicTrial())
+    const report = await simulate({ ...options, seeds, firstSeed }, topicScenario())
     expectClean(report)
     expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
     expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
@@ -42,10 +42,10 @@ const brokenParts =
   })
 
 describe('planted bugs are found', () => {
-  const found = async (plant: TopicTrialOptions): Promise<string | undefined> => {
+  const found = async (plant: TopicScenarioOptions): Promise<string | undefined> => {
     const report: SimulationReport = await simulate(
       { ...options, seeds: 100, failuresMax: 1 },
-      topicTrial(plant),
+      topicScenario(plant),
     )
     return report.failures[0]?.name
   }

@@ -30,7 +30,7 @@ import {
 import type { Process, World } from '../../simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
-export interface TopicTrialOptions {
+export interface TopicScenarioOptions {
   /** A bug to plant in the store. */
   readonly breakStore?: (store: LogStore) => LogStore
   /** A bug to plant in the handler: it returns before the effect. */
@@ -44,9 +44,9 @@ interface Numbered {
   readonly number: number
 }
 
-interface Trial {
+interface ScenarioContext {
   readonly world: World
-  readonly options: TopicTrialOptions
+  readonly options: TopicScenarioOptions
   /** By key, the numbers whose `send` returned, and those that may have been stored. */
   readonly sent: Map<string, Set<number>>
   readonly tried: Map<string, Set<number>>
@@ -66,17 +66,17 @@ const group = 'ledger'
 const byKey = <Value>(make: () => Value): Map<string, Value> =>
   new Map(keys.map((key) => [key, make()]))
 
-export function topicTrial(options: TopicTrialOptions = {}): (world: World) => void {
+export function topicScenario(options: TopicScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
-    const trial: Trial = {
+    const shared: ScenarioContext = {
       ...{ world, options, owners: new Map() },
       sent: byKey(() => new Set()),
       tried: byKey(() => new Set()),
       progress: byKey(() => 0),
     }
     for (const key of keys) {
-      machine.process(`producer-${key}`, (runtime) => produce(runtime, key, trial))
+      machine.process(`producer-${key}`, (runtime) => produce(runtime, key, shared))
     }
     for (const name of ['consumer-1', 'consumer-2']) {
       const process: Process = machine.process(name, (runtime) => {
@@ -85,28 +85,28 @@ export function topicTrial(options: TopicTrialOptions = {}): (world: World) => v
           if (runtime.random.fraction('stop') > 0.05) return
           process.pause(Math.ceil((1 + runtime.random.fraction('stop')) * ttlMs))
         }
-        return consume(runtime, trial, stopSometimes)
+        return consume(runtime, shared, stopSometimes)
       })
     }
     const verify = async (runtime: Runtime): Promise<void> => {
       const ledger = await openLedger(runtime)
       for (;;) {
         const effects = await effectsOf(ledger)
-        const isComplete = keys.every((key) => (trial.progress.get(key) ?? 0) >= perKey)
-        if (isComplete && lossOf(effects, trial) === undefined) break
+        const isComplete = keys.every((key) => (shared.progress.get(key) ?? 0) >= perKey)
+        if (isComplete && lossOf(effects, shared) === undefined) break
         await sleep(runtime.timers, 500)
       }
       // Late repeats, if any were wrongly possible, get their chance.
       await sleep(runtime.timers, 30_000)
-      judge(await effectsOf(ledger), trial)
+      judge(await effectsOf(ledger), shared)
     }
     world.afterHealing('every message took effect', verify, { machine: machine.name })
   }
 }
 
 /** Sends the numbers of one key, one after the other. */
-async function produce(runtime: Runtime, key: string, trial: Trial): Promise<void> {
-  const { sent, tried, progress } = trial
+async function produce(runtime: Runtime, key: string, shared: ScenarioContext): Promise<void> {
+  const { sent, tried, progress } = shared
   const events = topic<Numbered>(await startNode(runtime), 'events', { partitions: 2 })
   for (;;) {
     // Kept outside the process: a restarted producer goes on with the same number and the same id.
@@ -124,11 +124,15 @@ async function produce(runtime: Runtime, key: string, trial: Trial): Promise<voi
   }
 }
 
-async function consume(runtime: Runtime, trial: Trial, stopSometimes: () => void): Promise<void> {
-  const { world, options } = trial
+async function consume(
+  runtime: Runtime,
+  shared: ScenarioContext,
+  stopSometimes: () => void,
+): Promise<void> {
+  const { world, options } = shared
   const ledger = await openLedger(runtime)
   const node = await startNode(runtime, (store) =>
-    watched(options.breakStore?.(store) ?? store, ledger, trial, stopSometimes),
+    watched(options.breakStore?.(store) ?? store, ledger, shared, stopSometimes),
   )
   async function handle({ key, number }: Numbered, { id }: Delivery): Promise<void> {
     const isLong = runtime.random.fraction('long') < 0.1
@@ -159,10 +163,10 @@ async function consume(runtime: Runtime, trial: Trial, stopSometimes: () => void
 function watched(
   store: LogStore,
   ledger: SqlDatabase,
-  trial: Trial,
+  shared: ScenarioContext,
   stopSometimes: () => void,
 ): LogStore {
-  const { world, owners } = trial
+  const { world, owners } = shared
   const isHandled = async (id: string): Promise<boolean> => {
     const [key = '', number] = id.split('-')
     const effects = await effectsOf(ledger)
@@ -202,7 +206,7 @@ function watched(
 
 type Effect = readonly [key: string, number: number]
 
-function lossOf(effects: readonly Effect[], { sent }: Trial): string | undefined {
+function lossOf(effects: readonly Effect[], { sent }: ScenarioContext): string | undefined {
   const there = new Set(effects.map(([key, number]) => `${key}-${number}`))
   for (const [key, numbers] of sent) {
     for (const number of numbers) if (!there.has(`${key}-${number}`)) return `${key}-${number}`
@@ -210,9 +214,9 @@ function lossOf(effects: readonly Effect[], { sent }: Trial): string | undefined
   return undefined
 }
 
-function judge(effects: readonly Effect[], trial: Trial): void {
-  const { world, tried } = trial
-  const lost = lossOf(effects, trial)
+function judge(effects: readonly Effect[], shared: ScenarioContext): void {
+  const { world, tried } = shared
+  const lost = lossOf(effects, shared)
   if (lost !== undefined) world.fail('no-loss', `${lost} was sent and had no effect`)
   const last = new Map<string, number>()
   for (const [key, number] of effects) {

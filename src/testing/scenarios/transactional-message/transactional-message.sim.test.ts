@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { transactionalMessageTrial } from './transactional-message.sim.ts'
+import { transactionalMessageScenario } from './transactional-message.sim.ts'
 
 const options = { faults: 'all', durationMs: 10_000, livenessMs: 300_000 } as const
 
 it('HM-2, HM-3: a message is seen if and only if its transaction has committed', async () => {
   const seeds = seedBudget({ short: 6, long: 200 })
-  const report = await simulate({ ...options, seeds }, transactionalMessageTrial())
+  const report = await simulate({ ...options, seeds }, transactionalMessageScenario())
   expectClean(report, seeds / 2)
   expect(report.reached['a late commit'] ?? 0).toBeGreaterThan(seeds / 3)
 })
@@ -16,7 +16,7 @@ it('HM-2, HM-3: a message is seen if and only if its transaction has committed',
 it('HM-3: who commits although he was refused loses the message', async () => {
   const report = await simulate(
     { ...options, seeds: 20 },
-    transactionalMessageTrial({ stubborn: true }),
+    transactionalMessageScenario({ stubborn: true }),
   )
   expect(report.failures[0]?.name).toBe('lost')
 })

@@ -25,7 +25,7 @@ const undone = 'undone'
 /** Longer than all pauses of the check-back together. */
 const patienceS = 200
 
-export function transactionalMessageTrial(
+export function transactionalMessageScenario(
   plant: TransactionalMessagePlant = {},
 ): (world: World) => void {
   return (world) => {

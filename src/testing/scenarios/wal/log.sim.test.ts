@@ -5,7 +5,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { Fault, SimulationFailure } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { type LogTrialOptions, logTrial } from './log.sim.ts'
+import { type LogScenarioOptions, logScenario } from './log.sim.ts'
 
 const seeds = seedBudget({ short: 250, long: 1_000 })
 const faults: readonly FaultKind[] = [
@@ -19,7 +19,7 @@ const faults: readonly FaultKind[] = [
 const options = { faults, durationMs: 150, livenessMs: 60_000, faultsMax: 12 }
 
 it('RF-10: what was promised is there after any crash, and nothing else', async () => {
-  const report = await simulate({ ...options, seeds }, logTrial())
+  const report = await simulate({ ...options, seeds }, logScenario())
   expectClean(report)
   expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.6)
   for (const label of [
@@ -39,11 +39,11 @@ describe('planted bugs are found', () => {
   })
 
   async function found(
-    plant: LogTrialOptions,
+    plant: LogScenarioOptions,
     plan?: readonly Fault[],
   ): Promise<SimulationFailure | undefined> {
     const given = plan === undefined ? options : { ...options, plan }
-    const report = await simulate({ ...given, seeds: 300 }, logTrial(plant))
+    const report = await simulate({ ...given, seeds: 300 }, logScenario(plant))
     return report.failures[0]
   }
 

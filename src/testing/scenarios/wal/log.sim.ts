@@ -16,7 +16,7 @@ import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { World } from '../../simulator/world.ts'
 
-export interface LogTrialOptions {
+export interface LogScenarioOptions {
   /** A bug to plant: another disk. */
   readonly disk?: (disk: Disk) => Disk
   /** A bug to plant: another log. */
@@ -39,7 +39,7 @@ interface Truth {
   made: number
 }
 
-export function logTrial(options: LogTrialOptions = {}): (world: World) => void {
+export function logScenario(options: LogScenarioOptions = {}): (world: World) => void {
   const groups = options.groups ?? 40
   return (world) => {
     const truth: Truth = { records: [], safe: 0, removable: 0, groups: 0, made: 0 }
@@ -64,7 +64,7 @@ interface Writer {
   readonly world: World
   readonly runtime: Runtime
   readonly truth: Truth
-  readonly options: LogTrialOptions
+  readonly options: LogScenarioOptions
 }
 
 async function writer({ world, runtime, truth, options }: Writer): Promise<void> {

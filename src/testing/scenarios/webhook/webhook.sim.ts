@@ -15,7 +15,7 @@ const address = '93.184.215.14'
 const secrets = [`whsec_${'A'.repeat(32)}`]
 const statuses = [200, 200, 204, 302, 404, 500, 503]
 
-export function webhookTrial(): (world: World) => void {
+export function webhookScenario(): (world: World) => void {
   return (world) => {
     const engine = world.embedded()
     const stored = new Set<string>()

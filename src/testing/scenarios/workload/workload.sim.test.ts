@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { workloadTrial } from './workload.sim.ts'
+import { workloadScenario } from './workload.sim.ts'
 
 const faults = [
   'kill',
@@ -16,7 +16,7 @@ it('JS-5, HL-3: no task is lost or doubled, and no singleton runs twice, when ag
   const seeds = seedBudget({ short: 2, long: 25 })
   const report = await simulate(
     { faults, durationMs: 12_000, livenessMs: 120_000, seeds },
-    workloadTrial(),
+    workloadScenario(),
   )
   expectClean(report, Math.floor(seeds / 3))
   // A few seeds need not reach everything.

@@ -25,7 +25,7 @@ import {
 const tasks = 20
 const needs = { cpu: 1 }
 
-export function workloadTrial(): (world: World) => void {
+export function workloadScenario(): (world: World) => void {
   return (world) => {
     world.embedded()
     const models: ProcessModel[] = []
