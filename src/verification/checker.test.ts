@@ -59,8 +59,8 @@ describe('linearizable', () => {
     expect(linearizable(register).judge([]).verdict).toBe('unknown')
     expect(linearizable(register).judge([write('x', 0, { failed: true })]).verdict).toBe('unknown')
     const many = Array.from({ length: 40 }, (_, index) => write(`${index}`, 0, { returnedAt: 99 }))
-    const judge = linearizable(register, { stepsMax: 50 })
-    expect(judge.judge([...many, read('none of them', 100)])).toEqual({
+    const checker = linearizable(register, { stepsMax: 50 })
+    expect(checker.judge([...many, read('none of them', 100)])).toEqual({
       verdict: 'unknown',
       words: 'steps ran out',
     })
@@ -69,9 +69,9 @@ describe('linearizable', () => {
 
 it('checked makes a judge of a check, and keeps the kind of what it found', () => {
   const ids = (history: readonly Attempt[]): string[] => history.map(({ output }) => String(output))
-  const judge = checked('unique ids', (history) => checkUniqueIds(ids(history)))
-  expect(judge.judge([read('x', 0), read('y', 1)]).verdict).toBe('ok')
-  const { verdict, kind, words } = judge.judge([read('x', 0), read('x', 1)])
+  const checker = checked('unique ids', (history) => checkUniqueIds(ids(history)))
+  expect(checker.judge([read('x', 0), read('y', 1)]).verdict).toBe('ok')
+  const { verdict, kind, words } = checker.judge([read('x', 0), read('x', 1)])
   expect(verdict).toBe('violation')
   expect(kind).toBe(Object.keys(checkUniqueIds(['x', 'x']).counts)[0])
   expect(words).toContain('x')
@@ -91,10 +91,10 @@ describe('isolated', () => {
   const list = (...value: readonly number[]) => ({ kind: 'read', key: 'k', value }) as const
 
   it('names level and model, and passes what is right', () => {
-    const judge = isolated('list-append')
-    expect(judge.name).toBe('strict-serializable(list-append)')
+    const checker = isolated('list-append')
+    expect(checker.name).toBe('strict-serializable(list-append)')
     const history = [transaction('a', 0, [append(1)]), transaction('b', 2, [list(1)])]
-    expect(judge.judge(history).verdict).toBe('ok')
+    expect(checker.judge(history).verdict).toBe('ok')
   })
 
   it('finds a read of what was aborted, and the transactions in it', () => {

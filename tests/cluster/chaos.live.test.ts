@@ -29,24 +29,24 @@ function run(program: string, ...argv: readonly string[]): Promise<Result> {
   })
 }
 
-const judged = (...argv: readonly string[]): Promise<Result> =>
+const runChaos = (...argv: readonly string[]): Promise<Result> =>
   run(chaos, '--json', '--quiet', '--election-ms', '500', ...argv)
 
 describe('three processes', () => {
   it('RF-1, RF-4, RF-5, RF-9: killed, stopped and cut off, they stay linearizable', async () => {
-    const { verdict, operations } = await judged('--seconds', '8', '--seed', '7')
+    const { verdict, operations } = await runChaos('--seconds', '8', '--seed', '7')
     expect(verdict).toBe('ok')
     expect(operations).toBeGreaterThan(100)
   })
 
   it('RF-1: all killed at once, they have lost nothing', async () => {
-    const { verdict } = await judged('--seconds', '3', '--seed', '11', '--blows', 'kill all')
+    const { verdict } = await runChaos('--seconds', '3', '--seed', '11', '--blows', 'kill all')
     expect(verdict).toBe('ok')
   })
 
   it('RF-1: and if they answer before their disks have it, the judge finds out', async () => {
     const blow = ['--seconds', '3', '--seed', '11', '--blows', 'kill all']
-    const { verdict } = await judged(...blow, '--answers-early')
+    const { verdict } = await runChaos(...blow, '--answers-early')
     expect(verdict).toBe('violation')
   })
 

@@ -52,7 +52,7 @@ const steps = fc.array(
 )
 type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never
 
-function judge(balancer: TwoChoicesPicker, history: readonly Step[]): void {
+function check(balancer: TwoChoicesPicker, history: readonly Step[]): void {
   const open: Choice[] = []
   let weights: readonly number[] = []
   for (const step of history) {
@@ -82,7 +82,7 @@ describe('power of two', () => {
   it('LB-1, LB-2, LB-5: in flight counts each choice once, ends at zero; nobody gone is chosen', () => {
     fc.assert(
       fc.property(fc.nat(), steps, (seed, history) =>
-        judge(powerOfTwoPicker(seeded(seed), callsInFlight), history),
+        check(powerOfTwoPicker(seeded(seed), callsInFlight), history),
       ),
       { seed: 12, numRuns: 500 },
     )
@@ -92,7 +92,7 @@ describe('power of two', () => {
     const property = fc.property(fc.nat(), steps, (seed, history) => {
       const balancer = powerOfTwoPicker(seeded(seed), callsInFlight)
       let wrong = 0
-      judge(
+      check(
         {
           ...balancer,
           pick: () => {

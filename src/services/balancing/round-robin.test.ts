@@ -28,7 +28,7 @@ const histories = fc.array(
 )
 
 /** Throws if a removed endpoint is chosen, or if two that were there all the time drift apart. */
-function judge(balancer: Picker, history: readonly ('pick' | string[])[]): void {
+function check(balancer: Picker, history: readonly ('pick' | string[])[]): void {
   let listed = new Set(['e0', 'e1'])
   const counts = { e0: 0, e1: 0 }
   balancer.update([...listed].map((id) => endpoint(id)))
@@ -63,7 +63,7 @@ describe('round robin', () => {
   it('RR-1, LB-1: fair between those who stay, whatever comes and goes between picks', () => {
     fc.assert(
       fc.property(fc.nat(), histories, (seed, history) => {
-        judge(roundRobinPicker(seeded(seed)), history)
+        check(roundRobinPicker(seeded(seed)), history)
       }),
       { seed: 11, numRuns: 500 },
     )
@@ -82,7 +82,7 @@ describe('round robin', () => {
       }
     }
     const property = fc.property(fc.nat(), histories, (seed, history) => {
-      judge(forgetful(seed), history)
+      check(forgetful(seed), history)
     })
     expect(fc.check(property, { seed: 11, numRuns: 500 }).failed).toBe(true)
   })

@@ -40,7 +40,7 @@ const table = 'CREATE TABLE effect (item INTEGER PRIMARY KEY, times INTEGER NOT 
 export function positionScenario(options: PositionScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
-    const claims = claimsJudge(world)
+    const claims = claimsChecker(world)
     const count = 2 + (world.seed % 2)
     for (let index = 1; index <= count; index += 1) {
       machine.process(`worker-${index}`, (runtime) => carry(runtime, options, claims))
@@ -49,7 +49,7 @@ export function positionScenario(options: PositionScenarioOptions = {}): (world:
     const verify = async (runtime: Runtime): Promise<void> => {
       const all = await openPositions(runtime, options)
       while ((await all.open('carry')).value < itemsCount) await sleep(runtime.timers, 500)
-      await judgeSkipped(world, itemsCount, await openEffects(runtime))
+      await checkSkipped(world, itemsCount, await openEffects(runtime))
     }
     world.afterHealing('everything arrived', verify, { machine: machine.name })
   }
@@ -58,7 +58,7 @@ export function positionScenario(options: PositionScenarioOptions = {}): (world:
 async function carry(
   runtime: Runtime,
   options: PositionScenarioOptions,
-  claims: ClaimsJudge,
+  claims: ClaimsChecker,
 ): Promise<void> {
   const all = await untilSuccess(runtime, () => openPositions(runtime, options))
   const effects = await untilSuccess(runtime, () => openEffects(runtime))
@@ -110,7 +110,7 @@ async function observe(
   world: World,
   runtime: Runtime,
   options: PositionScenarioOptions,
-  claims: ClaimsJudge,
+  claims: ClaimsChecker,
 ): Promise<void> {
   const all = await untilSuccess(runtime, () => openPositions(runtime, options))
   const effects = await untilSuccess(runtime, () => openEffects(runtime))
@@ -124,13 +124,13 @@ async function observe(
       if (value < highest) world.fail('went-back', `from ${highest} to ${value}`)
       highest = value
       if (value > 0n && value < itemsCount) world.reached('seen half way')
-      await attempt(judgeSkipped(world, value, effects))
+      await attempt(checkSkipped(world, value, effects))
     }
     await sleep(runtime.timers, 30)
   }
 }
 
-async function judgeSkipped(world: World, value: bigint, effects: SqlFile): Promise<void> {
+async function checkSkipped(world: World, value: bigint, effects: SqlFile): Promise<void> {
   const sql = 'SELECT count(*) AS done, max(times) AS times FROM effect WHERE item <= ?1'
   const { results } = await effects.run({
     mode: 'read',
@@ -143,14 +143,14 @@ async function judgeSkipped(world: World, value: bigint, effects: SqlFile): Prom
   }
 }
 
-interface ClaimsJudge {
+interface ClaimsChecker {
   claimed(position: Checkpoint): void
   watched(position: Checkpoint): Checkpoint
   /** Where an `advance` that has returned put it. */
   furthest(): bigint
 }
 
-function claimsJudge(world: World): ClaimsJudge {
+function claimsChecker(world: World): ClaimsChecker {
   let newest = 0n
   let furthest = 0n
   return {

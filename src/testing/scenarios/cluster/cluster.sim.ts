@@ -16,7 +16,7 @@ import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { World } from '../../simulator/world.ts'
 import { type ClusterWorld, type ClusterWorldOptions, clusterWorld } from './cluster-world.sim.ts'
 import { leaseWorkload } from './lease-workload.sim.ts'
-import { judgeRecords, useRecords } from './record-workload.sim.ts'
+import { checkRecords, useRecords } from './record-workload.sim.ts'
 import { registryWorkload } from './registry-workload.sim.ts'
 
 export const clusterFaults: readonly FaultKind[] = [
@@ -79,7 +79,7 @@ function recordClients(world: World, cluster: ClusterWorld, lastsMs: number): vo
       await stores.close()
     })
   }
-  judgeRecords(world)
+  checkRecords(world)
 }
 
 async function changeLeaders(

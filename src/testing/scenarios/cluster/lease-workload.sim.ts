@@ -8,21 +8,21 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { World } from '../../simulator/world.ts'
-import { type LeaseJudge, leaseJudge } from './lease-judge.sim.ts'
+import { type LeaseChecker, leaseChecker } from './lease-checker.sim.ts'
 
 const ttlMs = 1_000
 
 interface Wanted {
   readonly name: string
   readonly capacity: number
-  readonly judge: LeaseJudge
+  readonly checker: LeaseChecker
 }
 
 export function leaseWorkload(world: World, open: (runtime: Runtime) => LeaseStore): void {
   const wanted = [1, 2].map((capacity): Wanted => {
     const fail = (verdict: string, message: string): void => world.fail(verdict, message)
-    const judge = leaseJudge({ capacity, nowMs: () => world.nowMs(), fail })
-    return { name: `of ${capacity}`, capacity, judge }
+    const checker = leaseChecker({ capacity, nowMs: () => world.nowMs(), fail })
+    return { name: `of ${capacity}`, capacity, checker }
   })
   for (const machine of ['a', 'b', 'c']) {
     world.machine(machine).process('contender', async (runtime) => {
@@ -35,9 +35,9 @@ export function leaseWorkload(world: World, open: (runtime: Runtime) => LeaseSto
     })
   }
   world.afterHealing('the names go round again', async (runtime) => {
-    for (const { judge } of wanted) {
-      const before = judge.grants
-      while (judge.grants < before + 5) await sleep(runtime.timers, 500)
+    for (const { checker } of wanted) {
+      const before = checker.grants
+      while (checker.grants < before + 5) await sleep(runtime.timers, 500)
     }
   })
 }
@@ -46,7 +46,7 @@ async function contend(
   world: World,
   runtime: Runtime,
   store: LeaseStore,
-  { name, capacity, judge }: Wanted,
+  { name, capacity, checker }: Wanted,
 ): Promise<void> {
   const chance = (share: number): boolean => runtime.random.fraction('contender') < share
   const restMs = (mostMs: number): number =>
@@ -61,11 +61,11 @@ async function contend(
     world.nowMs() + validUntilMs - runtime.clock.monotonicMs()
 
   let request = requested()
-  let question = judge.asked()
+  let question = checker.asked()
   let lease: Lease | undefined
   for (let tries = 0; tries < 8; tries += 1) {
     turn.clear()
-    question = judge.asked()
+    question = checker.asked()
     const answer = await settled(world, () => store.acquire(request))
     lease = answer?.lease
     if (lease) break
@@ -77,23 +77,23 @@ async function contend(
     world.reached('a lease was granted')
     for (let step = 0; step < 3; step += 1) {
       await sleep(runtime.timers, restMs(ttlMs * 0.5))
-      judge.write(hold)
+      checker.write(hold)
       world.committed()
       const held: Lease = lease
       const renewed: Lease | undefined = await settled(world, () => store.renew(held, ttlMs))
       if (!renewed) return
       lease = renewed
-      judge.renewed(hold, inWorld(lease))
+      checker.renewed(hold, inWorld(lease))
     }
     const held: Lease = lease
     lease = undefined
-    judge.letGo(hold)
+    checker.letGo(hold)
     if (chance(0.6)) {
       await settled(world, () => store.release(held))
       return
     }
     request = requested()
-    question = judge.asked()
+    question = checker.asked()
     const next = request
     const released = await settled(world, () => store.release(held, next))
     lease = released?.next?.lease

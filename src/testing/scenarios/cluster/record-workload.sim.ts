@@ -12,7 +12,7 @@ const keys = ['one', 'two'] as const
 const history = 'records'
 
 /** Once in a world. */
-export function judgeRecords(world: World): void {
+export function checkRecords(world: World): void {
   world.check(linearizable(recordModel), { history })
 }
 

@@ -32,7 +32,7 @@ describe('the decision kernel under faults', () => {
 })
 
 describe('planted bugs are found', () => {
-  const judges = ['two-outcomes', 'lost-state', 'reopened', 'stale-save']
+  const violations = ['two-outcomes', 'lost-state', 'reopened', 'stale-save']
   const found = (plant: DecisionPlant): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 200 }, decisionScenario(plant))
 
@@ -69,11 +69,11 @@ describe('planted bugs are found', () => {
       },
     })
     const [failure] = (await found({ share, store })).failures
-    expect([...judges, 'lost-request']).toContain(failure?.name)
+    expect([...violations, 'lost-request']).toContain(failure?.name)
   })
 
   it('what is told is not yet durable', async () => {
     const [failure] = (await found({ share, durability: 'relaxed' })).failures
-    expect(judges).toContain(failure?.name)
+    expect(violations).toContain(failure?.name)
   })
 })

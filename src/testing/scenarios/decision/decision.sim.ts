@@ -50,12 +50,12 @@ const machineName = 'm'
 
 export function decisionScenario(plant: DecisionPlant = {}): (world: World) => void {
   return (world) => {
-    const judge = toldJudge(world)
+    const checker = outcomeChecker(world)
     const machine = world.machine(machineName)
     for (const name of ['a', 'b', 'c']) {
-      machine.process(name, (runtime) => work(world, runtime, plant, judge))
+      machine.process(name, (runtime) => work(world, runtime, plant, checker))
     }
-    world.afterHealing('no-progress', (runtime) => settleAll(runtime, judge), {
+    world.afterHealing('no-progress', (runtime) => settleAll(runtime, checker), {
       machine: machineName,
     })
   }
@@ -88,13 +88,13 @@ async function work(
   world: World,
   runtime: Runtime,
   plant: DecisionPlant,
-  judge: ToldJudge,
+  checker: OutcomeChecker,
 ): Promise<void> {
   const { random, timers, identity } = runtime
   const roll = (sides: number): number => Math.floor(random.fraction('work') * sides)
   const by = `${identity.process}/${identity.incarnation.slice(0, 6)}`
   const { all, runner, kind } = await untilSuccess(runtime, () =>
-    siteOf(runtime, plant, (own) => attempt(() => hold(world, runtime, own, by, judge))),
+    siteOf(runtime, plant, (own) => attempt(() => hold(world, runtime, own, by, checker))),
   )
   let asked = 0
   for (;;) {
@@ -106,17 +106,17 @@ async function work(
     await attempt(async () => {
       if (action < 5) {
         const opened = await runner.open(kind, id, () => ({ n: 0 }))
-        if (opened.status === 'found') judge.read(id, opened.decision)
+        if (opened.status === 'found') checker.read(id, opened.decision)
       } else if (action < 7) {
-        judge.read(id, await all.find<Count, Verdict>(key))
+        checker.read(id, await all.find<Count, Verdict>(key))
       } else if (action === 7 && roll(4) === 0) {
         const early = await all.decide(key, { by: `${by} from outside` })
-        if (early) judge.outcome(id, early.outcome)
+        if (early) checker.outcome(id, early.outcome)
       } else {
         asked += 1
         const request = `${by}/${asked}`
         const answer = await all.request(key, { id: request, body: 'please' })
-        if (answer === 'stored') judge.requested(id, request)
+        if (answer === 'stored') checker.requested(id, request)
       }
     })
   }
@@ -128,7 +128,7 @@ async function hold(
   runtime: Runtime,
   own: Job,
   by: string,
-  judge: ToldJudge,
+  checker: OutcomeChecker,
 ): Promise<void> {
   const { random, timers, clock } = runtime
   const { epoch } = own
@@ -136,35 +136,35 @@ async function hold(
   // The next sign of life is due a third of the time after the write that made the right was sent.
   const sentAtMs = (own as ManagedOwnership<Count, Verdict>).atMs - ttlMs / 3
   const sinceMs = world.nowMs() - (clock.monotonicMs() - sentAtMs) - 1
-  if (own.outcome === undefined) judge.claimed(id, epoch, own.state.n, sinceMs)
-  else judge.outcome(id, own.outcome)
-  judge.sees(id, own.requests, sinceMs)
+  if (own.outcome === undefined) checker.claimed(id, epoch, own.state.n, sinceMs)
+  else checker.outcome(id, own.outcome)
+  checker.sees(id, own.requests, sinceMs)
   if (epoch > 1) world.reached('a takeover')
   const saves = Math.floor(random.fraction('hold') * 4)
   for (let index = 0; index < saves; index += 1) {
     await sleep(timers, Math.floor(random.fraction('think') ** 3 * 2 * ttlMs))
-    await saved(world, own, id, judge)
+    await saved(world, own, id, checker)
   }
   const end = random.fraction('end')
   if (end < 0.2) return // gone without a word
   if (end < 0.5) return own.giveUp({ state: own.state, dueInMs: Math.floor(end * 1_000) })
-  const sent = judge.sending(id)
+  const sent = checker.sending(id)
   const isLater = end < 0.75
   const decided = await own[isLater ? 'resolve' : 'settle']({ by }, own.state)
   world.reached('an owner decided')
-  judge.outcome(id, decided.outcome)
+  checker.outcome(id, decided.outcome)
   if (!decided.won) return
-  judge.saved(id, epoch, own.state.n, sent)
+  checker.saved(id, epoch, own.state.n, sent)
   if (!isLater) return
   await sleep(timers, Math.floor(random.fraction('think') ** 3 * 2 * ttlMs))
-  judge.outcome(id, (await own.settle({ by: `${by} again` }, own.state)).outcome)
+  checker.outcome(id, (await own.settle({ by: `${by} again` }, own.state)).outcome)
   world.reached('what followed was done')
 }
 
-async function saved(world: World, own: Job, id: string, judge: ToldJudge): Promise<void> {
-  const sent = judge.sending(id)
+async function saved(world: World, own: Job, id: string, checker: OutcomeChecker): Promise<void> {
+  const sent = checker.sending(id)
   const answered = own.requests.map((request) => request.id)
-  judge.answers(id, answered)
+  checker.answers(id, answered)
   const n = own.state.n + 1
   try {
     await own.save({ n }, answered)
@@ -174,10 +174,10 @@ async function saved(world: World, own: Job, id: string, judge: ToldJudge): Prom
     }
     throw error
   }
-  judge.saved(id, own.epoch, n, sent)
+  checker.saved(id, own.epoch, n, sent)
 }
 
-interface ToldJudge {
+interface OutcomeChecker {
   readonly ids: () => readonly string[]
   /** @returns the newest epoch told by now: a save that is sent after it must not be older. */
   sending(id: string): number
@@ -196,7 +196,7 @@ interface ToldJudge {
 
 type Requests = Ownership<Count, Verdict>['requests']
 
-function toldJudge(world: World): ToldJudge {
+function outcomeChecker(world: World): OutcomeChecker {
   const epochs = new Map<string, number>()
   const counts = new Map<string, number>()
   const given = new Set<string>()
@@ -272,19 +272,19 @@ function toldJudge(world: World): ToldJudge {
 }
 
 /** On a good line: whatever is open must be taken up, and end. */
-async function settleAll(runtime: Runtime, judge: ToldJudge): Promise<void> {
+async function settleAll(runtime: Runtime, checker: OutcomeChecker): Promise<void> {
   const { all } = await untilSuccess(runtime, () =>
     siteOf(runtime, {}, async (own) => {
-      judge.outcome(
+      checker.outcome(
         own.key.slice(prefix.length),
         (await own.settle({ by: 'last' }, own.state)).outcome,
       )
     }),
   )
-  for (const id of judge.ids()) {
+  for (const id of checker.ids()) {
     for (;;) {
       const found = await untilSuccess(runtime, () => all.find<Count, Verdict>(prefix + id))
-      judge.read(id, found)
+      checker.read(id, found)
       if (found === undefined || found.status === 'settled') break
       await sleep(runtime.timers, 200)
     }

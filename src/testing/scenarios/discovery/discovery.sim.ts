@@ -229,7 +229,7 @@ async function consumer(
   let whenLost: readonly Endpoint[] | undefined
   let lately: { readonly state: string; readonly ids: ReadonlySet<string> } | undefined
 
-  function judge(): void {
+  function check(): void {
     const listed = new Set(view.endpoints().map(({ id }) => id))
     const choice = balancer.pick()
     if (choice !== undefined && !listed.has(choice.endpoint.id)) {
@@ -254,7 +254,7 @@ async function consumer(
 
   /** News may be late, but after so many ticks of its own life a live view has heard it. */
   function tick(): void {
-    judge()
+    check()
     if (view.state !== 'live') liveTicks.clear()
     if (view.state !== 'live') return
     const listed = new Set(view.endpoints().map(({ id }) => id))
@@ -271,7 +271,7 @@ async function consumer(
   balancer.update(view.endpoints())
   view.subscribe(() => {
     balancer.update(view.endpoints())
-    judge()
+    check()
   })
   let cutForMs = 0
   for (;;) {

@@ -46,7 +46,7 @@ describe('planted bugs are found', () => {
   })
 
   it('answers and progress are told before they are durable', async () => {
-    const judge = await found({ durability: 'relaxed' }, ['machine-crash'])
-    expect(['two-answers', 'forgotten']).toContain(judge)
+    const violation = await found({ durability: 'relaxed' }, ['machine-crash'])
+    expect(['two-answers', 'forgotten']).toContain(violation)
   })
 })

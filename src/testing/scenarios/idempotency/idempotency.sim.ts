@@ -33,7 +33,7 @@ export interface IdempotencyPlant {
   readonly hasty?: boolean
 }
 
-interface Judges {
+interface Checkers {
   /** Somebody got this answer. */
   told(key: string, answer: string): void
   /** An attempt begins, or has saved `progress`. */
@@ -51,18 +51,22 @@ const keysMax = 6
 export function idempotencyScenario(plant: IdempotencyPlant = {}): (world: World) => void {
   return (world) => {
     const answers = new Map<string, string>()
-    const judges = judging(world, answers)
+    const checkers = createCheckers(world, answers)
     const machine = world.machine('m')
     for (const name of ['a', 'b', 'c']) {
-      machine.process(name, (runtime) => call(world, runtime, plant, judges))
+      machine.process(name, (runtime) => call(world, runtime, plant, checkers))
     }
-    world.afterHealing('no-progress', (runtime) => verify(world, runtime, plant, answers, judges), {
-      machine: 'm',
-    })
+    world.afterHealing(
+      'no-progress',
+      (runtime) => verify(world, runtime, plant, answers, checkers),
+      {
+        machine: 'm',
+      },
+    )
   }
 }
 
-function judging(world: World, answers: Map<string, string>): Judges {
+function createCheckers(world: World, answers: Map<string, string>): Checkers {
   const saves = new Map<string, { readonly attempts: number; readonly progress: number }[]>()
   return {
     told(key, answer) {
@@ -103,7 +107,7 @@ async function call(
   world: World,
   runtime: Runtime,
   plant: IdempotencyPlant,
-  judges: Judges,
+  checkers: Checkers,
 ): Promise<void> {
   const { keys, db } = await open(runtime, plant, 0.15)
   const roll = (sides: number): number => Math.floor(runtime.random.fraction('calls') * sides)
@@ -112,13 +116,13 @@ async function call(
     const key = `pay-${Math.floor(world.nowMs() / 2_000)}-${roll(keysMax)}`
     try {
       const answer = await keys.run(key, asked(roll(2) * 1_000), async (attempt) => {
-        judges.began(key, attempt)
+        checkers.began(key, attempt)
         if (attempt.record.attempts > 1) world.reached('a takeover')
-        await save(key, attempt, plant, judges)
+        await save(key, attempt, plant, checkers)
         await sleep(runtime.timers, Math.floor(runtime.random.fraction('think') ** 3 * 2 * holdMs))
         return work(runtime, db, key, attempt, plant)
       })
-      if (answer.status !== 'in-progress') judges.told(key, answer.response)
+      if (answer.status !== 'in-progress') checkers.told(key, answer.response)
       world.reached(answer.status)
     } catch (error) {
       if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
@@ -134,13 +138,13 @@ async function save(
   key: string,
   attempt: KeyAttempt,
   { hasty = false }: IdempotencyPlant,
-  judges: Judges,
+  checkers: Checkers,
 ): Promise<void> {
   const progress = Number(attempt.record.saved ?? 0) + 1
   const saving = attempt.save(progress)
   if (hasty) saving.catch(() => {})
   else await saving
-  judges.saved(key, attempt, progress)
+  checkers.saved(key, attempt, progress)
 }
 
 /** Pays once. @returns an answer that tells attempts apart, so that everyone must get the stored one. */
@@ -163,16 +167,16 @@ async function verify(
   runtime: Runtime,
   plant: IdempotencyPlant,
   answers: ReadonlyMap<string, string>,
-  judges: Judges,
+  checkers: Checkers,
 ): Promise<void> {
   const { keys, db } = await open(runtime, plant, 0)
   for (const key of [...answers.keys()].sort()) {
     const answer = await keys.run(key, asked(60_000), (attempt) => {
-      judges.began(key, attempt)
+      checkers.began(key, attempt)
       return work(runtime, db, key, attempt, plant)
     })
     if (answer.status === 'in-progress') return world.fail('no-progress', `${key} has no answer`)
-    judges.told(key, answer.response)
+    checkers.told(key, answer.response)
   }
   const sql = 'SELECT key, COUNT(*) AS times FROM payment GROUP BY key ORDER BY key'
   const { results } = await db.run({ mode: 'read', statements: [{ sql }] })

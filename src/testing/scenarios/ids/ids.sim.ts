@@ -25,7 +25,7 @@ export interface IdsPlant {
   readonly forgetful?: boolean
 }
 
-interface Judges {
+interface Checkers {
   made(kind: string, process: string, id: bigint): void
   asks(buyer: string): void
   answered(buyer: string, got: boolean): void
@@ -43,23 +43,23 @@ const buying = { by: -1, min: -Number(stock), retainMs: 604_800_000 }
 export function idsScenario(plant: IdsPlant = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
-    const judges = judging(world)
+    const checkers = createCheckers(world)
     for (const name of ['a', 'b', 'c']) {
       machine.process(name, async (runtime) => {
         const records = await untilSuccess(runtime, () => open(runtime, plant, 0.15))
         await Promise.all([
-          makeIds(world, runtime, records, judges),
-          takeSegments(runtime, records, judges),
-          buy(world, runtime, records, judges, plant),
+          makeIds(world, runtime, records, checkers),
+          takeSegments(runtime, records, checkers),
+          buy(world, runtime, records, checkers, plant),
         ])
       })
     }
-    const verify = (runtime: Runtime): Promise<void> => judgeAll(world, runtime, plant, judges)
+    const verify = (runtime: Runtime): Promise<void> => checkAll(world, runtime, plant, checkers)
     world.afterHealing('no-progress', verify, { machine: 'm' })
   }
 }
 
-function judging(world: World): Judges {
+function createCheckers(world: World): Checkers {
   const ids = new Set<string>()
   const last = new Map<string, bigint>()
   const buyers = new Map<string, boolean | undefined>()
@@ -88,7 +88,7 @@ async function makeIds(
   world: World,
   runtime: Runtime,
   records: RecordStore,
-  judges: Judges,
+  checkers: Checkers,
 ): Promise<void> {
   // Few numbers and short reservations, so that processes meet.
   const ids = snowflakeIds(runtime, records, { name: 'order', workers: 5, reserveMs: 300 })
@@ -96,18 +96,22 @@ async function makeIds(
     for (let count = roll(runtime, 20); count > 0; count -= 1) {
       const id = await attempt(ids.next())
       if (id === undefined) world.reached('no id for now')
-      else judges.made('snowflake', runtime.identity.incarnation, id)
+      else checkers.made('snowflake', runtime.identity.incarnation, id)
     }
     await sleep(runtime.timers, roll(runtime, 200))
   }
 }
 
 /** As `sequence` does. */
-async function takeSegments(runtime: Runtime, records: RecordStore, judges: Judges): Promise<void> {
+async function takeSegments(
+  runtime: Runtime,
+  records: RecordStore,
+  checkers: Checkers,
+): Promise<void> {
   for (;;) {
     const last = await attempt(records.add('sequence', 'customer', { by: segment }))
     for (let behind = segment - 1; last !== undefined && behind >= 0; behind -= 1) {
-      judges.made('sequence', runtime.identity.incarnation, last - BigInt(behind))
+      checkers.made('sequence', runtime.identity.incarnation, last - BigInt(behind))
     }
     await sleep(runtime.timers, roll(runtime, 300))
   }
@@ -117,43 +121,43 @@ async function buy(
   world: World,
   runtime: Runtime,
   records: RecordStore,
-  judges: Judges,
+  checkers: Checkers,
   { forgetful = false }: IdsPlant,
 ): Promise<void> {
   while (world.nowMs() < shopClosesMs) {
     const buyer = runtime.random.id('buyer').slice(0, 12)
-    judges.asks(buyer)
-    for (let tries = 0; judges.buyers.get(buyer) === undefined; tries += 1) {
+    checkers.asks(buyer)
+    for (let tries = 0; checkers.buyers.get(buyer) === undefined; tries += 1) {
       const id = forgetful ? `${buyer}-${tries}` : buyer
       const sold = await untilSuccess(runtime, async () => ({
         left: await records.add(...place, { ...buying, id }),
       }))
-      judges.answered(buyer, sold.left !== undefined)
+      checkers.answered(buyer, sold.left !== undefined)
       world.reached(sold.left === undefined ? 'sold out' : 'sold')
     }
     await sleep(runtime.timers, roll(runtime, 300))
   }
 }
 
-async function judgeAll(
+async function checkAll(
   world: World,
   runtime: Runtime,
   plant: IdsPlant,
-  judges: Judges,
+  checkers: Checkers,
 ): Promise<void> {
   const records = await open(runtime, plant, 0)
   // With all numbers: those of the trial are taken until a clock that was set back has caught up.
   const ids = snowflakeIds(runtime, records, { name: 'order' })
-  judges.made(
+  checkers.made(
     'snowflake',
     runtime.identity.incarnation,
     await untilSuccess(runtime, () => ids.next()),
   )
-  for (const buyer of [...judges.buyers.keys()].sort()) {
+  for (const buyer of [...checkers.buyers.keys()].sort()) {
     const left = await records.add(...place, { ...buying, id: buyer })
-    judges.answered(buyer, left !== undefined)
+    checkers.answered(buyer, left !== undefined)
   }
-  const sold = [...judges.buyers.values()].filter((got) => got).length
+  const sold = [...checkers.buyers.values()].filter((got) => got).length
   const found = await records.get(...place)
   const gone = -Number(found?.value ?? 0)
   if (gone !== sold || gone > Number(stock)) {

@@ -52,22 +52,22 @@ export function leaseScenario(options: LeaseScenarioOptions = {}): (world: World
   const { plant = {}, evictions = false } = options
   return (world) => {
     const machine = world.machine('m')
-    const judge = holdersJudge(world, evictions ? ttlMs : 0)
+    const checker = holdersChecker(world, evictions ? ttlMs : 0)
     const count = 3 + (world.seed % 3)
     for (let index = 1; index <= count; index += 1) {
       const worker = `worker-${index}`
       const process: Process = machine.process(worker, (runtime) => {
-        judge.restarted(worker, process)
+        checker.restarted(worker, process)
         const store = (leases: LeaseStore): LeaseStore => {
           const stopped = stoppedAtWorst(leases, runtime, process)
           return plant.store?.(stopped, runtime) ?? stopped
         }
-        const granted = (lease: HeldLease): void => judge.granted(worker, lease)
+        const granted = (lease: HeldLease): void => checker.granted(worker, lease)
         return work({ world, runtime, plant, evictions, store, granted })
       })
     }
     if (evictions) machine.process('operator', evict)
-    judgeResource(world, machine)
+    checkResource(world, machine)
   }
 }
 
@@ -178,13 +178,13 @@ async function assertTold(world: World, runtime: Runtime, lease: HeldLease): Pro
   if (!lease.signal.aborted) world.fail('silent-loss', `token ${lease.token} ran out in silence`)
 }
 
-interface HoldersJudge {
+interface HoldersChecker {
   restarted(worker: string, process: Process): void
   granted(worker: string, lease: HeldLease): void
 }
 
 /** @param graceMs how long a holder may go on believing after somebody else was given the name. */
-function holdersJudge(world: World, graceMs: number): HoldersJudge {
+function holdersChecker(world: World, graceMs: number): HoldersChecker {
   const processes = new Map<string, Process>()
   const latest = new Map<string, { readonly lease: HeldLease; supersededMs: number }>()
   let newest = 0n
@@ -214,7 +214,7 @@ function holdersJudge(world: World, graceMs: number): HoldersJudge {
   }
 }
 
-function judgeResource(world: World, machine: Machine): void {
+function checkResource(world: World, machine: Machine): void {
   const verify = async (runtime: Runtime): Promise<void> => {
     const resource = await openResource(runtime)
     const history = async () => {

@@ -50,11 +50,11 @@ const bankTables = `
 export function lockScenario(options: LockScenarioOptions = {}): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
-    const judge = flowsJudge(world)
+    const checker = flowsChecker(world)
     for (const name of ['teller-1', 'teller-2', 'teller-3']) {
       const process: Process = machine.process(name, (runtime) => {
-        judge.restarted(name, process)
-        const granted = (held: Held): void => judge.granted(name, held)
+        checker.restarted(name, process)
+        const granted = (held: Held): void => checker.granted(name, held)
         return teller({ world, runtime, options, granted })
       })
     }
@@ -155,7 +155,7 @@ async function enterAgain(world: World, outer: Held): Promise<void> {
   }
 }
 
-interface FlowsJudge {
+interface FlowsChecker {
   restarted(teller: string, process: Process): void
   granted(teller: string, right: Held): void
 }
@@ -165,7 +165,7 @@ interface Believed {
   readonly right: Held
 }
 
-function flowsJudge(world: World): FlowsJudge {
+function flowsChecker(world: World): FlowsChecker {
   const processes = new Map<string, Process>()
   const newest = new Map<string, bigint>()
   let believed: readonly Believed[] = []

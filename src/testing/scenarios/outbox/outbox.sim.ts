@@ -45,7 +45,7 @@ export function outboxScenario(plant: OutboxPlant = {}): (world: World) => void 
     const engine = world.embedded()
     let isOver = false
 
-    function judge({ key, value }: Change): void {
+    function check({ key, value }: Change): void {
       const committed = committedOf(database, key)
       if (value > committed)
         world.fail('phantom', `${key}/${value} came, ${committed} is committed`)
@@ -65,7 +65,7 @@ export function outboxScenario(plant: OutboxPlant = {}): (world: World) => void 
       const applied = inbox(node, 'applied')
       changes.consume(
         (change, { id }) => {
-          judge(change)
+          check(change)
           database.transact((tx) => {
             if (!applied.first(tx, id) && plant.careless !== true) return
             database

@@ -101,7 +101,7 @@ export function queueScenario(options: QueueScenarioOptions = {}): (world: World
       }
       // Late repeats, if any were wrongly possible, get their chance.
       await sleep(runtime.timers, 30_000)
-      judge(world, await effectsOf(ledger), sent, tried)
+      check(world, await effectsOf(ledger), sent, tried)
     }
     world.afterHealing('every message took effect', verify, { machine: machine.name })
   }
@@ -272,7 +272,7 @@ function lossOf(
   return undefined
 }
 
-function judge(
+function check(
   world: World,
   effects: readonly Effect[],
   sent: ReadonlyMap<string, ReadonlySet<number>>,

@@ -87,7 +87,7 @@ async function life(
     { folder: 'member', id: 'a', bootstrap: configuration, segmentBytes: 4_096 },
   )
   const storage = options.storage?.(real) ?? real
-  await judge(world, truth, storage)
+  await check(world, truth, storage)
   const actor: Actor = {
     storage,
     truth,
@@ -187,7 +187,7 @@ async function foreignSnapshot({ storage, truth, below, world }: Actor): Promise
   world.reached('a snapshot was adopted')
 }
 
-async function judge(world: World, truth: Truth, storage: RaftStorage): Promise<void> {
+async function check(world: World, truth: Truth, storage: RaftStorage): Promise<void> {
   const { restored } = storage
   const candidates = [truth.safe, ...truth.maybe]
   const found = candidates.findLast((state) => describe(state) === describeRestored(storage))

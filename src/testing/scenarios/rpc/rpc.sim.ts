@@ -68,7 +68,7 @@ export function badDay(options: ScenarioOptions = {}): Scenario {
         client.close()
       })
     }
-    judge(world, records)
+    check(world, records)
   }
 }
 
@@ -123,7 +123,7 @@ async function callOnce(
   record.outcome = await work(entry, { signal: stop.signal }).then(() => 'ok' as const, outcomeOf)
 }
 
-function judge(world: World, records: ReadonlyMap<string, Record>): void {
+function check(world: World, records: ReadonlyMap<string, Record>): void {
   world.afterHealing('no call did what its caller was told it did not', async (runtime) => {
     await sleep(runtime.timers, 10_000)
     for (const [id, { executions, idempotent, outcome }] of records) {

@@ -49,7 +49,7 @@ function member(self: Name, incarnation: string) {
   return { machine, send }
 }
 
-function judge(seed: number, cut: GlobalSnapshot, tally: Tally): void {
+function check(seed: number, cut: GlobalSnapshot, tally: Tally): void {
   const states = members.map(
     (name) => [name, JSON.parse(cut.get(name)?.state ?? '') as State] as const,
   )
@@ -84,7 +84,7 @@ export function snapshotLife(seed: number, tally: Tally): void {
     for (const { to, message } of send) wire.push([name, to as Name, message])
     for (const event of events) {
       if (event.kind !== 'done') continue
-      if (event.cut !== last) judge(seed, event.cut, tally)
+      if (event.cut !== last) check(seed, event.cut, tally)
       last = event.cut
       doneMax = Math.max(doneMax, event.number)
     }

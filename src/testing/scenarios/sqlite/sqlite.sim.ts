@@ -15,7 +15,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { World } from '../../simulator/world.ts'
 import { settled } from '../cluster/lease-workload.sim.ts'
-import { judgeRecords, useRecords } from '../cluster/record-workload.sim.ts'
+import { checkRecords, useRecords } from '../cluster/record-workload.sim.ts'
 
 export const sqliteFaults: readonly FaultKind[] = [
   'kill',
@@ -90,10 +90,10 @@ export function sqliteScenario(setup: SqliteScenarioOptions = {}): (world: World
         useRecords(world, runtime, records, lastsMs),
       )
     }
-    judgeRecords(world)
+    checkRecords(world)
     world.client('clock', ({ timers }) => sleep(timers, lastsMs))
     const verify = async (runtime: Runtime): Promise<void> =>
-      judge(world, runtime, await open(runtime), progress)
+      check(world, runtime, await open(runtime), progress)
     world.afterHealing('all is done, once', verify, { machine: host.name })
   }
 }
@@ -184,7 +184,7 @@ async function workOff(world: World, runtime: Runtime, records: RecordStore): Pr
   }
 }
 
-async function judge(
+async function check(
   world: World,
   { timers }: Runtime,
   { queues, records }: Stores,

@@ -98,7 +98,7 @@ export function topicScenario(options: TopicScenarioOptions = {}): (world: World
       }
       // Late repeats, if any were wrongly possible, get their chance.
       await sleep(runtime.timers, 30_000)
-      judge(await effectsOf(ledger), shared)
+      check(await effectsOf(ledger), shared)
     }
     world.afterHealing('every message took effect', verify, { machine: machine.name })
   }
@@ -214,7 +214,7 @@ function lossOf(effects: readonly Effect[], { sent }: ScenarioContext): string |
   return undefined
 }
 
-function judge(effects: readonly Effect[], shared: ScenarioContext): void {
+function check(effects: readonly Effect[], shared: ScenarioContext): void {
   const { world, tried } = shared
   const lost = lossOf(effects, shared)
   if (lost !== undefined) world.fail('no-loss', `${lost} was sent and had no effect`)

@@ -13,7 +13,7 @@ function balanced(met: { yes: number; no: number }): void {
 /** The judge says violation exactly if the definition does. */
 export function compared<History>(
   histories: fc.Arbitrary<History>,
-  judge: (history: History) => { readonly verdict: string },
+  checker: (history: History) => { readonly verdict: string },
   wrong: (history: History) => boolean,
 ): void {
   const met = { yes: 0, no: 0 }
@@ -21,7 +21,7 @@ export function compared<History>(
     fc.property(histories, (history) => {
       const expected = wrong(history)
       met[expected ? 'yes' : 'no'] += 1
-      expect(judge(history).verdict === 'violation').toBe(expected)
+      expect(checker(history).verdict === 'violation').toBe(expected)
     }),
     { numRuns: 1_000 },
   )

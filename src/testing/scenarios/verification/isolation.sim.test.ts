@@ -195,7 +195,7 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
   const strict = { model: 'list-append' } as const
   const verdictAt = (history: readonly Transaction[], level: IsolationLevel): boolean =>
     checkIsolation(history, { ...strict, level }).verdict === 'violation'
-  const brokenJudges: readonly [string, (history: readonly Transaction[]) => boolean][] = [
+  const brokenCheckers: readonly [string, (history: readonly Transaction[]) => boolean][] = [
     ['ignores real time', (history) => verdictAt(history, 'serializable')],
     [
       'takes sessions for all of time',
@@ -225,14 +225,14 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     ],
   ]
 
-  it.each(brokenJudges)('G-14 (d): notices a judge that %s', (_, judge) => {
+  it.each(brokenCheckers)('G-14 (d): notices a judge that %s', (_, checker) => {
     const disagrees = property(shape, integer(), ({ seed, ...rest }, disturbance) => {
       const options = { ...rest, model: 'list-append', seed, stepsMax: 3 } as const
       const recorded = recordedHistory(options) as readonly ListTransaction[]
       const history = withFinalReads(
         (disturbance % 2 === 0 ? recorded : disturbed(recorded, disturbance)) as typeof recorded,
       )
-      return judge(history) === !explainable(history, realTime)
+      return checker(history) === !explainable(history, realTime)
     })
     // The same runs every time: how rare a history that tells them apart is differs from judge to judge.
     expect(check(disagrees, { numRuns: 5_000, seed: 1 }).failed).toBe(true)

@@ -94,7 +94,7 @@ async function writer({ world, runtime, truth, options }: Writer): Promise<void>
     },
   })
   const first = [...begins.values()][0] ?? 0
-  judge(world, truth, first, found)
+  check(world, truth, first, found)
   if (first + found.length > truth.safe) world.reached('what was not promised is there')
   if (first + found.length < truth.records.length) world.reached('what was not promised is gone')
   truth.records.length = first + found.length
@@ -147,7 +147,7 @@ async function letGo(
   await log.removeBefore(segment)
 }
 
-function judge(world: World, truth: Truth, first: number, found: readonly string[]): void {
+function check(world: World, truth: Truth, first: number, found: readonly string[]): void {
   const { records, safe, removable } = truth
   const end = first + found.length
   if (first > removable) world.fail('lost', `the log begins at ${first}, not by ${removable}`)

@@ -3,7 +3,7 @@ import { lists } from '../../../testing/scenarios/verification/notation.sim.ts'
 import { checkIsolation, type IsolationReport } from '../check.ts'
 import type { IsolationLevel } from '../levels.ts'
 
-const judge = (...lines: readonly string[]): IsolationReport =>
+const check = (...lines: readonly string[]): IsolationReport =>
   checkIsolation(lists(...lines), { model: 'list-append' })
 
 const names = (report: IsolationReport): readonly string[] => [
@@ -21,7 +21,7 @@ const weakest = (report: IsolationReport): readonly IsolationLevel[] => {
 describe('G-14 (b): the published examples of Elle, by hand', () => {
   // README: "T1 appends 1 to x and observes y = [1] …" is G1c, not read committed.
   it('README: circular information flow', () => {
-    const report = judge('ax1 ry1', 'ax2 ay1', 'rx12')
+    const report = check('ax1 ry1', 'ax2 ay1', 'rx12')
     expect(names(report)).toEqual(['G1c'])
     expect(report.levels['read-uncommitted']).toBe('ok')
     expect(weakest(report)).toEqual(['read-committed'])
@@ -79,7 +79,7 @@ describe('G-14 (b): the published examples of Elle, by hand', () => {
     ['future-read', 'read-committed', ['rx1 ax1']],
     ['garbage-read', 'read-uncommitted', ['ax1', 'rx12']],
   ] as const)('%s breaks %s first: %j', (name, level, lines) => {
-    const report = judge(...lines)
+    const report = check(...lines)
     expect(names(report)).toContain(name)
     const own = report.anomalies.find((anomaly) => anomaly.name === name)
     expect(own?.breaks[0]).toBe(level)
@@ -87,60 +87,60 @@ describe('G-14 (b): the published examples of Elle, by hand', () => {
   })
 
   it('a write cycle also shows as read skew when a read misses a write', () => {
-    expect(names(judge('ax1 ay1', 'ax2 ay2', 'ax3 ay3', 'rx12', 'ry2'))).toEqual(['G0', 'G-single'])
+    expect(names(check('ax1 ay1', 'ax2 ay2', 'ax3 ay3', 'rx12', 'ry2'))).toEqual(['G0', 'G-single'])
   })
 
   it('write skew leaves snapshot isolation standing, skewed reads do not', () => {
-    expect(judge('ax1 ry', 'ay1 rx').levels['snapshot-isolation']).toBe('ok')
-    expect(judge('ax1 ry', 'ay1 rx').levels.serializable).toBe('violation')
-    expect(judge('ax1 ay1', 'ax2 ry', 'rx12').levels['snapshot-isolation']).toBe('violation')
+    expect(check('ax1 ry', 'ay1 rx').levels['snapshot-isolation']).toBe('ok')
+    expect(check('ax1 ry', 'ay1 rx').levels.serializable).toBe('violation')
+    expect(check('ax1 ay1', 'ax2 ry', 'rx12').levels['snapshot-isolation']).toBe('violation')
   })
 
   it('adjacent anti-dependencies are no violation of snapshot isolation', () => {
-    const report = judge('rx5 ry', 'ay1 rz', 'az2 at3', 'rt3 ru', 'au4 ax5')
+    const report = check('rx5 ry', 'ay1 rz', 'az2 at3', 'rt3 ru', 'au4 ax5')
     expect(report.levels['snapshot-isolation']).toBe('ok')
     expect(names(report)).toEqual(['G2-item'])
     // Its published neighbour: a nonadjacent search once reported a violation where there is none.
-    const neighbour = judge('ax2', 'at1 rx', 'rs rt ax5', 'as2 rx2')
+    const neighbour = check('ax2', 'at1 rx', 'rs rt ax5', 'as2 rx2')
     expect(neighbour.levels['snapshot-isolation']).toBe('ok')
     expect(neighbour.levels['repeatable-read']).toBe('violation')
   })
 
   it('one transaction may append twice to what it read', () => {
-    expect(judge('rx ax1 ax2', 'rx12').verdict).toBe('ok')
+    expect(check('rx ax1 ax2', 'rx12').verdict).toBe('ok')
   })
 
   it('serializable as in figure 3 of Adya, Liskov and O’Neil', () => {
-    expect(judge('az1 ax1 ay1', 'rx1 ay2', 'ry12 az3', 'rz13').verdict).toBe('ok')
+    expect(check('az1 ax1 ay1', 'rx1 ay2', 'ry12 az3', 'rz13').verdict).toBe('ok')
   })
 
   it('what a transaction sees of itself', () => {
-    expect(names(judge('ry56 ax3 rx123 ax4 rx1234', 'ay5', 'ay6', 'ax1', 'ax2'))).toEqual([])
-    expect(names(judge('rx rx2', 'ax2'))).toContain('internal')
-    expect(names(judge('ax6 rx', 'rx6'))).toContain('internal')
-    expect(names(judge('ax3 rx1234', 'ax1', 'ax2', 'ax4'))).toContain('internal')
-    expect(names(judge('ax1 rx01 ax0 ax3'))).toContain('future-read')
+    expect(names(check('ry56 ax3 rx123 ax4 rx1234', 'ay5', 'ay6', 'ax1', 'ax2'))).toEqual([])
+    expect(names(check('rx rx2', 'ax2'))).toContain('internal')
+    expect(names(check('ax6 rx', 'rx6'))).toContain('internal')
+    expect(names(check('ax3 rx1234', 'ax1', 'ax2', 'ax4'))).toContain('internal')
+    expect(names(check('ax1 rx01 ax0 ax3'))).toContain('future-read')
   })
 })
 
 describe('what is not known', () => {
   it('a transaction of unknown end counts once its append is read', () => {
-    expect(judge('? ax1', 'rx1').verdict).toBe('ok')
-    expect(names(judge('? ax1 ay1', 'ax2 ay2', 'rx12 ry21'))).toContain('G0')
+    expect(check('? ax1', 'rx1').verdict).toBe('ok')
+    expect(names(check('? ax1 ay1', 'ax2 ay2', 'rx12 ry21'))).toContain('G0')
   })
 
   it('what it claims to have read counts for nothing', () => {
-    expect(judge('? ax2 ry', 'ax1 ay1', 'rx12 ry1').verdict).toBe('ok')
+    expect(check('? ax2 ry', 'ax1 ay1', 'rx12 ry1').verdict).toBe('ok')
   })
 
   it('nothing tried is no proof', () => {
-    const report = judge('ax1')
+    const report = check('ax1')
     expect(report.verdict).toBe('unknown')
     expect(report.problem?.code).toBe('empty')
   })
 
   it('an element appended twice leaves the history undecided', () => {
-    const report = judge('ax1 ry', 'ay2 ax1')
+    const report = check('ax1 ry', 'ay2 ax1')
     expect(report.verdict).toBe('unknown')
     expect(report.problem?.code).toBe('ambiguous')
   })
@@ -148,7 +148,7 @@ describe('what is not known', () => {
 
 describe('sessions and real time', () => {
   it('a stale read after the end of a write breaks strict serializability only', () => {
-    const report = judge('0@0-1 ax1', '1@2-3 ax2', '2@4-5 rx1', '3@6-7 rx12')
+    const report = check('0@0-1 ax1', '1@2-3 ax2', '2@4-5 rx1', '3@6-7 rx12')
     expect(names(report)).toEqual(['G-single-realtime'])
     expect(report.levels['strong-session-serializable']).toBe('ok')
     expect(report.levels['strong-snapshot-isolation']).toBe('violation')
@@ -156,14 +156,14 @@ describe('sessions and real time', () => {
   })
 
   it('a process that misses its own write breaks its session', () => {
-    const report = judge('0@0-1 ax1', '1@2-3 ax2', '1@4-5 rx1', '2@6-7 rx12')
+    const report = check('0@0-1 ax1', '1@2-3 ax2', '1@4-5 rx1', '2@6-7 rx12')
     expect(names(report)).toEqual(['G-single-process'])
     expect(report.levels.serializable).toBe('ok')
     expect(report.anomalies[0]?.words).toContain('process 1 did T1 before T2')
   })
 
   it('G-nonadjacent-process (Elle, issue 17)', () => {
-    const report = judge('0@0-1 rx rz1', '1@2-3 ax1', '1@4-5 rz', '2@6-7 az1')
+    const report = check('0@0-1 rx rz1', '1@2-3 ax1', '1@4-5 rz', '2@6-7 az1')
     const process = checkIsolation(lists('0@0-1 rx rz1', '1@2-3 ax1', '1@4-5 rz', '2@6-7 az1'), {
       model: 'list-append',
       realtime: false,
@@ -174,7 +174,7 @@ describe('sessions and real time', () => {
   })
 
   it('G1c-process (Elle, issue 21)', () => {
-    const report = judge('1@0-1 rx1 ay1', '2@2-3 ry1', '2@4-5 ax1')
+    const report = check('1@0-1 rx1 ay1', '2@2-3 ry1', '2@4-5 ax1')
     expect(names(report)).toContain('G1c-process')
     expect(report.levels.serializable).toBe('ok')
   })
@@ -188,7 +188,7 @@ describe('sessions and real time', () => {
     ['G-nonadjacent-realtime', ['0@0-9 rx rz1', '1@2-3 ax1', '3@4-5 rz', '2@3-9 az1']],
     ['G2-item-realtime', ['1@0-1 ay1', '2@2-3 rx', '3@0-9 ax1 ry']],
   ] as const)('%s: %j', (name, lines) => {
-    const report = judge(...lines)
+    const report = check(...lines)
     expect(names(report)).toContain(name)
     expect(report.levels.serializable).toBe('ok')
   })
@@ -205,6 +205,6 @@ describe('sessions and real time', () => {
   })
 
   it('returning at the instant of a call is not before it', () => {
-    expect(judge('0@0-5 ax1', '1@5-6 rx', '2@7-8 rx1').verdict).toBe('ok')
+    expect(check('0@0-5 ax1', '1@5-6 rx', '2@7-8 rx1').verdict).toBe('ok')
   })
 })

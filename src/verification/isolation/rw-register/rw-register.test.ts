@@ -8,7 +8,7 @@ const assuming =
   (...lines: readonly string[]): IsolationReport =>
     checkIsolation(registers(...lines), { model: 'rw-register', assumptions })
 
-const judge = assuming({})
+const check = assuming({})
 
 const names = (report: IsolationReport): readonly string[] => [
   ...new Set(report.anomalies.map(({ name }) => name)),
@@ -28,23 +28,23 @@ describe('registers: the published examples of Elle, by hand', () => {
     ['garbage-read', 'read-uncommitted', ['wx1', 'rx2']],
     ['observed-transaction-vanishes', 'monotonic-atomic-view', ['wx1 wy1', 'rx1 ry_']],
   ] as const)('%s breaks %s first: %j', (name, level, lines) => {
-    const report = judge(...lines)
+    const report = check(...lines)
     const own = report.anomalies.find((anomaly) => anomaly.name === name)
     expect(names(report)).toContain(name)
     expect(own?.breaks[0]).toBe(level)
   })
 
   it('reads its own last write, and only that', () => {
-    expect(names(judge('wy2', 'ry2 wx2 rx2 wx1 rx1'))).toEqual([])
+    expect(names(check('wy2', 'ry2 wx2 rx2 wx1 rx1'))).toEqual([])
   })
 
   it('chains over one and two registers', () => {
-    expect(names(judge('rx0 wx1', 'rx1 wx0'))).toContain('G1c')
-    expect(names(judge('rx0 wy1', 'ry1 wx0'))).toContain('G1c')
+    expect(names(check('rx0 wx1', 'rx1 wx0'))).toContain('G1c')
+    expect(names(check('rx0 wy1', 'ry1 wx0'))).toContain('G1c')
   })
 
   it('two blind writers prove nothing: their order is not known', () => {
-    const report = judge('wx1 wy2', 'wx2 wy1')
+    const report = check('wx1 wy2', 'wx2 wy1')
     expect(report.problem?.code).toBe('empty')
     expect(names(report)).toEqual([])
   })
@@ -52,13 +52,13 @@ describe('registers: the published examples of Elle, by hand', () => {
 
 describe('registers: assumptions', () => {
   it('writes follow reads', () => {
-    expect(names(judge('wy1', 'ry1 wx1 wy2', 'rx1 ry1'))).toContain('G-single')
+    expect(names(check('wy1', 'ry1 wx1 wy2', 'rx1 ry1'))).toContain('G-single')
     const without = assuming({ writesFollowReads: false })('wy1', 'ry1 wx1 wy2', 'rx1 ry1')
     expect(without.levels.serializable).toBe('ok')
   })
 
   it('writes follow reads proves nothing against read uncommitted', () => {
-    const report = judge('wx1 ry2 wy3', 'wy2 rx1 wx4', 'rx1 ry2')
+    const report = check('wx1 ry2 wy3', 'wy2 rx1 wx4', 'rx1 ry2')
     expect(report.levels['read-uncommitted']).toBe('ok')
     expect(report.levels['read-committed']).toBe('violation')
   })
@@ -73,7 +73,7 @@ describe('registers: assumptions', () => {
 
   it('linearizable keys is off: a stale register alone is no violation of serializability', () => {
     const lines = ['0@0-1 wx1', '0@2-3 wx2', '0@4-5 rx1'] as const
-    expect(judge(...lines).levels.serializable).toBe('ok')
+    expect(check(...lines).levels.serializable).toBe('ok')
     const strict = assuming({ linearizableKeys: true })(...lines)
     expect(names(strict)).toContain('cyclic-versions')
     expect(strict.levels['read-uncommitted']).toBe('violation')
@@ -81,7 +81,7 @@ describe('registers: assumptions', () => {
 
   it('linearizable keys order blind writes', () => {
     const lines = ['0@0-1 wx1', '1@2-3 wx2', '2@0-9 rx1 wy1', '3@0-9 rx2 ry_'] as const
-    expect(judge(...lines).verdict).toBe('ok')
+    expect(check(...lines).verdict).toBe('ok')
     const linear = assuming({ linearizableKeys: true })
     expect(linear(...lines).levels.serializable).toBe('violation')
     expect(names(linear('0@0-1 wx1', '1@2-3 wx2 wy1', '2@0-9 ry1 rx1'))).toContain('G-single')
@@ -89,17 +89,17 @@ describe('registers: assumptions', () => {
 
   it('a value written twice names no writer', () => {
     const lines = ['wx1', 'wx1', 'rx1 wy1', 'ry1'] as const
-    expect(judge(...lines).problem?.code).toBe('ambiguous')
-    expect(judge(...lines).verdict).toBe('unknown')
+    expect(check(...lines).problem?.code).toBe('ambiguous')
+    expect(check(...lines).verdict).toBe('unknown')
     expect(assuming({ uniqueWrites: false })(...lines).verdict).toBe('ok')
   })
 
   it('a value written twice hides nothing else', () => {
-    expect(judge('wx1', 'wx1', 'wx2 ry1', 'wy1 rx2').verdict).toBe('violation')
+    expect(check('wx1', 'wx1', 'wx2 ry1', 'wy1 rx2').verdict).toBe('violation')
   })
 
   it('a transaction of unknown end counts once it is read, and its reads never', () => {
-    expect(judge('? wx1 ry_', 'rx1', 'wy1').verdict).toBe('ok')
-    expect(names(judge('? wx1 wy1', 'rx1 ry_'))).toContain('G-single')
+    expect(check('? wx1 ry_', 'rx1', 'wy1').verdict).toBe('ok')
+    expect(names(check('? wx1 wy1', 'rx1 ry_'))).toContain('G-single')
   })
 })

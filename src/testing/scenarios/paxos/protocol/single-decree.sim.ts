@@ -90,7 +90,7 @@ export function smallWorld(options: SmallWorld): Exploration<World> {
       for (const index of world.proposers.keys()) yield* proposerActions(options, world, index)
       for (const index of world.columns.keys()) yield* acceptorActions(bug, world, index)
     },
-    invariant: (world) => judge(world, options),
+    invariant: (world) => check(world, options),
     key: keyOf,
   }
 }
@@ -207,7 +207,7 @@ function tidy(world: World): World {
   return isTidy ? world : { ...world, columns }
 }
 
-function judge(world: World, { quorums, proposers }: SmallWorld): true | string {
+function check(world: World, { quorums, proposers }: SmallWorld): true | string {
   if (world.broken !== undefined) return world.broken
   const counts = new Map<string, number>()
   const chosen = new Set<string>()

@@ -254,7 +254,7 @@ export function group(options: GroupOptions): Group {
     member.digest = disk.picture.digest
     const own = { id: member.id, seed: seed * 1_000 + member.id.charCodeAt(0) + 31 * member.starts }
     member.state = core.start({ ...options.raft, ...own }, restored, clock(member))
-    judge(member)
+    check(member)
   }
 
   function input(member: Member, what: RaftInput): void {
@@ -294,10 +294,10 @@ export function group(options: GroupOptions): Group {
     for (const { id, ok } of outputs.ended)
       count(`${id.replace(/[0-9]+$/, '')} ${ok ? 'done' : 'failed'}`)
     world.hear?.(member, outputs)
-    judge(member)
+    check(member)
   }
 
-  function judge(member: Member): void {
+  function check(member: Member): void {
     if (member.state === undefined) return
     const broken = invariants.check([member.state])
     if (broken !== undefined) throw new Broken(broken)

@@ -9,7 +9,7 @@
  */
 import type { Lease } from '../../../ports/lease-store.ts'
 
-export interface LeaseJudge {
+export interface LeaseChecker {
   /** Call before asking. */
   asked(): LeaseQuestion
   /** Call with every validity that a holder learns by renewing. */
@@ -32,20 +32,20 @@ export interface Hold {
   validUntilMs: number
 }
 
-export interface LeaseJudgeOptions {
+export interface LeaseCheckerOptions {
   readonly capacity: number
   nowMs(): number
   fail(verdict: string, message: string): void
 }
 
-export function leaseJudge({ capacity, nowMs, fail }: LeaseJudgeOptions): LeaseJudge {
+export function leaseChecker({ capacity, nowMs, fail }: LeaseCheckerOptions): LeaseChecker {
   const attempts = new Map<bigint, string>()
   let held: Hold[] = []
   let largestGranted = 0n
   let fence = 0n
   let grants = 0
 
-  function judgeExclusion(): void {
+  function checkExclusion(): void {
     held = held.filter((hold) => hold.validUntilMs > nowMs())
     if (held.length <= capacity) return
     fail('exclusion', `${held.map(describe).join(' and ')} are valid at ${nowMs()}`)
@@ -69,7 +69,7 @@ export function leaseJudge({ capacity, nowMs, fail }: LeaseJudgeOptions): LeaseJ
           const hold: Hold = { token, attemptId, validUntilMs }
           held = held.filter((other) => other.token !== token)
           held.push(hold)
-          judgeExclusion()
+          checkExclusion()
           return hold
         },
       }
@@ -77,7 +77,7 @@ export function leaseJudge({ capacity, nowMs, fail }: LeaseJudgeOptions): LeaseJ
     renewed(hold, validUntilMs) {
       hold.validUntilMs = validUntilMs
       if (!held.includes(hold)) held.push(hold)
-      judgeExclusion()
+      checkExclusion()
     },
     letGo(hold) {
       held = held.filter((other) => other !== hold)
