@@ -1,4 +1,4 @@
-/** Loads a pure scenario, such as `keyspace/lives`. Scenarios are TypeScript and do not ship, so it is bundled first. */
+/** Loads a pure scenario, such as `keyspace/random-runs`. Scenarios are TypeScript and do not ship, so it is bundled first. */
 import { join } from 'node:path'
 import { build } from 'tsdown'
 

@@ -6,13 +6,13 @@
 // The wait in a spike is bound by the start of copies: their number at most doubles until the new ones are ready.
 import { writeFileSync } from 'node:fs'
 import { chart } from './chart.mjs'
-import { curves, drill } from './drill.mjs'
+import { curves, runScenario } from './scenario.mjs'
 
 const rows = []
 for (const rule of ['queueLoad', 'proportional']) {
   const row = []
   for (const curve of Object.keys(curves)) {
-    const run = await drill(curve, { rule, seconds: curve === 'a day' ? 86_400 : 1_800 })
+    const run = await runScenario(curve, { rule, seconds: curve === 'a day' ? 86_400 : 1_800 })
     console.log(JSON.stringify({ curve, rule, ...run.figures }))
     row.push({ ...run, title: `${rule}: ${curve}` })
   }

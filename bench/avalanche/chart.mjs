@@ -1,4 +1,4 @@
-/** Draws the avalanche drill as line charts in SVG: one for each run, with the share of customers served in each second. */
+/** Draws the avalanche scenario as line charts in SVG: one for each run, with the share of customers served in each second. */
 const [width, height, top] = [215, 144, 80]
 const looks = {
   browse: 'stroke="#2a7f8e" stroke-width="3"',
@@ -29,7 +29,7 @@ function panel(run, left, { stormFrom, stormTo, seconds }) {
 
 export function chart(runs, plan) {
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 860 284" font-family="sans-serif" font-size="13">
-<title>The avalanche drill</title>
+<title>The avalanche scenario</title>
 <rect width="100%" height="100%" fill="#fff"/>
 <text x="16" y="24">Customers served within a second: those who browse (solid), and those who pay (dashed).</text>
 ${runs.flatMap((run, index) => panel(run, 60 + index * 280, plan)).join('\n')}

@@ -1,4 +1,4 @@
-// The avalanche drill in real time, over TCP in one process: with policies, and without as the negative control.
+// The avalanche scenario in real time, over TCP in one process: with policies, and without as the negative control.
 //
 //   node bench/avalanche/run.mjs      55 s; prints one JSON line for each, and draws chart.svg
 //
@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { chart } from './chart.mjs'
-import { drill, mean } from './drill.mjs'
+import { mean, runScenario } from './scenario.mjs'
 
 const plan = { size: 4, stormFrom: 2, stormTo: 9, seconds: 17 }
 const folder = mkdtempSync(join(tmpdir(), 'avalanche-'))
@@ -23,7 +23,7 @@ for (const [protection, name] of Object.entries(names)) {
   const otherwise = sqlite(join(folder, `${protection}.db`))
   const node = holdfast({ namespace: 'drill', otherwise, observe: [] })
   const before = process.cpuUsage()
-  const { browse, checkout, browseMs } = await drill(node, { ...plan, protection })
+  const { browse, checkout, browseMs } = await runScenario(node, { ...plan, protection })
   const { user, system } = process.cpuUsage(before)
   await node.stop()
   const browseMeanMs = Math.round(mean(browseMs))

@@ -3,7 +3,7 @@
  *
  *   node bench/hash-table/run.mjs hops             among 100, 1,000 and 10,000 members; draws chart.svg
  *   node bench/hash-table/run.mjs churn            reads while members die and others join
- *   node bench/hash-table/run.mjs lives [1000000]  random lives; each finding is printed with its seed
+ *   node bench/hash-table/run.mjs runs [1000000]  random runs; each finding is printed with its seed
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -67,12 +67,12 @@ async function churn() {
   }
 }
 
-async function lives(count = 1_000_000) {
-  const { kademliaLife } = await scenario('life')
+async function runs(count = 1_000_000) {
+  const { runKademlia } = await scenario('random-runs')
   const happened = {}
   for (let seed = 1, broken = 0; seed <= count; seed++) {
     try {
-      for (const change of kademliaLife(seed)) happened[change] = (happened[change] ?? 0) + 1
+      for (const change of runKademlia(seed)) happened[change] = (happened[change] ?? 0) + 1
     } catch (error) {
       console.log(`seed ${seed}: ${error.message}`)
       broken += 1
@@ -81,7 +81,7 @@ async function lives(count = 1_000_000) {
     if (seed % 100_000 > 0 && seed < count) continue
     console.log(
       JSON.stringify({
-        lives: seed,
+        runs: seed,
         broken,
         ...happened,
         cpuS: Math.round(process.cpuUsage().user / 1e6),
@@ -91,4 +91,4 @@ async function lives(count = 1_000_000) {
 }
 
 const [command = 'hops', count] = process.argv.slice(2)
-await { hops, churn, lives }[command](count)
+await { hops, churn, runs }[command](count)

@@ -56,11 +56,11 @@ describe('a process of a world', () => {
   })
 
   it('goes on after its program has returned while something runs by itself, also after a kill', async () => {
-    let lives = 0
+    let starts = 0
     let ticks = 0
     const report = await simulate({ durationMs: 5_000 }, (world) => {
       const service = world.process('service', async (node) => {
-        lives++
+        starts++
         ticker(node, () => ticks++)
         await node.start()
       })
@@ -77,7 +77,7 @@ describe('a process of a world', () => {
       })
     })
     expectClean(report)
-    expect(lives).toBe(2)
+    expect(starts).toBe(2)
   })
 
   it('that only serves is under faults for the whole duration', async () => {

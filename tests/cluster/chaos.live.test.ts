@@ -45,8 +45,8 @@ describe('three processes', () => {
   })
 
   it('RF-1: and if they answer before their disks have it, the judge finds out', async () => {
-    const blow = ['--seconds', '3', '--seed', '11', '--blows', 'kill all']
-    const { verdict } = await runChaos(...blow, '--answers-early')
+    const flags = ['--seconds', '3', '--seed', '11', '--blows', 'kill all']
+    const { verdict } = await runChaos(...flags, '--answers-early')
     expect(verdict).toBe('violation')
   })
 

@@ -66,12 +66,12 @@ export async function chaos({
       const again = new Promise((done) => {
         waiting = { kind: early ? 'a second blow' : kind, atMs: performance.now(), done }
       })
-      const mend = await strike(group, kind, target)
+      const heal = await strike(group, kind, target)
       // A group of three goes on without one; without all of them it has to wait for us.
       if (kind === 'kill all') await pause(random() * 500)
       else await within(again, 15_000)
       await pause(random() * 800)
-      await mend(random() < 0.5)
+      await heal(random() < 0.5)
       await within(again, 30_000)
       if (waiting !== undefined) throw new Error(`nobody could write for 30 s after "${kind}"`)
       await group.untilLed()

@@ -9,7 +9,7 @@ import {
 } from '../../src/testing/conformance/registry/registry-fixture.ts'
 import type { Cutter } from '../../src/testing/engines/index.ts'
 
-const lateSignOfLife: RegistryCase = {
+const lateHeartbeat: RegistryCase = {
   name: 'a sign of life that arrives after the end does not bring the session back',
   shows: ['RG-5'],
   async run(bench) {
@@ -49,4 +49,4 @@ const manyEnds: RegistryCase = {
   },
 }
 
-export const networkRegistryCases: readonly RegistryCase[] = [lateSignOfLife, manyEnds]
+export const networkRegistryCases: readonly RegistryCase[] = [lateHeartbeat, manyEnds]

@@ -250,12 +250,12 @@ it('SS-5: a cookie keeps a browser on its endpoint at every gateway, and moves w
   const { url, list } = await front(all, { sticky: 'cookie' })
   const visit = async (sent: string) => {
     const { body, headers } = await ask(url, '', { headers: { cookie: `a=b; ${sent}` } })
-    return { stays: body === first.body, isPinnedAnew: 'set-cookie' in headers }
+    return { stays: body === first.body, isPinnedAgain: 'set-cookie' in headers }
   }
-  for (const _ of all) expect(await visit(cookie)).toEqual({ stays: true, isPinnedAnew: false })
-  expect((await visit(cookie.replace(/.$/, 'x'))).isPinnedAnew).toBe(true)
+  for (const _ of all) expect(await visit(cookie)).toEqual({ stays: true, isPinnedAgain: false })
+  expect((await visit(cookie.replace(/.$/, 'x'))).isPinnedAgain).toBe(true)
   list(all.toSpliced(Number(first.body), 1))
-  expect(await visit(cookie)).toEqual({ stays: false, isPinnedAnew: true })
+  expect(await visit(cookie)).toEqual({ stays: false, isPinnedAgain: true })
 })
 
 it('SS-5: no shared cache may store the response that sets the sticky cookie', async () => {

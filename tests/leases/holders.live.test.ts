@@ -131,8 +131,8 @@ for (const engine of ['redis', 'postgres', 'sqlite'] as const) {
       expect(later).toBeGreaterThan(BigInt(token))
       holder.kill('SIGCONT')
       holder.send('go on')
-      const [rights] = await once(holder, 'message')
-      expect(rights).toEqual({ isValid: false, held: false, renewed: 'LeaseLostError' })
+      const [leases] = await once(holder, 'message')
+      expect(leases).toEqual({ isValid: false, held: false, renewed: 'LeaseLostError' })
       expect((await opened.store.read('stopped'))[0]?.token).toBe(later)
     })
 

@@ -91,8 +91,8 @@ it(
     const peaks: number[] = []
     let written = 0
     // The last life is ten times as long as the others: it must not need more memory for that.
-    for (let life = 0; life <= 10; life++) {
-      const share = (megabytes * 1e6) / lineBytes / (life < 10 ? 20 : 2)
+    for (let incarnation = 0; incarnation <= 10; incarnation++) {
+      const share = (megabytes * 1e6) / lineBytes / (incarnation < 10 ? 20 : 2)
       const agent = startAgent(folder)
       const stored = (count: number) =>
         until(
@@ -105,12 +105,12 @@ it(
         fs.appendFileSync(path, lines.join(''))
       }
       // Kills and rotations meet an agent that is behind; rotations alternate between a live one and a dead one.
-      await stored(life < 10 ? written - share * 0.7 : written)
-      const kind = life % 2 === 0 ? rotations.shift() : undefined
-      if (kind && life % 4 === 2) rotate(path, kind)
+      await stored(incarnation < 10 ? written - share * 0.7 : written)
+      const kind = incarnation % 2 === 0 ? rotations.shift() : undefined
+      if (kind && incarnation % 4 === 2) rotate(path, kind)
       await stored(written - share * 0.4)
-      peaks.push(await agent.end(life < 10 ? 'SIGKILL' : 'SIGTERM'))
-      if (kind && life % 4 === 0) rotate(path, kind)
+      peaks.push(await agent.end(incarnation < 10 ? 'SIGKILL' : 'SIGTERM'))
+      if (kind && incarnation % 4 === 0) rotate(path, kind)
     }
     await run(folder, '*.log', '--once')
 

@@ -7,9 +7,7 @@ const before = (scenario) => (id, file, from, to, breaks) => ({
   to,
   breaks,
 })
-const [swim, phi, gossip, processes] = ['swimLives', 'phiLives', 'gossipLives', 'gossip'].map(
-  before,
-)
+const [swim, phi, gossip, processes] = ['swimRuns', 'phiRuns', 'gossipRuns', 'gossip'].map(before)
 
 export const epidemics = [
   swim(

@@ -1,5 +1,5 @@
 /** Bugs in keyspaces. */
-const mutant = (id, file, from, to, breaks, scenario = 'keyspaceLives') => ({
+const mutant = (id, file, from, to, breaks, scenario = 'keyspaceRuns') => ({
   id: `keyspace-${id}`,
   scenario,
   file: `src/protocols/keyspace/${file}.ts`,

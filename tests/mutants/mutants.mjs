@@ -27,11 +27,11 @@ import { concurrencyControl } from './isolation.mjs'
 import { jobGuarantees } from './job-guarantees.mjs'
 import { jobs } from './jobs.mjs'
 import { keyspaces } from './keyspaces.mjs'
+import { leases } from './leases.mjs'
 import { logCollection } from './log-collection.mjs'
 import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
 import { failover } from './replicas.mjs'
-import { rights } from './rights.mjs'
 import { rollouts } from './rollouts.mjs'
 import { search } from './search.mjs'
 import { security } from './security.mjs'
@@ -60,7 +60,7 @@ const fast = new Set([
 ])
 
 export const mutants = [
-  ...rights,
+  ...leases,
   ...kernels,
   ...drivers,
   ...features,

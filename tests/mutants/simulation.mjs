@@ -5,7 +5,7 @@ const simulation = 'src/testing/simulator'
 export const simulated = [
   mutant(
     'the-dead-act',
-    'lifeAndDeath',
+    'processLifecycle',
     `${simulation}/scheduler.ts`,
     'if (run === undefined || !owner.alive) {',
     'if (run === undefined) {',
@@ -21,7 +21,7 @@ export const simulated = [
   ),
   mutant(
     'synced-data-lost',
-    'lifeAndDeath',
+    'processLifecycle',
     `${simulation}/storage/disk-file.ts`,
     'for (const entry of unsynced) apply(durable, entry)\n      unsynced = []\n      return wasDirty',
     'unsynced = []\n      return wasDirty',
@@ -45,7 +45,7 @@ export const simulated = [
   ),
   mutant(
     'relaxed-commit-kept',
-    'lifeAndDeath',
+    'processLifecycle',
     `${simulation}/storage/sql-file.ts`,
     'const kept = draws.below(relaxed + 1)',
     'const kept = relaxed',

@@ -56,7 +56,7 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
   'smuggle a request': [
     ['tests/gateway/hostile.live.test.ts', 'can be read in two ways'],
     ['tests/gateway/hostile.live.test.ts', 'mutated requests'],
-    ['tests/gateway/doors.live.test.ts', 'mutated inputs'],
+    ['tests/gateway/protocol-endpoints.live.test.ts', 'mutated inputs'],
   ],
   'avoid the limit of a route': [
     ['tests/security/gateway.live.test.ts', 'no other spelling of a path'],

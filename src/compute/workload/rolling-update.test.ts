@@ -42,16 +42,16 @@ it(
 )
 
 it.for([
-  { livesMs: 1_800, steadyMs: undefined, fewest: 4 },
-  { livesMs: 3_500, steadyMs: 1_000, fewest: 1 },
-])('a revision that crashes after $livesMs ms leaves the old one at its count', (given) =>
+  { lifetimeMs: 1_800, steadyMs: undefined, fewest: 4 },
+  { lifetimeMs: 3_500, steadyMs: 1_000, fewest: 1 },
+])('a revision that crashes after $lifetimeMs ms leaves the old one at its count', (given) =>
   withAgents(async (fixture) => {
     const { node, addAgent, behave, pass } = fixture
     const counts: number[] = []
     behave(({ program, exit }) => {
       if (program.command[0] === 'good')
         return { ended: () => void counts.push(count(fixture, 'good') - 1) }
-      node.runtime.timers.schedule(given.livesMs, () => exit('exit 1'))
+      node.runtime.timers.schedule(given.lifetimeMs, () => exit('exit 1'))
       return {}
     })
     await addAgent('a')

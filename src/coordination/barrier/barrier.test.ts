@@ -50,10 +50,10 @@ describe('barrier', () => {
   it('LX-3: a dead party breaks the round for all who wait, and the next round is whole', async () => {
     const report = await simulate({ durationMs: 60_000 }, (world) => {
       const parties = { parties: 4, ttlMs }
-      let lives = 0
+      let starts = 0
       const dying = world.process('dying', async (node) => {
-        lives += 1
-        if (lives === 1) await barrier(node, 'b', parties).enter('a')
+        starts += 1
+        if (starts === 1) await barrier(node, 'b', parties).enter('a')
       })
       for (const name of ['one', 'two']) {
         world.process(name, async (node) => {

@@ -11,9 +11,9 @@ import { lock } from './lock.ts'
 
 const ttlMs = 3_000
 
-async function keysOf(rights: Rights<Permit>): Promise<string[]> {
+async function keysOf(permits: Rights<Permit>): Promise<string[]> {
   const keys: string[] = []
-  for await (const { key } of rights.list()) keys.push(key)
+  for await (const { key } of permits.list()) keys.push(key)
   return keys.sort()
 }
 

@@ -166,14 +166,14 @@ engineSuite('kafka', 'one Kafka', () => {
 
   test('a group reads a topic that was deleted and created again from its beginning', async () => {
     const admin = await adminAt(server.url)
-    for (const life of ['first', 'second']) {
+    for (const incarnation of ['first', 'second']) {
       const node = nodeOn({ logs: kafka([new URL(server.url).host]) })
       const events = topic<string>(node, 'again', { partitions: 1 })
       const got: string[] = []
       events.group('ledger').consume((text) => void got.push(text), { concurrency: 1 })
-      await events.send(life)
+      await events.send(incarnation)
       await node.start()
-      await expect.poll(() => got, patience).toEqual([life])
+      await expect.poll(() => got, patience).toEqual([incarnation])
       await node.stop()
       await admin.deleteTopics({ topics: ['test.again'] })
       await expect.poll(() => admin.listTopics(), patience).not.toContain('test.again')

@@ -79,9 +79,9 @@ export function memcachedLeases(
     condition: string,
   ): string {
     const text = [item.attemptId, item.validUntilMs, encodeURIComponent(item.holder)].join(' ')
-    const livesMs = (item.validUntilMs - clock.monotonicMs()) / (1 - leaseDriftMargin)
+    const lifetimeMs = (item.validUntilMs - clock.monotonicMs()) / (1 - leaseDriftMargin)
     // The server counts whole seconds, so an item can expire up to a second early.
-    const seconds = Math.ceil(livesMs / 1_000) + 1
+    const seconds = Math.ceil(lifetimeMs / 1_000) + 1
     return `ms ${keyOf(name)} ${text.length} T${seconds} ${condition}\r\n${text}`
   }
   function itemFor({

@@ -59,9 +59,9 @@ function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
     const node = open(server.url, { observe: [{ event }] })
     const orders = queue<{ sku: string }>(node, 'orders')
     const handled: string[] = []
-    let isMended = false
+    let isRepaired = false
     orders.consume(
-      ({ sku }) => (sku === '' && !isMended ? refuse('no sku') : void handled.push(sku)),
+      ({ sku }) => (sku === '' && !isRepaired ? refuse('no sku') : void handled.push(sku)),
       { concurrency: 4 },
     )
     await node.start()
@@ -79,7 +79,7 @@ function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
     const letters: object[] = []
     for await (const letter of orders.deadLetters()) letters.push(letter)
     expect(letters).toMatchObject([{ id: 'order-2', payload: { sku: '' }, reason: 'no sku' }])
-    isMended = true
+    isRepaired = true
     expect(await orders.redrive('all')).toBe(1)
     await pauseMs(2_000)
     expect(handled.toSorted()).toEqual(['', 'soap'])

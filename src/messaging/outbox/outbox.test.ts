@@ -108,12 +108,12 @@ describe('outbox', () => {
           version: 1 as const,
           vendor: 'test',
           validate: (value: unknown) =>
-            typeof value === 'number' || isMended
+            typeof value === 'number' || isRepaired
               ? { value: value as number }
               : { issues: [{ message: 'no number' }] },
         },
       }
-      let isMended = true
+      let isRepaired = true
       const numbers = queue<number>(node, 'numbers', { schema })
       const mail = outbox(node, 'mail')
       await node.start()
@@ -121,14 +121,14 @@ describe('outbox', () => {
         mail.send(tx, numbers, 'one' as never, { key: 'a', id: 'bad' })
         mail.send(tx, numbers, 2, { key: 'a' })
       })
-      isMended = false // a deploy has made the schema stricter
+      isRepaired = false // a deploy has made the schema stricter
       await sleep(node.runtime.timers, 200)
       expect((await numbers.stats()).waiting).toBe(1)
       const letters: unknown[] = []
       for await (const letter of mail.deadLetters()) letters.push(letter)
       const reason = expect.stringContaining('no number')
       expect(letters).toEqual([{ id: 'bad', to: 'queue/numbers', reason }])
-      isMended = true
+      isRepaired = true
       expect(await mail.redrive(['another'])).toBe(0)
       expect(await mail.redrive('all')).toBe(1)
       await sleep(node.runtime.timers, 200)

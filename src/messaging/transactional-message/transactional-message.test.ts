@@ -204,9 +204,9 @@ describe('transactional message', () => {
   it(
     'HM-5: what its queue will never take is parked, and redriven once that is mended',
     withShop(async ({ node, database, pay }) => {
-      let isMended = true
+      let isRepaired = true
       const validate = (value: unknown) =>
-        isMended ? { value } : { issues: [{ message: 'no number' }] }
+        isRepaired ? { value } : { issues: [{ message: 'no number' }] }
       const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } }
       const numbers = queue(node, 'numbers', { schema })
       const counted = transactionalMessage(node, 'counted', { to: numbers })
@@ -216,7 +216,7 @@ describe('transactional message', () => {
         database.transact((tx) => {
           pay(tx)
           message.commit(tx)
-          isMended = false // a deploy has made the schema stricter
+          isRepaired = false // a deploy has made the schema stricter
         })
       await counted.send('one', work, { id: 'a/b' })
       await pass(node, 1_000)
@@ -224,7 +224,7 @@ describe('transactional message', () => {
       const letters: unknown[] = []
       for await (const letter of counted.deadLetters()) letters.push(letter)
       expect(letters).toEqual([{ id: 'a/b', reason: expect.stringContaining('no number') }])
-      isMended = true
+      isRepaired = true
       expect(await counted.redrive(['a'])).toBe(0)
       expect(await counted.redrive(['a/b'])).toBe(1)
       await pass(node, 1_000)

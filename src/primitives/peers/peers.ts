@@ -102,14 +102,14 @@ export async function openPeers<Message>(
     self,
     current: directory.book.current,
     namesakes: directory.book.namesakes,
-    hasList: () => directory.heardAtMs() > Number.NEGATIVE_INFINITY,
+    hasList: () => directory.lastSyncMs() > Number.NEGATIVE_INFINITY,
     send(to, message, sendOptions) {
       if (closing !== undefined) return
       if (to === self.process || to === self.address) {
         const bytes = codec.encode(self, '', message)
         return timers.defer(() => receive(bytes, self.address))
       }
-      const knownAddress = directory.book.addressOf(to, directory.heardAtMs())
+      const knownAddress = directory.book.addressOf(to, directory.lastSyncMs())
       if (knownAddress === undefined && !isReachable(to)) return
       const [address, receiver] = knownAddress === undefined ? [to, ''] : [knownAddress, to]
       const bytes = codec.encode(self, receiver, message)
@@ -170,7 +170,7 @@ async function register(
       leaveMs,
       Promise.all([entry.leave(), watch.close(), conflictWatch?.close()]),
     )
-  return { book, heardAtMs: watch.syncedAtMs, close }
+  return { book, lastSyncMs: watch.syncedAtMs, close }
 }
 
 /** Any free port on the node's host, with the same number for TCP and UDP. */

@@ -62,10 +62,10 @@ export function updateContact(state: State, address: string, incarnation: number
   if (existing !== undefined) {
     if (existing.incarnation !== incarnation) repairNear(state, existing)
     existing.incarnation = incarnation
-    existing.heardAtMs = nowMs
+    existing.lastSeenMs = nowMs
     return
   }
-  const contact = { address, id: settings.hash(address), incarnation, heardAtMs: nowMs }
+  const contact = { address, id: settings.hash(address), incarnation, lastSeenMs: nowMs }
   if (table.hasRoom(contact.id)) {
     table.add(contact)
     state.events.push({ type: 'contactAdded', contact: address })
@@ -73,8 +73,8 @@ export function updateContact(state: State, address: string, incarnation: number
     return
   }
   // A contact that was heard lately is not pinged, or each ping could cause another at its receiver.
-  const oldest = table.leastRecentlyHeard(contact.id)
-  if (nowMs - oldest.heardAtMs < settings.refreshEveryMs) return
+  const oldest = table.leastRecentlySeen(contact.id)
+  if (nowMs - oldest.lastSeenMs < settings.refreshEveryMs) return
   ping(state, oldest.address, () => ping(state, address))
 }
 

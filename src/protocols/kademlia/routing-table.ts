@@ -11,7 +11,7 @@ export interface Member {
 
 export interface Contact extends Member {
   incarnation: number
-  heardAtMs: number
+  lastSeenMs: number
 }
 
 /** A total order on which all members agree: the address decides between equal ids. */
@@ -66,9 +66,9 @@ export class RoutingTable {
   }
 
   /** Searches the bucket of this id, which must not be empty. */
-  leastRecentlyHeard(id: number): Contact {
+  leastRecentlySeen(id: number): Contact {
     return this.bucketOf(id).reduce((first, other) =>
-      other.heardAtMs < first.heardAtMs ? other : first,
+      other.lastSeenMs < first.lastSeenMs ? other : first,
     )
   }
 
@@ -105,7 +105,7 @@ export class RoutingTable {
       .map(([index, bucket]) => ({
         index,
         contacts: bucket
-          .toSorted((first, other) => first.heardAtMs - other.heardAtMs)
+          .toSorted((first, other) => first.lastSeenMs - other.lastSeenMs)
           .map(({ address }) => address),
       }))
   }

@@ -45,8 +45,8 @@ interface MonitoredPeer {
   readonly address: string
   readonly window: IntervalWindow
   sequence: number
-  heardMs: number
-  /** `heardMs` is the time of a periodic heartbeat. */
+  lastHeartbeatMs: number
+  /** `lastHeartbeatMs` is the time of a periodic heartbeat. */
   isInRhythm: boolean
   /** When its silence reached the threshold; `Infinity` while it has not. */
   overdueMs: number
@@ -121,7 +121,8 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     for (const peer of this.others.values()) {
       const { member } = peer
       if (!isPresent(member.state)) {
-        if (nowMs - peer.heardMs > retainPeriods * everyMs) this.others.delete(member.process)
+        if (nowMs - peer.lastHeartbeatMs > retainPeriods * everyMs)
+          this.others.delete(member.process)
       } else if (peer.overdueMs <= nowMs || this.isOverdue(peer)) {
         peer.overdueMs = Math.min(peer.overdueMs, nowMs)
         const isDead = nowMs - peer.overdueMs >= deadPeriods * everyMs
@@ -173,7 +174,7 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
       address,
       window: new IntervalWindow(samplesMax, firstIntervalMs),
       sequence,
-      heardMs: this.clock.nowMs,
+      lastHeartbeatMs: this.clock.nowMs,
       isInRhythm: kind === 'heartbeat',
       overdueMs: Infinity,
       punctual: punctualMin,
@@ -196,21 +197,21 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
 
   private sample(peer: MonitoredPeer): void {
     const { nowMs } = this.clock
-    const { window, heardMs } = peer
+    const { window, lastHeartbeatMs } = peer
     const isLate = peer.overdueMs <= nowMs
     // One long gap is an outage, and would blunt the detector. Several in a row are a new rhythm, learned in steps.
-    if (peer.isInRhythm && heardMs > this.burstEndMs && (!isLate || peer.punctual === 0)) {
-      window.add(Math.min(nowMs - heardMs, 2 * (peer.overdueMs - heardMs)))
+    if (peer.isInRhythm && lastHeartbeatMs > this.burstEndMs && (!isLate || peer.punctual === 0)) {
+      window.add(Math.min(nowMs - lastHeartbeatMs, 2 * (peer.overdueMs - lastHeartbeatMs)))
     }
     peer.punctual = isLate ? 0 : peer.punctual + 1
-    peer.heardMs = nowMs
+    peer.lastHeartbeatMs = nowMs
     peer.isInRhythm = true
     peer.overdueMs = Infinity
   }
 
-  private deviations({ heardMs, window }: MonitoredPeer): number {
+  private deviations({ lastHeartbeatMs, window }: MonitoredPeer): number {
     const { everyMs, pauseMs = 3 * everyMs, deviationMinMs = everyMs / 10 } = this.settings
-    const excessMs = this.clock.nowMs - heardMs - pauseMs - window.meanMs
+    const excessMs = this.clock.nowMs - lastHeartbeatMs - pauseMs - window.meanMs
     return excessMs / Math.max(deviationMinMs, window.deviationMs)
   }
 

@@ -5,7 +5,7 @@
 import { stdout } from 'node:process'
 import { expect, it } from 'vitest'
 import { planted } from '../../testing/scenarios/raft/protocol/planted-bugs.sim.ts'
-import { live } from '../../testing/scenarios/raft/protocol/schedule.sim.ts'
+import { runRandomly } from '../../testing/scenarios/raft/protocol/schedule.sim.ts'
 
 const seedsMax = 3_000
 
@@ -13,7 +13,7 @@ for (const { breaks, bug, core, weights, directed } of planted) {
   if (directed) continue
   it(`${breaks}: found: ${bug}`, () => {
     for (let seed = 1; seed <= seedsMax; seed++) {
-      const { broken } = live({ seed, core, weights })
+      const { broken } = runRandomly({ seed, core, weights })
       if (broken === undefined || broken.startsWith('Liveness')) continue
       stdout.write(`${breaks}, ${bug}: seed ${seed}: ${broken}\n`)
       return

@@ -20,12 +20,12 @@ import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'
 import { type Client, client } from '../service/client.ts'
 import { parseJsonInput } from './json-input.ts'
 import { type JsonSchema, jsonSchemaOf } from './json-schema.ts'
-import { accessOf, type Door, type ServiceRoute } from './service-route.ts'
+import { accessOf, type EndpointProtocol, type ServiceRoute } from './service-route.ts'
 
 export interface ExposedProcedure {
   readonly route: ServiceRoute
   readonly name: string
-  readonly doors: readonly Door[]
+  readonly doors: readonly EndpointProtocol[]
   readonly timeoutMs: number
   /** `undefined` if it takes no input. */
   readonly input: JsonSchema | undefined

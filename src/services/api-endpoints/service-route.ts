@@ -13,7 +13,7 @@ import type { CorsOptions } from '../http/cors.ts'
 import { type Procedures, requireService, type Service } from '../rpc/service.ts'
 import { isStream } from '../rpc/streaming/stream-schema.ts'
 
-export type Door = 'http' | 'connect' | 'grpc'
+export type EndpointProtocol = 'http' | 'connect' | 'grpc'
 
 /** A gateway route that exposes procedures of a service over HTTP, Connect or gRPC. */
 export interface ServiceRoute {
@@ -28,7 +28,7 @@ export interface ServiceRoute {
    * The protocols to serve. `connect` and `grpc` need the packages `@connectrpc/connect` and `@bufbuild/protobuf`.
    * @defaultValue `['http']`
    */
-  readonly doors?: readonly Door[]
+  readonly doors?: readonly EndpointProtocol[]
   /**
    * Requires a bearer token, and forwards it to the service.
    * @defaultValue none: the route is public, and calls have the rights of the gateway

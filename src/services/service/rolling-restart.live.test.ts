@@ -40,8 +40,8 @@ fullRun(
     const counts = { asked: 0, piped: 0, told: 0, heard: 0 }
 
     /** @returns stops it. */
-    async function start(tier: string, life: number): Promise<() => Promise<void>> {
-      const child = spawn(process.execPath, [program, file, tier, `${tier}-${life}`], {
+    async function start(tier: string, incarnation: number): Promise<() => Promise<void>> {
+      const child = spawn(process.execPath, [program, file, tier, `${tier}-${incarnation}`], {
         stdio: ['ignore', 'pipe', 'inherit'],
       })
       children.push(child)
@@ -71,11 +71,11 @@ fullRun(
     // A client that has only begun may not have its list yet.
     await expect.poll(() => caller.ask(), { timeout: 60_000 }).toEqual(['front-0', 'back-0'])
     const lanes = Array.from({ length: 16 }, () => lane().catch((error) => failures.push(error)))
-    for (const life of [1, 2]) {
+    for (const incarnation of [1, 2]) {
       for (const tier of ['back', 'front'] as const) {
         const stopOld = stops[tier]
-        stops[tier] = await start(tier, life)
-        const isUsed = () => seen.has(`${tier}-${life}`) || failures.length > 0
+        stops[tier] = await start(tier, incarnation)
+        const isUsed = () => seen.has(`${tier}-${incarnation}`) || failures.length > 0
         await expect.poll(isUsed, { timeout: 60_000 }).toBe(true)
         await stopOld()
       }

@@ -102,7 +102,7 @@ export class ZookeeperSession {
   private waiting: PendingRequest[] = []
   private inFlight: PendingRequest[] = []
   /** The send time of the last message that got a response. */
-  private heardMs = 0
+  private lastContactMs = 0
   private lastSentMs = 0
   /** The send time of the outstanding ping. */
   private pingMs: number | undefined
@@ -131,7 +131,7 @@ export class ZookeeperSession {
 
   /** A local monotonic time, counted from before the last confirmed message was sent. */
   validUntilMs(): number {
-    return this.heardMs + this.timeoutMs * safeSessionFraction * (1 - leaseDriftMargin)
+    return this.lastContactMs + this.timeoutMs * safeSessionFraction * (1 - leaseDriftMargin)
   }
 
   request<Answer>(request: ZookeeperRequest<Answer>): Promise<Answer> {
@@ -256,7 +256,7 @@ export class ZookeeperSession {
     this.id = id
     this.timeoutMs = timeoutMs
     this.password = Buffer.from(from.bytes())
-    this.heardMs = this.lastSentMs
+    this.lastContactMs = this.lastSentMs
     this.isGreeted = true
     this.settings.outage.recovered()
     const { user, password } = credentials
@@ -301,7 +301,7 @@ export class ZookeeperSession {
         for (const { reject } of this.inFlight.splice(0)) reject(errorForCode(error))
         this.end(errorForCode(error))
       } else if (xid === pingXid) {
-        this.heardMs = Math.max(this.heardMs, this.pingMs ?? 0)
+        this.lastContactMs = Math.max(this.lastContactMs, this.pingMs ?? 0)
         this.pingMs = undefined
       } else if (xid !== watchesXid && xid !== loginXid) {
         this.onResponse(xid, error, from, zxid)
@@ -318,7 +318,7 @@ export class ZookeeperSession {
       this.connection?.end()
       return
     }
-    this.heardMs = Math.max(this.heardMs, pending.sentMs)
+    this.lastContactMs = Math.max(this.lastContactMs, pending.sentMs)
     pending.answered?.(error)
     if (error === sessionExpired) this.end(errorForCode(error))
     if (error === sessionMoved) this.connection?.end()
@@ -379,7 +379,7 @@ export class ZookeeperSession {
       this.connection?.end()
       return
     }
-    if (this.pingMs !== undefined || nowMs - this.heardMs < this.timeoutMs / 5) return
+    if (this.pingMs !== undefined || nowMs - this.lastContactMs < this.timeoutMs / 5) return
     this.pingMs = nowMs
     this.connection?.send(new JuteWriter().int(pingXid).int(requestTypes.ping).frame())
   }

@@ -21,7 +21,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-interface Life {
+interface IncarnationResult {
   readonly found: number
   readonly term: number
   readonly durable: number
@@ -30,7 +30,7 @@ interface Life {
 }
 
 /** Lets it work until `steps` writes are durable and a moment more, then kills it. */
-async function life(steps: number, moreMs: number): Promise<Life> {
+async function runIncarnation(steps: number, moreMs: number): Promise<IncarnationResult> {
   const child = spawn(process.execPath, [program, join(folder, 'member')], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -54,9 +54,9 @@ async function life(steps: number, moreMs: number): Promise<Life> {
 }
 
 it('RF-1, RF-10: killed 25 times, it has all that was durable, in order, and its term', async () => {
-  let before: Life | undefined
+  let before: IncarnationResult | undefined
   for (let round = 0; round < rounds; round++) {
-    const now = await life(5 + ((round * 37) % 60), (round * 7) % 12)
+    const now = await runIncarnation(5 + ((round * 37) % 60), (round * 7) % 12)
     expect(now.wrong).toEqual([])
     if (before !== undefined) {
       expect(now.found).toBeGreaterThanOrEqual(before.durable)

@@ -261,7 +261,7 @@ async function client(world: World, runtime: Runtime, group: Group): Promise<voi
     members: group.members.map((name) => `${name}:7400`),
   })
   // One whose command has no known end goes on as another.
-  let life = 0
+  let incarnation = 0
   for (let n = 0; n < commandsEach; n++) {
     await sleep(runtime.timers, chance() * 300)
     const key = keys[Math.floor(chance() * keys.length)] ?? 'x'
@@ -270,7 +270,7 @@ async function client(world: World, runtime: Runtime, group: Group): Promise<voi
     const input: KeyValueInput =
       lot < 0.35 ? { type: 'get', key } : { type: lot < 0.8 ? 'append' : 'put', key, value }
     const calledAt = world.nowMs()
-    const step = { process: `${process}/${life}`, input, calledAt }
+    const step = { process: `${process}/${incarnation}`, input, calledAt }
     try {
       const command = JSON.stringify(input satisfies StoreCommand)
       const bytes = new TextEncoder().encode(command)
@@ -284,7 +284,7 @@ async function client(world: World, runtime: Runtime, group: Group): Promise<voi
     } catch (error) {
       world.reached(outcomeOf(error))
       if (outcomeOf(error) !== 'unknown') continue
-      life++
+      incarnation++
       group.history.push({ ...step, returnedAt: Number.POSITIVE_INFINITY })
     }
   }

@@ -32,7 +32,7 @@ export async function memberProgram(
   for (;;) {
     try {
       const id = await identity(context, name, runtime, refusedName)
-      refusedName = (await life(context, name, id, runtime)) === 'removed'
+      refusedName = (await runIncarnation(context, name, id, runtime)) === 'removed'
     } catch (error) {
       if (!isBadLuck(error)) throw error
     }
@@ -41,7 +41,7 @@ export async function memberProgram(
 }
 
 /** From the start of a host to its stop. */
-async function life(
+async function runIncarnation(
   context: ScenarioContext,
   name: string,
   id: MemberId,

@@ -62,7 +62,9 @@ export function storageScenario(options: StorageScenarioOptions = {}): (world: W
     world.machine('m').process('member', async (runtime) => {
       while (truth.turns < turns) {
         // A disk in trouble is left alone for a while; then the member starts again.
-        const failure = await life(world, runtime, truth, options).catch((error: unknown) => error)
+        const failure = await runIncarnation(world, runtime, truth, options).catch(
+          (error: unknown) => error,
+        )
         if (failure !== undefined && outcomeOf(failure) === 'invalid') {
           world.fail('refused', String(failure))
         }
@@ -75,7 +77,7 @@ export function storageScenario(options: StorageScenarioOptions = {}): (world: W
   }
 }
 
-async function life(
+async function runIncarnation(
   world: World,
   runtime: Runtime,
   truth: Truth,

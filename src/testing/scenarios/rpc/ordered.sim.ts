@@ -70,10 +70,10 @@ export function orderedCalls(ordered = true): (world: World) => void {
       world.process(name, async (node) => {
         const { timers, random } = node.runtime
         const calls = client(node, steps, { timeoutMs: 2_000, balancer: roundRobin() })
-        const life = ++starts
+        const incarnation = ++starts
         async function call(number: number): Promise<void> {
           const key = number % 2 === 0 ? 'even' : 'odd'
-          const step = { sender: `${life} ${key}`, key, number }
+          const step = { sender: `${incarnation} ${key}`, key, number }
           const timeoutMs = random.fraction('timeout') < 0.3 ? 120 : 2_000
           const outcome = await calls[number % 3 === 0 ? 'again' : 'once'](step, {
             key,

@@ -154,15 +154,18 @@ export function rollingRestart(options: { readonly deregisterFirst: boolean }): 
     let restarted = 0
     for (const [index, name] of servers.entries()) {
       world.machine(name).process(name, async (runtime) => {
-        for (let life = 0; life < 3; life++) {
+        for (let incarnation = 0; incarnation < 3; incarnation++) {
           const server = await rpcServer(runtime, { address: `${name}:7000` })
           const execute = async ({ ms }: Entry): Promise<number> => {
             await sleep(runtime.timers, ms)
             return ms
           }
           server.serve(ledger, { add: execute, put: execute })
-          if (life > 0)
-            listed.set([...listed.endpoints(), endpointAt(`${name}:7000`, `${name}.${life}`)])
+          if (incarnation > 0)
+            listed.set([
+              ...listed.endpoints(),
+              endpointAt(`${name}:7000`, `${name}.${incarnation}`),
+            ])
           await sleep(runtime.timers, 2_000 + 3_000 * index)
           // Looked at anew each time: others leave and return while this one drains.
           const leave = (): void =>

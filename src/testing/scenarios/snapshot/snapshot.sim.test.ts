@@ -3,18 +3,18 @@ import { type Cut, distributedSnapshot } from '../../../coordination/index.ts'
 import { sleep } from '../../../runtime/index.ts'
 import { expectClean, simulate, type World } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { snapshotLife } from './lives.sim.ts'
+import { runSnapshots } from './random-runs.sim.ts'
 
-it('CL-1 to CL-4: every cut of random lives is consistent', () => {
-  const lives = 20 * seedBudget({ short: 50, long: 500 })
+it('CL-1 to CL-4: every cut of random runs is consistent', () => {
+  const runs = 20 * seedBudget({ short: 50, long: 500 })
   const tally = { cuts: 0, inFlight: 0 }
-  for (let seed = 1; seed <= lives; seed++) expect(() => snapshotLife(seed, tally)).not.toThrow()
-  expect(tally.cuts).toBeGreaterThan(1.5 * lives)
-  expect(tally.inFlight).toBeGreaterThan(lives)
+  for (let seed = 1; seed <= runs; seed++) expect(() => runSnapshots(seed, tally)).not.toThrow()
+  expect(tally.cuts).toBeGreaterThan(1.5 * runs)
+  expect(tally.inFlight).toBeGreaterThan(runs)
 })
 
 it('CL-3: reports of different incarnations make no cut', () => {
-  expect(() => snapshotLife(20_430, { cuts: 0, inFlight: 0 })).not.toThrow()
+  expect(() => runSnapshots(20_430, { cuts: 0, inFlight: 0 })).not.toThrow()
 })
 
 /** Three accounts pass money round. One takes cuts, and goes back to the last when none completes. */

@@ -33,9 +33,9 @@ export function workloadScenario(): (world: World) => void {
       models
         .flatMap(({ alive }) => [...alive.keys()])
         .filter(({ program }) => program.command.includes(word))
-    let lives = 0
+    let starts = 0
     function launch(process: ModelledProcess): Behaviour {
-      if (!process.program.fence) return worker(world, process, `copy-${++lives}`)
+      if (!process.program.fence) return worker(world, process, `copy-${++starts}`)
       const [other] = running('singleton')
       if (other) world.fail('two-at-once', `on ${other.machine} and ${process.machine}`)
       return { terminated() {} }

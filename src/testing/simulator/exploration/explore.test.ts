@@ -7,7 +7,7 @@ import { type Exploration, explore } from './explore.ts'
 import { leastKey, permutations } from './explore-symmetry.ts'
 import { createStateSet } from './state-set.ts'
 
-interface Door {
+interface PetersonState {
   /** Where each process stands: 0 outside, 1 wants (flag up), 2 has given way, 3 inside. */
   readonly at: readonly [number, number]
   readonly turn: 0 | 1
@@ -15,7 +15,7 @@ interface Door {
 
 type Bug = 'none' | 'no turn' | 'turn before flag' | 'enters on either'
 
-function peterson(bug: Bug): Exploration<Door> {
+function peterson(bug: Bug): Exploration<PetersonState> {
   return {
     initial: { at: [0, 0], turn: 0 },
     key: JSON.stringify,
@@ -23,7 +23,7 @@ function peterson(bug: Bug): Exploration<Door> {
     *actions(state) {
       for (const me of [0, 1] as const) {
         const other = me === 0 ? 1 : 0
-        const moved = (to: number, turn: 0 | 1 = state.turn): Door => ({
+        const moved = (to: number, turn: 0 | 1 = state.turn): PetersonState => ({
           at: me === 0 ? [to, state.at[1]] : [state.at[0], to],
           turn,
         })

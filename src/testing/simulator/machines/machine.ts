@@ -55,7 +55,7 @@ export function createMachine(
       clock.boot()
       for (const process of interrupted) process.start()
       interrupted.clear()
-      for (const listener of core.weather.onMended) listener()
+      for (const listener of core.weather.onHealed) listener()
     },
     close: () => sql.close(),
   }

@@ -10,18 +10,25 @@ import type { Incarnation } from './incarnation.ts'
 export const lingerMsMax = 30_000
 const pollMs = 100
 
-const owners = new WeakMap<Runtime, { readonly life: Incarnation; readonly isAwaited: boolean }>()
+const owners = new WeakMap<
+  Runtime,
+  { readonly incarnation: Incarnation; readonly isAwaited: boolean }
+>()
 
-export function registerRuntime(runtime: Runtime, life: Incarnation, isAwaited: boolean): void {
-  owners.set(runtime, { life, isAwaited })
+export function registerRuntime(
+  runtime: Runtime,
+  incarnation: Incarnation,
+  isAwaited: boolean,
+): void {
+  owners.set(runtime, { incarnation, isAwaited })
 }
 
 /** Whether the run waits for this process to end, as it does for a client. */
 export const isAwaited = (runtime: Runtime): boolean => owners.get(runtime)?.isAwaited ?? true
 
 function hasPendingWork(runtime: Runtime): boolean {
-  const { life } = owners.get(runtime) ?? {}
-  return life !== undefined && life.waiting > life.idleTimers
+  const { incarnation } = owners.get(runtime) ?? {}
+  return incarnation !== undefined && incarnation.waiting > incarnation.idleTimers
 }
 
 /** Resolves when the process has no timer or I/O pending, or after `withinMs`. */

@@ -15,7 +15,7 @@ export interface ProcessEvents {
   /** A new incarnation has started. */
   started(process: SimulatedProcess): void
   /** Its program returned. */
-  ended(process: SimulatedProcess, life: Incarnation): void
+  ended(process: SimulatedProcess, incarnation: Incarnation): void
   /** Its program, a task or a callback of it threw. */
   threw(process: SimulatedProcess, what: string, error: unknown): void
 }

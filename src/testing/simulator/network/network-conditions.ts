@@ -10,7 +10,7 @@ export interface Conditions {
   restore(source: string, target: string): void
   isCut(source: string, target: string): boolean
   /** Called after links are restored, so that stalled streams resume. */
-  readonly onMended: Set<() => void>
+  readonly onHealed: Set<() => void>
   /** Shares from 0 to 1. */
   datagramLoss: number
   datagramCopies: number
@@ -57,7 +57,7 @@ export function createConditions(rough: boolean): Conditions {
     datagramDisorder: 0,
     hintLoss: 0,
     networkDelayUs: 0,
-    onMended: new Set(),
+    onHealed: new Set(),
     diskOf(machine) {
       let disk = disks.get(machine)
       if (disk === undefined) {
@@ -73,7 +73,7 @@ export function createConditions(rough: boolean): Conditions {
       const left = (cuts.get(link(source, target)) ?? 0) - 1
       if (left > 0) cuts.set(link(source, target), left)
       else cuts.delete(link(source, target))
-      for (const listener of state.onMended) listener()
+      for (const listener of state.onHealed) listener()
     },
     isCut: (source, target) => cuts.size > 0 && source !== target && cuts.has(link(source, target)),
     latencyUs(source, target, draws) {
@@ -97,7 +97,7 @@ export function createConditions(rough: boolean): Conditions {
       for (const disk of disks.values()) {
         Object.assign(disk, { factor: 1, fullShare: 0, syncFailureShare: 0 })
       }
-      for (const listener of state.onMended) listener()
+      for (const listener of state.onHealed) listener()
     },
   }
   return state

@@ -111,7 +111,7 @@ export function createWire(
       end.travelling = end.travelling.concat(inTransit)
     }
   }
-  weather.onMended.add(retransmit)
+  weather.onHealed.add(retransmit)
 
   return { send, reset }
 }

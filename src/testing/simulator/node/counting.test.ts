@@ -50,9 +50,9 @@ describe('a seed with faults', () => {
   })
 
   it('does not count if all commits came before the faults', async () => {
-    let lives = 0
+    let starts = 0
     const scenario = worldOf(async (own) => {
-      if (lives++ === 0) await sqlWriter(own, 50)
+      if (starts++ === 0) await sqlWriter(own, 50)
       await idle()
     })
     const report = await simulate({ plan: kills(100, 200, 300), twiceEvery: 1_000 }, scenario)

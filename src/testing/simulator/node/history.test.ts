@@ -163,9 +163,9 @@ describe('the notebook', () => {
 
   it('a process that gives up for a misfortune begins again; one with a bug fails the run', async () => {
     const world = (error: Error) => (given: World) => {
-      let lives = 0
+      let starts = 0
       const program = async (): Promise<void> => {
-        if (++lives < 3) throw error
+        if (++starts < 3) throw error
       }
       given.machine('a').process('node', program, { awaited: true, mayThrow: 'misfortune' })
     }

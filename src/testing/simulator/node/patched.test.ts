@@ -68,7 +68,7 @@ describe('an unmodified program', () => {
 
   it('is dead when it is killed: its intervals tick no more', async () => {
     let ticks = 0
-    let atDeath = 0
+    let atCrash = 0
     const report = await simulate({}, (world) => {
       const main = patched(async () => {
         setInterval(() => ticks++, 100)
@@ -78,12 +78,12 @@ describe('an unmodified program', () => {
       world.client('c', async (own) => {
         await sleep(own.timers, 1_050)
         process.kill()
-        atDeath = ticks
+        atCrash = ticks
         await sleep(own.timers, 5_000)
       })
     })
     expectClean(report)
-    expect([atDeath, ticks]).toEqual([10, 10])
+    expect([atCrash, ticks]).toEqual([10, 10])
   })
 
   it('leaves its neighbours alone: who did not ask is still refused', async () => {

@@ -34,10 +34,10 @@ describe('a killed process', () => {
 
   it('is a new incarnation after a restart, on the same boot', async () => {
     await inVirtualTime(async (world, runtime) => {
-      const lives: { incarnation: string; boot: string; atMs: number }[] = []
+      const starts: { incarnation: string; boot: string; atMs: number }[] = []
       const process = world.machine('other').process('p', async (own) => {
         const atMs = own.clock.monotonicMs()
-        lives.push({ incarnation: own.identity.incarnation, boot: own.clock.bootId, atMs })
+        starts.push({ incarnation: own.identity.incarnation, boot: own.clock.bootId, atMs })
         await forever()
       })
       await sleep(runtime.timers, 50)
@@ -48,9 +48,9 @@ describe('a killed process', () => {
       world.machine('other').crash()
       world.machine('other').restart()
       await sleep(runtime.timers, 50)
-      const [first, second, third] = lives
-      expect(lives).toHaveLength(3)
-      expect(new Set(lives.map((life) => life.incarnation)).size).toBe(3)
+      const [first, second, third] = starts
+      expect(starts).toHaveLength(3)
+      expect(new Set(starts.map((incarnation) => incarnation.incarnation)).size).toBe(3)
       expect(second?.boot).toBe(first?.boot)
       expect(second?.atMs).toBe((first?.atMs ?? 0) + 50)
       expect(third?.boot).not.toBe(first?.boot)

@@ -1,5 +1,5 @@
 /**
- * Broken machines, each with one bug that somebody once wrote: the negative controls of the random lives.
+ * Broken machines, each with one bug that somebody once wrote: the negative controls of the random runs.
  * Each wraps the sound machine from outside and meddles with what goes in, what comes out, or the state in
  * between; nothing of this is within a user's reach.
  */
@@ -20,7 +20,7 @@ export interface Planted {
   readonly breaks: string
   readonly bug: string
   readonly core: Core
-  /** The kind of life in which it shows. */
+  /** The kind of run in which it shows. */
   readonly weights: Partial<Weights>
   /** Too rare for chance: a scenario of its own finds it. */
   readonly directed: boolean

@@ -1,27 +1,27 @@
 import { env, stdout } from 'node:process'
 import { expect, it } from 'vitest'
 import { seedBudget } from '../../seed-budget.sim.ts'
-import { live } from './schedule.sim.ts'
+import { runRandomly } from './schedule.sim.ts'
 
 const wanted = seedBudget({ short: 500, long: 2_000 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
 
-it(`RF-1…RF-8, RF-10: the five properties hold in ${wanted} eventful lives, and all end in agreement`, () => {
+it(`RF-1…RF-8, RF-10: the five properties hold in ${wanted} eventful runs, and all end in agreement`, () => {
   const total = new Map<string, number>()
   let elections = 0
   let eventful = 0
   let seed = firstSeed
   for (; eventful < wanted; seed++) {
-    const life = live({ seed })
-    expect(life.broken, `seed ${seed}`).toBeUndefined()
-    elections += life.elections
-    if (life.eventful) eventful += 1
-    for (const [what, count] of life.reached) total.set(what, (total.get(what) ?? 0) + count)
+    const result = runRandomly({ seed })
+    expect(result.broken, `seed ${seed}`).toBeUndefined()
+    elections += result.elections
+    if (result.eventful) eventful += 1
+    for (const [what, count] of result.reached) total.set(what, (total.get(what) ?? 0) + count)
   }
   const reached = (what: string): number => total.get(what) ?? 0
   const counts = [...total].map(([what, count]) => `${what} ${count}`).sort()
   stdout.write(
-    `${eventful} of ${seed - firstSeed} lives eventful, elections ${elections}, ${counts.join(', ')}\n`,
+    `${eventful} of ${seed - firstSeed} runs eventful, elections ${elections}, ${counts.join(', ')}\n`,
   )
   expect(elections).toBeGreaterThan(3 * wanted)
   for (const [what, share] of [
@@ -42,6 +42,7 @@ it(`RF-1…RF-8, RF-10: the five properties hold in ${wanted} eventful lives, an
   }
 })
 
-it('the same seed is the same life', () => {
-  for (let seed = 1; seed <= 20; seed++) expect(live({ seed })).toEqual(live({ seed }))
+it('the same seed is the same run', () => {
+  for (let seed = 1; seed <= 20; seed++)
+    expect(runRandomly({ seed })).toEqual(runRandomly({ seed }))
 })

@@ -1,5 +1,5 @@
 /**
- * One random life of a group, from a seed: what happens next is drawn, and so is which kinds of misfortune
+ * One random run of a group, from a seed: what happens next is drawn, and so is which kinds of misfortune
  * this seed knows at all, so that some seeds are all crashes and others all churn. First anything may
  * happen and nothing may break; then all is healed, and the group must agree again.
  */
@@ -16,11 +16,11 @@ export interface ScheduleOptions {
   readonly core?: Core
   /** Events before everything is healed; up to five times as many if little happened. Default 500. */
   readonly events?: number
-  /** Not drawn but given: for a life of one kind. */
+  /** Not drawn but given: for a run of one kind. */
   readonly weights?: Partial<Weights>
 }
 
-export interface Life {
+export interface RunResult {
   readonly seed: number
   readonly elections: number
   readonly eventful: boolean
@@ -70,8 +70,8 @@ function diceOf(seed: number): Dice {
   }
 }
 
-/** Runs one life. Never throws for what the machine does: that is `broken`. */
-export function live({ seed, core, events = 500, ...given }: ScheduleOptions): Life {
+/** Runs one run. Never throws for what the machine does: that is `broken`. */
+export function runRandomly({ seed, core, events = 500, ...given }: ScheduleOptions): RunResult {
   const dice = diceOf(seed)
   const names = ['a', 'b', 'c', 'd', 'e']
   const voters = names.slice(0, dice.pick([1, 2, 3, 3, 3, 3, 4, 5]) ?? 3)
@@ -109,7 +109,7 @@ export function live({ seed, core, events = 500, ...given }: ScheduleOptions): L
   const fate = fateOf(world, dice, weights)
   let broken: string | undefined
   try {
-    // A life in which little happened goes on a while.
+    // A run in which little happened goes on a while.
     for (let event = 0; event < events || (event < 5 * events && !isEventful(world)); event++) {
       fate.next()
     }
@@ -122,7 +122,7 @@ export function live({ seed, core, events = 500, ...given }: ScheduleOptions): L
   return { seed, elections: invariants.elections(), eventful: isEventful(world), reached, broken }
 }
 
-/** Several leaders, and the log or the group was changed: only then does a life count. */
+/** Several leaders, and the log or the group was changed: only then does a run count. */
 function isEventful({ invariants, reached }: Group): boolean {
   const changed = reached.has('change done') || reached.has('snapshot installed')
   return invariants.elections() >= 3 && (changed || (reached.get('snapshot taken') ?? 0) > 2)

@@ -1,9 +1,9 @@
 /**
- * The avalanche drill. A shop shows products, and calls payment for each fifth customer. For some seconds payment takes ten
+ * The avalanche scenario. A shop shows products, and calls payment for each fifth customer. For some seconds payment takes ten
  * times as long and fails every other call, while five times as many customers come. Can the others still see products?
  *
  * Capacity is `concurrency` and work is waiting, so the processor is not the limit. Customers come on time whether or not
- * earlier ones were answered. All time comes from the node, so the drill also runs in the simulator.
+ * earlier ones were answered. All time comes from the node, so the scenario also runs in the simulator.
  */
 import { bulkhead, circuitBreaker, policy, timeout } from 'holdfast/resilience'
 import { sleep } from 'holdfast/runtime'
@@ -13,7 +13,7 @@ const shop = service('shop', { procedures: { browse: procedure(), checkout: proc
 const payment = service('payment', { procedures: { pay: procedure({ idempotent: true }) } })
 
 /** @returns for each second the share of its customers that were served within a second, and how long browsing took in the storm. */
-export async function drill(node, { protection, size, stormFrom, stormTo, seconds }) {
+export async function runScenario(node, { protection, size, stormFrom, stormTo, seconds }) {
   const { clock, timers } = node.runtime
   let isStorm = false
   let payments = 0

@@ -6,7 +6,7 @@ type Figure =
   | 'copiesAtEnd'
   | 'costToFloor'
 
-export function drill(
+export function runScenario(
   curve: 'a day' | 'a spike' | 'a stuck metric',
   options: { seconds: number; rule?: 'queueLoad' | 'proportional'; stabilizationMs?: number },
 ): Promise<{ figures: Record<Figure, number>; samples: { isStuck: boolean }[] }>

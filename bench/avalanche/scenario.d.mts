@@ -1,7 +1,7 @@
-/** Types of `drill.mjs`, for its test. */
+/** Types of `scenario.mjs`, for its test. */
 import type { HoldfastNode } from '../../src/ports/node.ts'
 
-export function drill(
+export function runScenario(
   node: HoldfastNode,
   plan: { readonly protection: 'policies' | 'deadline' | 'none' } & Record<
     'size' | 'stormFrom' | 'stormTo' | 'seconds',

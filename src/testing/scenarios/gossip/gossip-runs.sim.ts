@@ -1,5 +1,5 @@
 /**
- * Random lives of gossip: three replicas with skewed clocks write, restart empty and are cut off. The oracle knows
+ * Random runs of gossip: three replicas with skewed clocks write, restart empty and are cut off. The oracle knows
  * nothing of versions. It tracks which operations have reached which replica, and says what that replica must show:
  *   set      an item is there if an addition of it was seen by no deletion;
  *   map      a key has the value of a write that no other write has seen;
@@ -25,7 +25,7 @@ const names = ['a', 'b', 'c']
 const keys = [...'stuvwxyz']
 
 /** @returns whether there were concurrent operations. @throws a checker's finding. */
-export function gossipLife(seed: number): boolean {
+export function runGossip(seed: number): boolean {
   const network = new MachineNetwork<Gossip, GossipMessage, GossipEvent>(seed)
   const Type = [OrSetReplica, LwwMapReplica][network.below(3)] ?? PnCounterReplica
   const mode = (['push', 'pull'] as const)[network.below(4)] ?? 'push-pull'

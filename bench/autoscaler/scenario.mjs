@@ -67,7 +67,7 @@ function withCopies(runtime) {
 }
 
 /** @param rule `queueLoad`, or `proportional`: ready copies × age / target, the formula of Kubernetes. */
-export function drill(curve, { seconds, rule = 'queueLoad', stabilizationMs = 300_000 }) {
+export function runScenario(curve, { seconds, rule = 'queueLoad', stabilizationMs = 300_000 }) {
   const { rate, stuckUntil = 0 } = curves[curve]
   async function run(_world, simulated) {
     const { runtime, count } = withCopies(simulated)

@@ -2,7 +2,7 @@
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const held = 'src/primitives/lease/held-lease.ts'
 
-export const rights = [
+export const leases = [
   mutant(
     'lease-counted-from-answer',
     'lease',

@@ -1,5 +1,5 @@
 /**
- * Random lives of the snapshot machine: three members send, take cuts, restart and restore, while the network loses, doubles
+ * Random runs of the snapshot machine: three members send, take cuts, restart and restore, while the network loses, doubles
  * and reorders. Each state has a vector clock, and lists what it sent and received. A cut is consistent if nobody knows
  * more of a member than that member does, and if on each channel what was sent is what was received and then what is in flight.
  */
@@ -68,7 +68,7 @@ function check(seed: number, cut: GlobalSnapshot, tally: Tally): void {
 }
 
 /** @throws if a cut is not consistent, or none completes once the faults have ended. */
-export function snapshotLife(seed: number, tally: Tally): void {
+export function runSnapshots(seed: number, tally: Tally): void {
   const draws = createDraws(seedKey(seed))
   const group = { a: member('a', 'a'), b: member('b', 'b'), c: member('c', 'c') }
   const wire: [Name, Name, SnapshotMessage][] = []

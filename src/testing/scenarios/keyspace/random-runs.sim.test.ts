@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
 import { seedBudget } from '../seed-budget.sim.ts'
-import { live } from './lives.sim.ts'
+import { runRandomly } from './random-runs.sim.ts'
 
-it('VC-2, VC-3, VC-6: each consistency holds in random lives, copies converge and tombstones go', () => {
+it('VC-2, VC-3, VC-6: each consistency holds in random runs, copies converge and tombstones go', () => {
   const reached = new Set<string>()
   for (let seed = seedBudget({ short: 14, long: 105 }); seed > 0; seed -= 1) {
-    const life = live(seed, 150)
-    expect(life.broken, `seed ${seed}`).toBeUndefined()
-    for (const label of life.reached) reached.add(label)
+    const result = runRandomly(seed, 150)
+    expect(result.broken, `seed ${seed}`).toBeUndefined()
+    for (const label of result.reached) reached.add(label)
   }
   for (const label of ['wipe', 'crash', 'split', 'ok', 'conflict', 'unavailable', 'unknown'])
     expect(reached).toContain(label)

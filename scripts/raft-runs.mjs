@@ -1,12 +1,12 @@
 /**
- * Random lives of the pure Raft machine, by the hundred thousand: what `schedule.sim.test.ts` does a few
- * thousand times, kept in a ledger that resumes. A life counts if it saw three elections and a snapshot
+ * Random runs of the pure Raft machine, by the hundred thousand: what `schedule.sim.test.ts` does a few
+ * thousand times, kept in a ledger that resumes. A run counts if it saw three elections and a snapshot
  * or a change of configuration. The ledger's lines name the code by a hash of the folder; other code
  * begins at its first seed again.
  *
- *   node scripts/raft-lives.mjs [--minutes 10] [--until 1000000] [--workers 2] [--nice 10]
+ *   node scripts/raft-runs.mjs [--minutes 10] [--until 1000000] [--workers 2] [--nice 10]
  *
- * Exit code 1: a life broke a property; its seed is printed.
+ * Exit code 1: a run broke a property; its seed is printed.
  */
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -19,21 +19,21 @@ import { root } from './sources.mjs'
 
 const chunk = 10_000
 const folder = join(root, 'src', 'protocols', 'raft')
-const ledger = join(root, 'tests/ledger/raft-lives.jsonl')
+const ledger = join(root, 'tests/ledger/raft-runs.jsonl')
 
 if (isMainThread) process.exitCode = await lead()
 else await work()
 
 async function work() {
-  const { live } = await import(workerData.module)
+  const { runRandomly } = await import(workerData.module)
   parentPort.on('message', (first) => {
     const line = { first, lives: chunk, counted: 0, elections: 0, reached: {}, broken: [] }
     for (let seed = first; seed < first + chunk; seed++) {
-      const life = live({ seed })
-      if (life.broken !== undefined) line.broken.push({ seed, broken: life.broken })
-      if (life.eventful) line.counted += 1
-      line.elections += life.elections
-      for (const [what, count] of life.reached)
+      const result = runRandomly({ seed })
+      if (result.broken !== undefined) line.broken.push({ seed, broken: result.broken })
+      if (result.eventful) line.counted += 1
+      line.elections += result.elections
+      for (const [what, count] of result.reached)
         line.reached[what] = (line.reached[what] ?? 0) + count
     }
     parentPort.postMessage(line)
@@ -51,7 +51,7 @@ async function lead() {
   })
   setPriority(Number(values.nice))
   const { build } = await import('tsdown')
-  const out = mkdtempSync(join(tmpdir(), 'holdfast-lives-'))
+  const out = mkdtempSync(join(tmpdir(), 'holdfast-runs-'))
   const entry = join(root, 'src/testing/scenarios/raft/protocol/schedule.sim.ts')
   await build({ entry, outDir: out, format: 'esm', dts: false, logLevel: 'warn', config: false })
   const [file] = readdirSync(out).filter((name) => name.startsWith('schedule'))
@@ -61,7 +61,7 @@ async function lead() {
   let next = done.reduce((latest, { first, lives }) => Math.max(latest, first + lives), 1)
   let counted = done.reduce((sum, line) => sum + line.counted, 0)
   let broken = done.flatMap((line) => line.broken)
-  console.log(`code ${code}: ${counted} lives count so far; on from seed ${next}`)
+  console.log(`code ${code}: ${counted} runs count so far; on from seed ${next}`)
   const module = pathToFileURL(join(out, file)).href
   const before = counted
   const startedMs = Date.now()
@@ -83,7 +83,7 @@ async function lead() {
         counted += line.counted
         broken = [...broken, ...line.broken]
         const perSecond = ((counted - before) / (Date.now() - startedMs)) * 1_000
-        process.stdout.write(`\r${counted} lives count, ${perSecond.toFixed(0)} a second `)
+        process.stdout.write(`\r${counted} runs count, ${perSecond.toFixed(0)} a second `)
         more()
       })
       more()
@@ -121,7 +121,7 @@ function summarize(lines) {
     }
   }
   console.log(
-    `\n${sum((line) => line.lives)} lives, ${sum((line) => line.counted)} count, ` +
+    `\n${sum((line) => line.lives)} runs, ${sum((line) => line.counted)} count, ` +
       `${sum((line) => line.elections)} elections, ${lines.flatMap((line) => line.broken).length} broken`,
   )
   for (const [what, count] of Object.entries(reached).sort()) console.log(`  ${what} ${count}`)

@@ -1,5 +1,5 @@
 /**
- * Random lives of a failure detector: three or four members crash, restart, leave, pause and are cut off.
+ * Random runs of a failure detector: three or four members crash, restart, leave, pause and are cut off.
  *
  * The checkers:
  *   invented    Nobody reports an incarnation number or a departure that the member itself has not announced.
@@ -24,7 +24,7 @@ const ranks = { alive: 0, suspect: 1, dead: 2, left: 3 }
 const rankOf = ({ incarnation, state }: MemberView): number => incarnation * 4 + ranks[state]
 
 /** @returns whether anybody was suspected. @throws a checker's finding. */
-export function detectorLife(kind: 'swim' | 'phi', seed: number): boolean {
+export function runDetector(kind: 'swim' | 'phi', seed: number): boolean {
   const network: Network = new MachineNetwork(seed)
   const names = ['a', 'b', 'c', 'd'].slice(0, network.below(4) === 0 ? 4 : 3)
   const faults = (['pauses of a', 'faults of a', 'all', 'all'] as const)[network.below(4)]

@@ -1,5 +1,5 @@
 /**
- * Random lives of the pure keyspace machine: calls under splits, delays, crashes and lost disks, and then a healed
+ * Random runs of the pure keyspace machine: calls under splits, delays, crashes and lost disks, and then a healed
  * network. The history must keep its consistency, all copies must converge, and every tombstone must go.
  */
 import type { Answer, Request } from '../../../protocols/keyspace/types.ts'
@@ -27,7 +27,7 @@ const kinds = [
 type Kind = (typeof kinds)[number]
 type Below = (bound: number) => number
 
-export interface Life {
+export interface RunResult {
   readonly broken: string | undefined
   /** The kind, the faults, and the status of each call. */
   readonly reached: readonly string[]
@@ -38,7 +38,7 @@ const isHarsh = (kind: Kind): boolean =>
   kind === 'linearizable' || kind === 'serial' || kind === 'eventual'
 
 /** @param steps each is a call or a fault. */
-export function live(seed: number, steps: number = seed % 200 === 0 ? 150 : 8): Life {
+export function runRandomly(seed: number, steps: number = seed % 200 === 0 ? 150 : 8): RunResult {
   let chance = seedRandom(seed)
   const below: Below = (bound) => {
     chance = nextRandom(chance)
