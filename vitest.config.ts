@@ -18,7 +18,7 @@ const simulations = [
   'src/drivers/{cluster/cluster,sqlite/leases/leases}.test.ts',
   'src/verification/{containers/conflict,isolation/malformed-input,linearizability/checker}.test.ts',
   'src/protocols/paxos/{multi-paxos,single-decree}.test.ts',
-  'src/protocols/raft/{small-scope,planted-bugs}.test.ts',
+  'src/protocols/raft/{small-scope,mutants}.test.ts',
   'src/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
   'src/testing/engine-models/*.test.ts',
   'tests/{failures/*-callbacks,workloads/curves}.test.ts',

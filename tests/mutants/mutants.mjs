@@ -39,7 +39,7 @@ import { logins } from './sessions.mjs'
 import { shards } from './shards.mjs'
 import { simulated } from './simulation.mjs'
 import { cuts } from './snapshots.mjs'
-import { judges } from './verification.mjs'
+import { checkers } from './verification.mjs'
 import { windows } from './windows.mjs'
 import { workflows } from './workflows.mjs'
 import { workloads } from './workloads.mjs'
@@ -90,7 +90,7 @@ export const mutants = [
   ...commits,
   ...concurrencyControl,
   ...simulated,
-  ...judges,
+  ...checkers,
   ...blind,
 ].map((one) => ({
   blind: false,

@@ -9,7 +9,7 @@ const mutant = (id, scenario, file, from, to, breaks) => ({
   breaks: `judge: ${breaks}`,
 })
 
-export const judges = [
+export const checkers = [
   mutant(
     'memo-drops-the-state',
     'searching',

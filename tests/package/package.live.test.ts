@@ -262,7 +262,7 @@ it('the tarball has the simulator and the contract cases, but not the scenarios 
   expect(modules).toContainEqual(expect.stringMatching(/^testing\/simulator\//))
   expect(modules).toContain('testing/driver-conformance.js')
   const code = [...modules, ...files.filter((file) => !file.startsWith('package/docs/'))]
-  expect(code.filter((file) => /scenarios[/-]|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
+  expect(code.filter((file) => /scenarios[/-]|\.sim\.|mutants|mutant/.test(file))).toEqual([])
 })
 
 it("a user's scenario and the shop's run; without one the command says what it wants", () => {

@@ -11,7 +11,7 @@ import {
   type SmallGroup,
   smallGroup,
 } from '../../testing/scenarios/paxos/protocol/multi-paxos.sim.ts'
-import { plantedBugs } from '../../testing/scenarios/paxos/protocol/planted-bugs.sim.ts'
+import { mutants } from '../../testing/scenarios/paxos/protocol/mutants.sim.ts'
 import { explore } from '../../testing/simulator/exploration/explore.ts'
 import type { Configuration } from './entry.ts'
 import { deadlineMs, status } from './paxos.ts'
@@ -84,7 +84,7 @@ describe('negative controls: each bug is found', () => {
     'PX-4: quorums that miss each other': {},
   }
   it.each(Object.entries(worlds))('%s', (name, world) => {
-    const bug = plantedBugs[name]
+    const bug = mutants[name]
     if (bug === undefined) throw new Error('there is no such bug')
     const { violation } = tried(name, { ...three, ...world, bug }, 60_000)
     expect(violation?.message).toMatch(/slot \d is/)

@@ -5,7 +5,7 @@
 import { env, stdout } from 'node:process'
 import { describe, expect, it } from 'vitest'
 import {
-  type PlantedBug,
+  type Mutant,
   type SmallWorld,
   smallWorld,
 } from '../../testing/scenarios/paxos/protocol/single-decree.sim.ts'
@@ -59,7 +59,7 @@ describe('single-decree Paxos, all of it', () => {
 })
 
 describe('negative controls: each bug is found, with its shortest story', () => {
-  const bugs: Readonly<Record<string, { bug?: PlantedBug; world?: Partial<SmallWorld> }>> = {
+  const bugs: Readonly<Record<string, { bug?: Mutant; world?: Partial<SmallWorld> }>> = {
     'PX-1: a promise is not persisted': {
       bug: { keep: (before, after) => ({ ...after, promised: before.promised }) },
     },

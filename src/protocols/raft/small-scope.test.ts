@@ -1,6 +1,6 @@
 import { env, stdout } from 'node:process'
 import { expect, it } from 'vitest'
-import { planted } from '../../testing/scenarios/raft/protocol/planted-bugs.sim.ts'
+import { mutants } from '../../testing/scenarios/raft/protocol/mutants.sim.ts'
 import {
   actionsOf,
   holds,
@@ -65,7 +65,7 @@ it('and in all short stories of three terms, two entries, two crashes', () => {
 
 for (const bug of ['a vote is given before', 'entries are acknowledged before']) {
   it(`RF-1: a bug planted there is found: ${bug} it is durable`, () => {
-    const core = planted.find((one) => one.bug.startsWith(bug))?.core
+    const core = mutants.find((one) => one.bug.startsWith(bug))?.core
     if (core === undefined) throw new Error(`no bug "${bug}"`)
     const report = everything({ termsMax: 2, entriesMax: 1, crashesMax: 1, core }, 100_000)
     expect(report.violation?.message).toMatch(/Election Safety|Leader Completeness/)

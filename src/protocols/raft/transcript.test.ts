@@ -8,7 +8,7 @@ import { env } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { Broken } from '../../testing/scenarios/raft/protocol/group.sim.ts'
-import { planted } from '../../testing/scenarios/raft/protocol/planted-bugs.sim.ts'
+import { mutants } from '../../testing/scenarios/raft/protocol/mutants.sim.ts'
 import { retold } from '../../testing/scenarios/raft/protocol/transcript.sim.ts'
 
 const folder = fileURLToPath(new URL('./transcripts/', import.meta.url))
@@ -33,7 +33,7 @@ const directed = [
 
 for (const [bug, name, message] of directed) {
   it(`the same scenario shows the bug when it is planted: ${bug} (${name})`, () => {
-    const core = planted.find((one) => one.bug.startsWith(bug))?.core
+    const core = mutants.find((one) => one.bug.startsWith(bug))?.core
     expect(core).toBeDefined()
     let broken: unknown
     try {

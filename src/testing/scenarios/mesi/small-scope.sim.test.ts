@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { MesiCache } from '../../../protocols/mesi/cache.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
 import { explore } from '../../simulator/exploration/explore.ts'
-import { type PlantedBug, type Scope, SmallScope } from './small-scope.sim.ts'
+import { type Mutant, type Scope, SmallScope } from './small-scope.sim.ts'
 
 const scopes = {
   'upgrade against upgrade': { programs: ['get x, set x, get x', 'get x, set x'] },
@@ -42,7 +42,7 @@ describe.runIf(env.HOLDFAST_SCOPES === 'large')('CO-2: with HOLDFAST_SCOPES=larg
   })
 })
 
-const bugs: readonly [string, keyof typeof scopes, RegExp, PlantedBug][] = [
+const bugs: readonly [string, keyof typeof scopes, RegExp, Mutant][] = [
   [
     'an upgrade does not wait for the sharers',
     'upgrade against upgrade',

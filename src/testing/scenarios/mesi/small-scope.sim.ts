@@ -16,7 +16,7 @@ import type { Action, Exploration } from '../../simulator/exploration/explore.ts
 export type Member = MesiCache<string> | MesiDirectory<string>
 export type Message = MesiMessage<string>
 /** Sees a message before its receiver, and may change both. */
-export type PlantedBug = (message: Message, receiver: Member) => Message
+export type Mutant = (message: Message, receiver: Member) => Message
 
 export interface Scope {
   /** One for each cache, such as `get x, set y, evict x`. Only an eviction may overlap a request. */
@@ -71,12 +71,12 @@ export class SmallScope implements Exploration<World> {
   readonly initial: World
   readonly statesMax: number = 20_000_000
   private readonly scope: Scope
-  private readonly bug: PlantedBug
+  private readonly bug: Mutant
   private readonly programs: readonly (readonly string[])[]
   private readonly locals = new Map<string, Local>()
   private readonly packets = new Map<string, Packet>()
 
-  constructor(scope: Scope, bug: PlantedBug = (message) => message) {
+  constructor(scope: Scope, bug: Mutant = (message) => message) {
     this.scope = scope
     this.bug = bug
     this.programs = scope.programs.map((program) => program.split(', '))

@@ -4,8 +4,8 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { SimulateOptions } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
+import { mutantScenarios } from './mutants.sim.ts'
 import { paxosScenario, paxosScenarioFaults } from './paxos.sim.ts'
-import { mutantScenarios } from './planted-bugs.sim.ts'
 
 const seeds = seedBudget({ short: 30, long: 60 })
 const options: SimulateOptions = {

@@ -2,7 +2,7 @@ import { env } from 'node:process'
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { isLongRun } from '../seed-budget.sim.ts'
-import { plantedBugs } from './planted-bugs.sim.ts'
+import { mutants } from './mutants.sim.ts'
 import { raftScenario, raftScenarioFaults } from './raft.sim.ts'
 
 const seeds = Number(env.HOLDFAST_SEEDS ?? (isLongRun ? 40 : 12))
@@ -42,7 +42,7 @@ describe('the judges of the trial find', () => {
     faults = raftScenarioFaults,
     lastsMs,
     firstSeed = 1,
-  } of plantedBugs) {
+  } of mutants) {
     it(`G-14, ${breaks}: ${name}`, async () => {
       const longer = lastsMs === undefined ? {} : { durationMs: lastsMs, faultsMax: 60 }
       const report = await simulate(

@@ -38,9 +38,9 @@ export interface Request {
 }
 
 /** A participant that is broken on purpose. */
-export type PlantedParticipant = (sound: Participant, db: SqlDatabase) => Participant
+export type MutantParticipant = (sound: Participant, db: SqlDatabase) => Participant
 
-export function participants(world: World, plant: PlantedParticipant = (sound) => sound): void {
+export function participants(world: World, plant: MutantParticipant = (sound) => sound): void {
   for (const place of ['stock', 'bank'] as const) {
     world.machine(place).process(place, async (runtime) => {
       const db = await untilSuccess(runtime, () =>

@@ -35,8 +35,8 @@ import {
   ask,
   initialBalance,
   initialStock,
+  type MutantParticipant,
   type Place,
-  type PlantedParticipant,
   participants,
   type Request,
 } from './participants.sim.ts'
@@ -46,7 +46,7 @@ import { withWriteFaults } from './write-faults.sim.ts'
 export interface SagaPlant {
   /** No bug: the same steps in parallel branches, with operators. */
   readonly branches?: boolean
-  readonly participant?: PlantedParticipant
+  readonly participant?: MutantParticipant
   readonly store?: (store: RecordStore) => RecordStore
   /** Around each call of a step: what a careless author or engine would make of a failure. */
   readonly call?: (work: () => Promise<unknown>) => Promise<unknown>

@@ -17,7 +17,7 @@ import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/
 import { quorums } from '../../../../protocols/paxos/quorum.ts'
 import type { DurableState } from '../../../../protocols/paxos/types.ts'
 import type { Action, Exploration } from '../../../simulator/exploration/explore.ts'
-import type { PlantedBug } from './planted-bugs.sim.ts'
+import type { Mutant } from './mutants.sim.ts'
 
 export interface SmallGroup {
   readonly members: readonly NodeId[]
@@ -31,7 +31,7 @@ export interface SmallGroup {
   readonly carries: readonly Message['kind'][]
   /** Begin after these actions instead of at the beginning. */
   readonly script?: readonly string[]
-  readonly bug?: PlantedBug
+  readonly bug?: Mutant
 }
 
 /** What Paxos is about. */

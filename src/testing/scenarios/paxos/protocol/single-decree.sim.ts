@@ -32,10 +32,10 @@ export interface SmallWorld {
   readonly ballots: readonly number[]
   readonly quorums: Quorums
   /** Where a test plants its bug. */
-  readonly bug?: PlantedBug
+  readonly bug?: Mutant
 }
 
-export interface PlantedBug {
+export interface Mutant {
   readonly acceptorStep?: typeof acceptorStep<string>
   readonly proposerStep?: typeof proposerStep<string>
   readonly learnerStep?: typeof learnerStep<string>
@@ -137,7 +137,7 @@ function* proposerActions(
   }
 }
 
-function* acceptorActions(bug: PlantedBug, world: World, index: number): Iterable<Action<World>> {
+function* acceptorActions(bug: Mutant, world: World, index: number): Iterable<Action<World>> {
   const column = world.columns[index]
   if (column === undefined) return
   const { memory, disk } = column

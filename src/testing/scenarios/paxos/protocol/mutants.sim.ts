@@ -12,7 +12,7 @@ import type { Quorums } from '../../../../protocols/paxos/quorum.ts'
 import { record } from '../../../../protocols/paxos/state.ts'
 import type { DurableRecord, PaxosInput, PaxosOutputs } from '../../../../protocols/paxos/types.ts'
 
-export interface PlantedBug {
+export interface Mutant {
   readonly protocol?: Protocol
   /** Records that the disk loses, although it says they are safe. */
   readonly forgets?: (one: DurableRecord, id: NodeId) => boolean
@@ -24,7 +24,7 @@ export interface Protocol {
   take(state: PaxosState): PaxosOutputs
 }
 
-export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
+export const mutants: Readonly<Record<string, Mutant>> = {
   'PX-1: a promise is not persisted': { forgets: ({ kind }) => kind === 'promise' },
   'PX-1: an acceptance is not persisted': {
     forgets: ({ kind }) => kind === 'accept' || kind === 'commit',

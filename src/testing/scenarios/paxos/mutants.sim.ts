@@ -6,11 +6,11 @@ import type { PaxosHostOptions } from '../../../protocol-hosts/paxos/types.ts'
 import { step, take } from '../../../protocols/paxos/paxos.ts'
 import type { PaxosInput } from '../../../protocols/paxos/types.ts'
 import type { PaxosScenarioOptions } from './paxos.sim.ts'
-import { type PlantedBug, plantedBugs } from './protocol/planted-bugs.sim.ts'
+import { type Mutant, mutants } from './protocol/mutants.sim.ts'
 
 export const mutantScenarios: Readonly<Record<string, PaxosScenarioOptions>> = {
   ...Object.fromEntries(
-    Object.entries(plantedBugs).map(([name, { forgets, ...bug }]) => {
+    Object.entries(mutants).map(([name, { forgets, ...bug }]) => {
       return [name, forgets === undefined ? bug : { ...bug, storage: forgetting(forgets) }]
     }),
   ),
@@ -23,7 +23,7 @@ export const mutantScenarios: Readonly<Record<string, PaxosScenarioOptions>> = {
 }
 
 function forgetting(
-  lost: NonNullable<PlantedBug['forgets']>,
+  lost: NonNullable<Mutant['forgets']>,
 ): NonNullable<PaxosHostOptions['storage']> {
   return (storage, id) => ({
     ...storage,

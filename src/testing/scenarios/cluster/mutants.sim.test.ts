@@ -1,19 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { clusterFaults, clusterScenario } from './cluster.sim.ts'
-import { plantedBugs } from './planted-bugs.sim.ts'
+import { mutants } from './mutants.sim.ts'
 
 const options = { durationMs: 10_000, livenessMs: 300_000 } as const
 
 describe('the judges find that', () => {
-  for (const {
-    name,
-    verdicts,
-    setup,
-    seeds,
-    firstSeed = 1,
-    faults = clusterFaults,
-  } of plantedBugs) {
+  for (const { name, verdicts, setup, seeds, firstSeed = 1, faults = clusterFaults } of mutants) {
     it(`G-14: ${name}`, async () => {
       const report = await simulate(
         { ...options, faults, seeds, firstSeed },
@@ -25,7 +18,7 @@ describe('the judges find that', () => {
   }
 
   it('G-14: nothing is wrong where nothing was planted', async () => {
-    const [alone] = plantedBugs
+    const [alone] = mutants
     const { setup: _, ...workload } = alone?.setup ?? {}
     const faults = alone?.faults ?? []
     expectClean(await simulate({ ...options, faults, seeds: 10 }, clusterScenario(workload)), 3)

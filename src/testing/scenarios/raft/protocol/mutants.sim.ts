@@ -15,7 +15,7 @@ import type { RaftOutputs } from '../../../../protocols/raft/types.ts'
 import { type Core, soundCore } from './group.sim.ts'
 import type { Weights } from './schedule.sim.ts'
 
-export interface Planted {
+export interface Mutant {
   /** The bullet it breaks. */
   readonly breaks: string
   readonly bug: string
@@ -26,7 +26,7 @@ export interface Planted {
   readonly directed: boolean
 }
 
-function directed(breaks: string, bug: string, part: Partial<Core>): Planted {
+function directed(breaks: string, bug: string, part: Partial<Core>): Mutant {
   return { ...broken(breaks, bug, part), directed: true }
 }
 
@@ -35,7 +35,7 @@ function broken(
   bug: string,
   part: Partial<Core>,
   weights: Partial<Weights> = {},
-): Planted {
+): Mutant {
   return { breaks, bug, core: { ...soundCore, ...part }, weights, directed: false }
 }
 
@@ -83,7 +83,7 @@ const votesAtOnce = (outputs: RaftOutputs): RaftOutputs => {
   }
 }
 
-export const planted: readonly Planted[] = [
+export const mutants: readonly Mutant[] = [
   broken('RF-1', 'a vote is given before it is durable', {
     // A restarted member that votes for nobody for a while would hide it most of the time.
     start(options, restored, nowMs) {

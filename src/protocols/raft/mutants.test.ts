@@ -4,12 +4,12 @@
  */
 import { stdout } from 'node:process'
 import { expect, it } from 'vitest'
-import { planted } from '../../testing/scenarios/raft/protocol/planted-bugs.sim.ts'
+import { mutants } from '../../testing/scenarios/raft/protocol/mutants.sim.ts'
 import { runRandomly } from '../../testing/scenarios/raft/protocol/schedule.sim.ts'
 
 const seedsMax = 3_000
 
-for (const { breaks, bug, core, weights, directed } of planted) {
+for (const { breaks, bug, core, weights, directed } of mutants) {
   if (directed) continue
   it(`${breaks}: found: ${bug}`, () => {
     for (let seed = 1; seed <= seedsMax; seed++) {

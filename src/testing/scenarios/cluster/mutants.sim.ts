@@ -14,7 +14,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { ClusterScenarioOptions } from './cluster.sim.ts'
 
-export interface PlantedBug {
+export interface Mutant {
   readonly name: string
   /** Any of these is right. */
   readonly verdicts: readonly string[]
@@ -95,7 +95,7 @@ const alone = {
   setup: { members: 1, snapshotEveryEntries: 3, compared: false },
 } as const
 
-export const plantedBugs: readonly PlantedBug[] = [
+export const mutants: readonly Mutant[] = [
   {
     name: 'the numbers of commands are ignored',
     verdicts: ['linearizable(record)'],

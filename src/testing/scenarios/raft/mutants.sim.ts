@@ -10,7 +10,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { Bug } from './raft-contract.sim.ts'
 
-export interface PlantedBug {
+export interface Mutant {
   readonly name: string
   /** Requirements it breaks. */
   readonly breaks: string
@@ -27,7 +27,7 @@ export interface PlantedBug {
 const lateDisks: readonly FaultKind[] = ['machine-crash', 'slow-disk', 'pause']
 const powerCuts: readonly FaultKind[] = ['machine-crash', 'torn-write', 'slow-disk', 'partition']
 
-export const plantedBugs: readonly PlantedBug[] = [
+export const mutants: readonly Mutant[] = [
   {
     name: 'a message leaves before the write it rests on is durable',
     breaks: 'RF-1',
