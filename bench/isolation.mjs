@@ -1,4 +1,4 @@
-// How long does it take to judge the isolation of a history? Lists and registers, of stores that keep
+// How long does it take to check the isolation of a history? Lists and registers, of stores that keep
 // their promise and of some that do not.
 //
 //   node bench/isolation.mjs [--rounds 3] [--transactions 10000,50000]

@@ -1,5 +1,5 @@
 /**
- * How fast the linearizability judge is on public histories: Porcupine's 102 Jepsen logs of etcd and its
+ * How fast the linearizability checker is on public histories: Porcupine's 102 Jepsen logs of etcd and its
  * key-value histories, on one core, reading not counted. For comparison, Porcupine itself (Go, 2026, with state
  * hashing) took 0.42 s for the logs and 0.26 s for c50-ok on two cores of the machine where this was written.
  *

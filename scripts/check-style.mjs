@@ -1,6 +1,6 @@
 /**
  * The rules of style that a machine can see: size of files and functions, real time and chance outside
- * the runtime, purity of protocols and judges, types given up, things left for later. Each message
+ * the runtime, purity of protocols and checkers, types given up, things left for later. Each message
  * names what to do instead.
  */
 import ts from 'typescript'

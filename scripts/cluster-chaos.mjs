@@ -1,5 +1,5 @@
 /**
- * Three members in three processes on this machine, killed, stopped and cut off while clients work, and judged:
+ * Three members in three processes on this machine, killed, stopped and cut off while clients work, and checked:
  *
  *   node scripts/cluster-chaos.mjs [--minutes 10 | --seconds N] [--seed N] [--election-ms 1000]
  *        [--blows 'kill the leader,kill all'] [--answers-early]
@@ -7,7 +7,7 @@
  *
  * Prints how long nobody could write after each loss of a leader, and the verdict; ends with 1 unless every
  * record and counter is linearizable. `--answers-early` plants a bug: members that answer before their disk
- * has it. The seed decides the blows and the clients' choices; what real processes make of them, it does not.
+ * has it. The seed decides the faults and the clients' choices; what real processes make of them, it does not.
  */
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'

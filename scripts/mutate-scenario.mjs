@@ -1,6 +1,6 @@
 /**
- * One trial of one program: runs a test by name in a process of its own, and says what it told: clean, or
- * which judge spoke at which seed. A trial that does not end in time, or whose files do not load, found
+ * One scenario of one program: runs a test by name in a process of its own, and says what it told: clean, or
+ * which checker spoke at which seed. A scenario that does not end in time, or whose files do not load, found
  * nothing.
  */
 import { spawn } from 'node:child_process'
@@ -87,7 +87,7 @@ function verdictOf(kind, report) {
   if (judge !== undefined) {
     return { status: 'found', seed: Number(seed), judge, text: `seed ${seed}: ${judge}: ${what}` }
   }
-  // A scenario that merely went nowhere interesting has judged nothing.
+  // A scenario that merely went nowhere interesting has checked nothing.
   const text = `${failed.title}: ${firstLine(message)}`
   return kind === 'scenario'
     ? { status: 'failed', text }

@@ -1,7 +1,7 @@
 /**
- * Breaks the program on purpose, one planted bug at a time, and asks whether its own trials notice.
+ * Breaks the program on purpose, one mutant at a time, and asks whether its own scenarios notice.
  * Works on a copy in a temporary folder, so the tree is never touched. First the copy as it is: its
- * trials must be clean. Then each mutant: it must be found within the seeds, and by a judge, not by
+ * scenarios must be clean. Then each mutant: it must be found within the seeds, and by a checker, not by
  * running out of time or by failing to load.
  *
  *   node scripts/mutate.mjs [--only id,id] [--blind] [--fast] [--live] [--seeds 500] [--head] [--measure]

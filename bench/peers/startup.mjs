@@ -1,4 +1,4 @@
-// Start, one lock, exit: the whole life of a process, with its resident memory. The programs are in `startup/`.
+// Start, one lock, exit: the whole lifetime of a process, with its resident memory. The programs are in `startup/`.
 import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import path from 'node:path'

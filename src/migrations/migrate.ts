@@ -38,7 +38,7 @@ export interface MigrateOptions {
    * @defaultValue true
    */
   readonly stores?: boolean | undefined
-  /** The role of your service, or `user@host` on MySQL. It gets the privileges that it needs, and no DDL rights. */
+  /** The role of your service, or `user@host` on MySQL. It gets the privileges that it needs, and no DDL permissions. */
   readonly grant?: string | undefined
   /** Required on Redis, where each namespace is migrated by itself. All namespaces share the tables of an SQL database. */
   readonly namespace?: string | undefined
@@ -89,7 +89,7 @@ export function migrate(
   })
 }
 
-/** Lists the migrations that `migrate` would apply. Needs no DDL rights. */
+/** Lists the migrations that `migrate` would apply. Needs no DDL permissions. */
 export function pendingMigrations(
   driver: Driver<never>,
   options: MigrateOptions = {},

@@ -160,7 +160,7 @@ describe('hostile input', () => {
   it('works where it is legal', async () => {
     const db = new DatabaseSync(':memory:')
     let wrong: readonly string[] | undefined
-    // A world that fails runs again, and would find the tables of its first run. So it is judged from outside.
+    // A world that fails runs again, and would find the tables of its first run. So it is checked from outside.
     await withNode(
       async ({ node }) => {
         const api = publicApi(node, db)

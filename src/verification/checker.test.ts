@@ -1,4 +1,4 @@
-/** Judges as values: what they read, what they leave out, and how they say it. */
+/** Checkers as values: what they read, what they leave out, and how they say it. */
 import { describe, expect, it } from 'vitest'
 import { type Attempt, checked, checkUniqueIds, linearizable, register } from './index.ts'
 import { isolated, type TransactionSteps } from './isolation/index.ts'
@@ -67,7 +67,7 @@ describe('linearizable', () => {
   })
 })
 
-it('checked makes a judge of a check, and keeps the kind of what it found', () => {
+it('checked makes a checker of a check, and keeps the kind of what it found', () => {
   const ids = (history: readonly Attempt[]): string[] => history.map(({ output }) => String(output))
   const checker = checked('unique ids', (history) => checkUniqueIds(ids(history)))
   expect(checker.judge([read('x', 0), read('y', 1)]).verdict).toBe('ok')
@@ -108,7 +108,7 @@ describe('isolated', () => {
     expect(places).toContain(1)
   })
 
-  it('judges by the level that was asked for', () => {
+  it('checks by the level that was asked for', () => {
     // The read comes after the append in real time, and does not see it.
     const stale = [
       transaction('a', 0, [append(1)]),

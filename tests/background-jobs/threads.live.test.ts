@@ -1,4 +1,4 @@
-/** The life of a handler's threads, and that a job ends in one as it does in the main thread. */
+/** The lifetime of a handler's threads, and that a job ends in one as it does in the main thread. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -44,7 +44,7 @@ describe('three processes', () => {
     expect(verdict).toBe('ok')
   })
 
-  it('RF-1: and if they answer before their disks have it, the judge finds out', async () => {
+  it('RF-1: and if they answer before their disks have it, the checker finds out', async () => {
     const flags = ['--seconds', '3', '--seed', '11', '--blows', 'kill all']
     const { verdict } = await runChaos(...flags, '--answers-early')
     expect(verdict).toBe('violation')

@@ -1,6 +1,6 @@
-// The trial: members are killed, stopped, and cut off, one blow after the other, while clients work; then every
-// record and counter is judged. Beside it, how long nobody could write after the leader was lost: from the
-// blow to the end of the first write that was asked for after it.
+// The scenario: members are killed, stopped, and cut off, one fault after the other, while clients work; then every
+// record and counter is checked. Beside it, how long nobody could write after the leader was lost: from the
+// fault to the end of the first write that was asked for after it.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { recordModel } from '../../dist/testing/scenarios/cluster/record-model.s
 import { chance, clients } from './clients.mjs'
 import { pause, threeMembers } from './members.mjs'
 
-/** How often each blow falls, in proportion. Those named after the leader are measured. */
+/** How often each fault occurs, in proportion. Those named after the leader are measured. */
 export const blows = {
   'kill the leader': 5,
   'stop the leader': 2,
@@ -56,7 +56,7 @@ export async function chaos({
   try {
     for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs; ) {
       await pause(300 + random() * 1_200)
-      // Now and then a blow falls while the group still recovers from the last one; it is counted apart.
+      // Now and then a fault occurs while the group still recovers from the last one; it is counted apart.
       const early = random() < 0.15
       if (!early) await group.untilWhole()
       const kind = drawn(random, only)

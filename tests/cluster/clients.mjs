@@ -1,6 +1,6 @@
 // Clients that write and read a few records, and keep account of what they asked, when, and what they were told. An
 // operation of which nobody could say whether it happened stays open, and its client goes on under a new
-// name, for a judge gives each name one operation at a time.
+// name, for a checker gives each name one operation at a time.
 
 import { isHoldfastError } from 'holdfast'
 import { clusterStores } from 'holdfast/drivers/cluster'
@@ -105,7 +105,7 @@ export function clients(addresses, { count = 6, seed, restMs = 10, told = () => 
   const working = Promise.all(Array.from({ length: count }, (_, number) => work(number)))
   return {
     history,
-    /** From now on other keys, so that no judge has to look at one key for minutes. */
+    /** From now on other keys, so that no checker has to look at one key for minutes. */
     nextEpoch() {
       epoch += 1
     },

@@ -37,7 +37,7 @@ const colours = [
   '#3f8f7f',
 ]
 
-/** A row for each kind of blow, a dot for each blow, a line at the median. */
+/** A row for each kind of fault, a dot for each fault, a line at the median. */
 export function asPicture(spreads, timesOf) {
   const kinds = Object.keys(spreads)
   const longest = Math.max(...kinds.map((kind) => spreads[kind].max), 1_000)

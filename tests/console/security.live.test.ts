@@ -123,7 +123,7 @@ it('the form takes the token, refuses a wrong one, and the browser keeps a cooki
 })
 
 it('beyond loopback a token is made; the printed address opens it, and does not keep the token', async () => {
-  // For the guard a stranger's address, for the network still this machine.
+  // For the guard an external address, for the network still this machine.
   const flags = ['--host', '::ffff:127.0.0.1', '--instances', 'order=1,inventory=1']
   const open = await house.startShop({ flags })
   expect((await open.get('/api/processes')).status).toBe(401)

@@ -1,6 +1,6 @@
 /**
  * A run under faults: messages pass through consumers that are killed and stopped, and through a restart of the broker.
- * `checkDelivery` judges the effects in the user's table.
+ * `checkDelivery` checks the effects in the user's table.
  */
 import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'

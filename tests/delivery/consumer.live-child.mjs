@@ -29,7 +29,7 @@ async function book(payload, { id }) {
   if (fault === 'kill-after-commit') die()
 }
 
-/** The planted bug: the handler returns first, and the work follows when the broker has the acknowledgement. */
+/** The mutant: the handler returns first, and the work follows when the broker has the acknowledgement. */
 function bookLater(payload, delivery) {
   if (payload === 'plain') return book(payload, delivery)
   const isAcknowledged = ({ waiting, inFlight = 0 }) => waiting + inFlight === 0

@@ -1,8 +1,8 @@
 /**
  * Worlds that use no SQL and no module of Node, so that every engine can run them: each version of Node, and
  * a browser. What the small ones do is chosen to lean on what engines might do differently: the order of
- * promises, sorting, maps, numbers in words, abort signals. The large ones are the trials of whole members of
- * Raft and Paxos: storage, links, clients, judges.
+ * promises, sorting, maps, numbers in words, abort signals. The large ones are the scenarios of whole members of
+ * Raft and Paxos: storage, links, clients, checkers.
  */
 import { sleep } from '../../dist/runtime/index.js'
 import { roundRobinPicker } from '../../dist/services/balancing/round-robin.js'

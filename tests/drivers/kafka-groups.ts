@@ -70,7 +70,7 @@ export interface Service {
 
 export interface GroupBench {
   readonly server: KafkaServer
-  /** Of a plain KafkaJS client with all rights. */
+  /** Of a plain KafkaJS client with all permissions. */
   readonly admin: Admin
   readonly producer: Producer
   unique(): string

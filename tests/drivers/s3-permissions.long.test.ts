@@ -68,7 +68,7 @@ engineSuiteWith(describe, { controlled: true })('s3', 'the least rights in S3', 
     return answer
   }
 
-  /** With temporary credentials that have only these rights. */
+  /** With temporary credentials that have only these permissions. */
   async function application(Statement: readonly Statement[]) {
     const Policy = JSON.stringify({ ...policy, Statement })
     const form = new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', Policy })

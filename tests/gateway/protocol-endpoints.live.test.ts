@@ -1,4 +1,4 @@
-/** The doors, called by clients that know nothing of Holdfast but the descriptions that it serves. */
+/** The protocol endpoints, called by clients that know nothing of Holdfast but the descriptions that it serves. */
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

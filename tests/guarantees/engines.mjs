@@ -1,5 +1,5 @@
 // Deployments of the guarantee matrix: how each is started, restarted and failed over. `lag` comes before the holder takes its
-// rights, so that a failover meets the worst case: a replica that has missed them.
+// leases, so that a failover meets the worst case: a replica that has missed them.
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as kit from 'holdfast/testing/engines'

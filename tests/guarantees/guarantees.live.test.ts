@@ -1,5 +1,5 @@
 /**
- * The guarantee matrix, run anew into a temporary folder: no cell may be worse than in docs/engines/guarantees.md. It may be better,
+ * The guarantee matrix, run again into a temporary folder: no cell may be worse than in docs/engines/guarantees.md. It may be better,
  * and a busy machine may pass on a right that a quiet one keeps.
  */
 

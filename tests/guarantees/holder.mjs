@@ -88,7 +88,7 @@ async function take(feature, isFirst) {
 }
 
 const orders = {
-  /** Ends when the engine grants rights. */
+  /** Ends when the engine grants leases. */
   async probe() {
     const probes = lock(node, 'probe', { ttlMs, fence })
     const right = await patiently(() => probes.acquire(String(nowMs())))

@@ -1,5 +1,5 @@
 // One run of the guarantee matrix: process A holds a right of each feature, a fault comes, and process B asks for the same
-// rights. Then B writes, and A writes late. It gives the history and decides nothing.
+// leases. Then B writes, and A writes late. It gives the history and decides nothing.
 import { fork } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cutter } from 'holdfast/testing/engines'

@@ -90,7 +90,7 @@ it(
     const rotations = ['rename', 'copytruncate', 'rename, gzip', 'copytruncate, gzip', 'rename']
     const peaks: number[] = []
     let written = 0
-    // The last life is ten times as long as the others: it must not need more memory for that.
+    // The last incarnation is ten times as long as the others: it must not need more memory for that.
     for (let incarnation = 0; incarnation <= 10; incarnation++) {
       const share = (megabytes * 1e6) / lineBytes / (incarnation < 10 ? 20 : 2)
       const agent = startAgent(folder)

@@ -1,4 +1,4 @@
-/** Migrations on real Postgres, MariaDB and MySQL: races, crashes, locks, printed SQL, and a role without DDL rights. */
+/** Migrations on real Postgres, MariaDB and MySQL: races, crashes, locks, printed SQL, and a role without DDL permissions. */
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
 import { holdfast } from '../../src/index.ts'
@@ -155,7 +155,7 @@ for (const engine of sqlEngines) {
       await database.sql(`${appTables}
         GRANT SELECT, INSERT ON app_order TO ${grantee}; GRANT SELECT, INSERT ON app_transfer TO ${grantee}`)
       await expect(runSql(database.service, 'CREATE TABLE t (n INT)')).rejects.toThrow('denied')
-      // A projection creates the user's own tables, so it is the one feature that needs DDL rights at first.
+      // A projection creates the user's own tables, so it is the one feature that needs DDL permissions at first.
       const options = { migrate: false }
       const only = ['event streams and projections']
       const projected =

@@ -1,4 +1,4 @@
-/** Planted bugs of the transactional store: the isolation checker must find each. */
+/** Mutants of the transactional store: the isolation checker must find each. */
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
 const store = 'src/transactions/transactional-store'

@@ -1,7 +1,7 @@
 /**
- * Stands between the trials and the simulator in the copy of the tree that is broken on purpose: after a trial has
+ * Stands between the scenarios and the simulator in the copy of the tree that is broken on purpose: after a scenario has
  * failed, it shrinks the case as a user's command would, and then asks whether the shrinker could have
- * done better. It changes nothing that the trial sees.
+ * done better. It changes nothing that the scenario sees.
  */
 import { writeFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
@@ -23,7 +23,7 @@ interface Measure {
   readonly kinds: readonly string[]
   readonly shrunk: number
   readonly shrinkMs: number
-  /** With how few faults this judge spoke, on any seed or for any choice among this seed's faults. */
+  /** With how few faults this checker spoke, on any seed or for any choice among this seed's faults. */
   readonly least: number
   /** How that was found: `no faults`, `few faults` (other seeds), `choices` (this seed), or the shrinker. */
   readonly leastBy: string

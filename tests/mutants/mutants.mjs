@@ -1,5 +1,5 @@
 /**
- * Planted bugs, as data: each is one edit of one file, what it breaks, and the trial that must find it.
+ * Mutants, as data: each is one edit of one file, what it breaks, and the scenario that must find it.
  * A suite that stays green on a broken program proves nothing; this list is how we know that ours does
  * not. `scripts/mutate.mjs` applies them one by one, to a copy.
  *
@@ -44,7 +44,7 @@ import { windows } from './windows.mjs'
 import { workflows } from './workflows.mjs'
 import { workloads } from './workloads.mjs'
 
-/** Found within a few seeds by quick trials, one for each area. */
+/** Found within a few seeds by quick scenarios, one for each area. */
 const fast = new Set([
   'checkpoint-of-old-owner',
   'front-jumps-over-busy-item',

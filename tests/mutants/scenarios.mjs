@@ -1,7 +1,7 @@
 /**
- * The trials that mutants are put before: shipped scenarios, as they are, named by their test. A
- * scenario must find a mutant by a judge, at a seed. The simulator itself is the ground on which
- * scenarios stand; its own tests judge it, and there a failed expectation is the finding. Bugs that no
+ * The scenarios that mutants are put before: shipped scenarios, as they are, named by their test. A
+ * scenario must find a mutant by a checker, at a seed. The simulator itself is the ground on which
+ * scenarios stand; its own tests check it, and there a failed expectation is the finding. Bugs that no
  * scenario reaches within its seeds are left to unit tests, such as `catalog` and `keys`, and shown as such.
  */
 const scenario = (file, name) => ({ kind: 'scenario', file, name })
@@ -57,7 +57,10 @@ export const scenarios = {
   sqlite: test('src/drivers/sqlite/driver.test.ts', 'in virtual time'),
   file: scenario('src/testing/scenarios/sqlite/sqlite.sim.test.ts', 'money moves once'),
   clusterState: test('src/drivers/cluster/state-machine/state-machine.test.ts', ''),
-  cluster: scenario('src/testing/scenarios/cluster/cluster.sim.test.ts', 'all judges are content'),
+  cluster: scenario(
+    'src/testing/scenarios/cluster/cluster.sim.test.ts',
+    'all checkers are content',
+  ),
   workflow: scenario('src/testing/scenarios/workflow/workflow.sim.test.ts', 'end correctly'),
   jobGuarantees: test('tests/job-guarantees', ''),
   saga: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'money is conserved'),
@@ -123,7 +126,7 @@ export const scenarios = {
   catalog: test('src/services/discovery/catalog.test.ts', ''),
   membershipList: test('src/primitives/registration/membership-list.test.ts', ''),
   keys: test('src/transactions/idempotency/idempotent-keys.test.ts', ''),
-  election: test('src/testing/simulator/node/planted-bug.test.ts', 'a planted bug'),
+  election: test('src/testing/simulator/node/mutant.test.ts', 'a mutant'),
   processLifecycle: test('src/testing/simulator/node/process-lifecycle.test.ts', ''),
   network: test('src/testing/simulator/node/network.test.ts', ''),
   counting: test('src/testing/simulator/node/counting.test.ts', ''),

@@ -1,5 +1,5 @@
 /**
- * Postgres as it is hosted: behind PgBouncer in transaction mode, as a role without DDL rights, with Holdfast's tables in a
+ * Postgres as it is hosted: behind PgBouncer in transaction mode, as a role without DDL permissions, with Holdfast's tables in a
  * schema of their own.
  */
 import pg from 'pg'

@@ -1,5 +1,5 @@
 /**
- * 5,000 outbox transactions through an ORM, as a user without DDL rights, while the processes and the database are killed.
+ * 5,000 outbox transactions through an ORM, as a user without DDL permissions, while the processes and the database are killed.
  * `HOLDFAST_ORDERS` sets another number, a multiple of four.
  */
 import { fork } from 'node:child_process'

@@ -1,5 +1,5 @@
 /**
- * The package as a stranger gets it: packed, installed in an empty folder, and made to run the README's
+ * The package as a new user gets it: packed, installed in an empty folder, and made to run the README's
  * first program.
  */
 import { execFileSync, spawnSync } from 'node:child_process'

@@ -9,7 +9,7 @@ import { ofConsensus } from './public-consensus.ts'
 
 const ttlMs = 1_000
 
-/** What all rights have in common. */
+/** What all leases have in common. */
 function ofRights(
   title: string,
   rights: coordination.Rights<coordination.Permit>,

@@ -71,7 +71,7 @@ function cases(open: () => Promise<OwnDatabase>): void {
     expect(await log.verify()).toEqual({ entries: 2, brokenAt: 3 })
   })
 
-  it('SC-8: a checkpoint shows a log that was emptied or written anew', async () => {
+  it('SC-8: a checkpoint shows a log that was emptied or written again', async () => {
     const log = await logOf(3, [older])
     const { checkpoint: atLeast } = await log.verify()
     await append(log, 1)

@@ -1,4 +1,4 @@
-/** The gateway against strangers: callers without a right at each door, other spellings of a path, and web pages. */
+/** The gateway against untrusted clients: callers without permission at each endpoint, other spellings of a path, and web pages. */
 import { createServer } from 'node:http'
 import { Client, credentials, Metadata } from '@grpc/grpc-js'
 import { expect, it, onTestFinished } from 'vitest'
@@ -18,7 +18,7 @@ const post = (url: string, headers: object) =>
 it('SC-3: each door refuses callers without a token or a right, and ten refusals raise the alert', async () => {
   const callers: unknown[] = []
   const { url, gateway, events } = await front([], {}, (node) => {
-    // The service lets all tokens in, so the refusals are those of the doors.
+    // The service lets all tokens in, so the refusals are those of the endpoints.
     const allow = { read: ['token:*'], pay: ['token:*'] }
     serve(
       node,
@@ -139,7 +139,7 @@ it("SC-1: a stranger's web page can neither read nor change anything, and our ow
   for (const host of [strange, strange.replace('127.0.0.1', 'localhost')]) {
     expect(await attackFrom(`http://${host}`)).toEqual([undefined, undefined])
   }
-  // After DNS rebinding the browser takes the gateway for the stranger's own server.
+  // After DNS rebinding the browser takes the gateway for the attacker's own server.
   expect((await ask(url, undefined, { headers: { host: 'evil.example' } })).status).toBe(403)
   expect(changes).toEqual([])
   expect(await attackFrom(url)).toEqual(['private', 'private'])

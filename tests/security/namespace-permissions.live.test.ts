@@ -1,4 +1,4 @@
-/** The check for the owner of a name needs no rights beyond those of the feature. */
+/** The check for the owner of a name needs no permissions beyond those of the feature. */
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'

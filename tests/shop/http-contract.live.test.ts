@@ -1,5 +1,5 @@
 /**
- * The shop's HTTP, line by line, as a stranger would try it: in good order, and not.
+ * The shop's HTTP, line by line, as a new user would try it: gracefully, and not.
  */
 import { createConnection } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

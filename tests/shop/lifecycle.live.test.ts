@@ -1,5 +1,5 @@
 /**
- * The shop's life: it leaves in good order with orders in flight, goes on where it was, and survives the
+ * The shop's lifecycle: it leaves gracefully with orders in flight, goes on where it was, and survives the
  * sudden death of its supervisor.
  */
 import { spawn } from 'node:child_process'
@@ -124,7 +124,7 @@ it('SIGKILL of every process at once: nothing that was promised is lost', async 
   await nothingIsLost(second, crowd.accepted)
 }, 120_000)
 
-it('G-14: with a planted bug the invariants turn red, over HTTP too', async () => {
+it('G-14: with a mutant the invariants turn red, over HTTP too', async () => {
   const environment = { HOLDFAST_SHOP_BUG: 'lost-compensation' }
   const shop = await house.startShop({ environment })
   const orderId = await shop.order('cannot-pay', pieces, 'nobody')

@@ -1,5 +1,5 @@
 /**
- * The shop as a stranger runs it: one command, one port, one folder. Every process is known by its id, so
+ * The shop as a new user runs it: one command, one port, one folder. Every process is known by its id, so
  * that nothing outlives a test.
  */
 

@@ -1,4 +1,4 @@
-/** What a process that begins one job on Postgres and exits costs the server, and that its wake-up does not depend on its life. */
+/** What a process that begins one job on Postgres and exits costs the server, and that its wake-up does not depend on its lifetime. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished } from 'vitest'

@@ -301,7 +301,7 @@ function createProblemFilter(
   Catch(Object.defineProperty(class {}, Symbol.hasInstance, { value: hasOnlyStatus }))(StatusFilter)
   // NestJS tries filters in reverse order, and adds those of providers after all factories have run.
   if (problems) config.addGlobalFilter(new StatusFilter())
-  // A provider cannot be left out once the options are known, so this one then catches a class that nobody throws.
+  // A provider cannot be left out once the options are known, so this one then catches a class that is never thrown.
   Catch(problems ? HoldfastError : class {})(ProblemFilter)
   return new ProblemFilter()
 }

@@ -112,7 +112,7 @@ describe('holdfast simulate', () => {
     }
   })
 
-  it('says which judges could not decide, and counts no such seed', async () => {
+  it('says which checkers could not decide, and counts no such seed', async () => {
     const { code, output } = await simulate('undecided.mjs', '--seeds', '5')
     expect(output).toContain('5 seeds (2 count)')
     expect(output).toMatch(/UNDECIDED by a checker:\n {2}3 {2}oracle: unknown/)

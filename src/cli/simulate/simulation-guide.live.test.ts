@@ -72,7 +72,7 @@ function nodeTest(): string {
   return stdout
 }
 
-it('a judge finds the copy that was trusted for too long', () => {
+it('a checker finds the copy that was trusted for too long', () => {
   const [first, careless] = simulate(judged, '--seeds', '300')
   expect(careless).toContain('linearizable(register): no order of')
   expect(careless).toMatch(/"kind":"(pause|kill|machine-crash|partition)"/)

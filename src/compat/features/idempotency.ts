@@ -34,7 +34,7 @@ export interface IdempotencyOptions {
   readonly observer?: Observer
   /** How long an answer is kept. Longer than any client retries. Default one day. */
   readonly retainMs?: number
-  /** Time without a sign of life after which another may take over. 100 to 3_600_000. Default 10_000. */
+  /** Time without a heartbeat after which another may take over. 100 to 3_600_000. Default 10_000. */
   readonly holdMs?: number
   /**
    * Longest response as JSON, in characters; a longer one is answered by the error `response-not-kept`,

@@ -47,7 +47,7 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
       await leases?.close(reason as ClosedError)
     },
   })
-  /** Aborts the work, before the name goes to somebody else. */
+  /** Aborts the work, before another candidate acquires the name. */
   const resigning = lifecycle.stopping
   let leases: LeaseHolder | undefined
   let campaigning: Promise<void> | undefined

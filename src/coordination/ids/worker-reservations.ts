@@ -30,7 +30,7 @@ export interface WorkerReservationsOptions {
 }
 
 export interface WorkerReservations {
-  /** Reserves time from `nowMs` on, under the same number if nobody has taken it meanwhile. */
+  /** Reserves time from `nowMs` on, under the same number if no other process has taken it meanwhile. */
   reserve(nowMs: number, current: WorkerReservation | undefined): Promise<WorkerReservation>
 }
 

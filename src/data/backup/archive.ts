@@ -151,7 +151,7 @@ export function openArchive(store: ObjectStore, prefix: string, format: ObjectFo
     markVerified: (number, atMs) => write(`index/${number}.verified.${atMs}`, {}),
     markCompleted: async (number) =>
       void (await store.create(key(`completed/${number}`), Uint8Array.of(10))),
-    // Owners are stored as plain text, so that no secret must be kept for the whole life of the archive.
+    // Owners are stored as plain text, so that no secret must be kept for the whole lifetime of the archive.
     owners: async () =>
       Promise.all(
         (await listNumbers('source')).map(async (number) =>

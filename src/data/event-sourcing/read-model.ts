@@ -108,7 +108,7 @@ export function createReadModel<Tx, Event>(
     const timer = timers.schedule(transactionMaxMs, end, { background: true })
     aborted.addEventListener('abort', end)
     function* bounded(tx: Tx): Steps<Result> {
-      // A paused process would keep the lock on the checkpoint, and nobody could take over.
+      // A paused process would keep the lock on the checkpoint, and no other process could take over.
       const limit = `SET LOCAL idle_in_transaction_session_timeout = ${model.ttlMs}`
       if (into.dialect === 'postgres') yield* joined(tx, statement(limit))
       return yield* work(tx)

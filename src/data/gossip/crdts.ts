@@ -65,7 +65,7 @@ function defineCrdt<Kind extends Replica, State>(
   }
   function create(id: string): State {
     requireText('name of the replica', id, 200)
-    // Without a network, nobody needs a tombstone.
+    // Without a network, no replica needs a tombstone.
     return replicate({ id, retainMs: 0 }, () => {}).state
   }
   // Not enumerable: only `gossip` calls it.

@@ -25,7 +25,7 @@ export interface SessionStorage extends Pick<RecordStore, 'get' | 'put'> {
 
 /** The contents of a session id. */
 export interface Claims {
-  /** Finds the record, and stays for the life of the session. 128 random bits. */
+  /** Finds the record, and stays for the lifetime of the session. 128 random bits. */
   readonly handle: string
   /** Authenticates the client, and changes at `renew`. 128 random bits. */
   readonly secret: string

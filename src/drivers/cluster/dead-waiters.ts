@@ -1,6 +1,6 @@
 /**
  * Dead waiters of leases. When a waiter misses its turn, the lease table wakes all the others. The leader then repeats
- * the requests of those that stay silent as unfair ones, so that they block nobody. A waiter that was only slow becomes
+ * the requests of those that stay silent as unfair ones, so that they block no other waiter. A waiter that was only slow becomes
  * fair again with its next request. These are ordinary commands, which members of earlier releases apply alike.
  */
 import { isHoldfastError } from '../../errors.ts'

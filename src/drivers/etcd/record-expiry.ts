@@ -14,7 +14,7 @@ export interface LiveRecord {
 }
 
 export interface RecordExpiry {
-  /** A lease that lives for at least so long. */
+  /** A lease that lasts at least this long. */
   leaseFor(inMs: number): Promise<bigint>
   /** Clears the cached leases, after etcd has reported one as expired. */
   clearLeases(): void

@@ -1,4 +1,4 @@
-/** Rights, logins, quotas and other refusals of real etcd servers. */
+/** Permissions, logins, quotas and other refusals of real etcd servers. */
 import { generateKeyPairSync } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -52,7 +52,7 @@ async function asRoot(url: string, method: string, body: object): Promise<void> 
   await post(url, method, body, token)
 }
 
-/** The rights that the manual lists. `test` is the common name of the test kit's certificates. */
+/** The permissions that the manual lists. `test` is the common name of the test kit's certificates. */
 async function enableAuth(url: string): Promise<void> {
   const perm = {
     permType: 'READWRITE',

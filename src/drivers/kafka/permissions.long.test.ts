@@ -1,4 +1,4 @@
-/** Kafka with an authorizer, and logins that expire: the least rights, refusals, OAuth and re-authentication. */
+/** Kafka with an authorizer, and logins that expire: the least permissions, refusals, OAuth and re-authentication. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   AclOperationTypes,

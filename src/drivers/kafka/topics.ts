@@ -63,7 +63,7 @@ export function kafkaTopics(
     return true
   }
 
-  /** @param needsConfigs otherwise the usual rights of a producer or consumer are enough. */
+  /** @param needsConfigs otherwise the usual permissions of a producer or consumer are enough. */
   async function describe(topic: string, needsConfigs: boolean) {
     const { leaders } = await cluster.metadata(topic)
     const configs = await cluster

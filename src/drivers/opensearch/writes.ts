@@ -32,7 +32,7 @@ function toSource(document: IndexedDocument): Record<string, unknown> {
   }
 }
 
-/** @param isAlias with `require_alias`, the server does not create a deleted index anew, with guessed mappings. */
+/** @param isAlias with `require_alias`, the server does not create a deleted index again, with guessed mappings. */
 export function bulkApply(
   send: Send,
   timers: Timers,

@@ -1,5 +1,5 @@
 /**
- * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened anew
+ * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened again
  * after they were lost.
  */
 import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'

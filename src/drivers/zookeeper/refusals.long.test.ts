@@ -1,4 +1,4 @@
-/** Chroots, users, rights, quotas and sweeps on real ZooKeeper servers. */
+/** Chroots, users, permissions, quotas and sweeps on real ZooKeeper servers. */
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import {

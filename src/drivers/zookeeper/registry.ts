@@ -173,7 +173,7 @@ function registryCache(sessions: ZookeeperSessions, root: string, prefix: string
         await Promise.all([...stale].map((name) => readEntry(from, name)))
         return [...entries.values()].slice(0, entriesMax)
       } catch (error) {
-        client = undefined // whatever was being read is read anew
+        client = undefined // whatever was being read is read again
         throw error
       }
     },

@@ -1,4 +1,4 @@
-/** The faults of the world, seen at the heartbeats of the ring's servers; and links from strangers. */
+/** The faults of the world, seen at the heartbeats of the ring's servers; and links from untrusted sources. */
 import { expect, it } from 'vitest'
 import { ring } from '../experiments/ring/ring.ts'
 import { parseLink } from './link.ts'

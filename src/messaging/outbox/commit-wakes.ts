@@ -15,7 +15,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { commitTriggerMigration } from './commit-trigger.ts'
 import { outboxSchema } from './outbox-table.ts'
 
-/** Tries once: neither missing DDL rights nor an open transaction on the table may keep the relay from starting. */
+/** Tries once: neither missing DDL permissions nor an open transaction on the table may keep the relay from starting. */
 export async function installCommitTrigger(
   { runtime, observer }: HoldfastNode,
   database: DatabaseStore,

@@ -113,7 +113,7 @@ const outboxNames = optionNames<OutboxOptions>(
   { pollInterval: 'everyMs' },
 )
 const pageMax = 100
-/** How long after the death of a relay another process takes over. */
+/** How long after a relay's crash another process takes over. */
 const ttlMs = 10_000
 
 /**

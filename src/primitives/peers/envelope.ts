@@ -8,7 +8,7 @@ import { formatVersion, toPeer } from './address-book.ts'
 import type { Peer } from './types.ts'
 
 export interface EnvelopeCodec<Message> {
-  /** @param to a process; empty for whoever has the address. */
+  /** @param to a process; empty for any process at that address. */
   encode(from: Peer, to: string, message: Message, asksForStream?: boolean): Uint8Array
   /**
    * @returns `undefined` if the message is for a previous user of this address.

@@ -26,7 +26,7 @@ import type { Peer, PeerOptions, Peers } from './types.ts'
 /** Fits into an Ethernet frame, also with IPv6. */
 const datagramBytesMax = 1_432
 const ttlMs = 10_000
-/** Without the registry, the group starts after this time with nobody else in it. */
+/** Without the registry, the group starts after this time with no other members. */
 const firstListMs = 5_000
 const leaveMs = 2_000
 /** Messages that came before the caller could take them. Further ones are dropped. */

@@ -24,7 +24,7 @@ export interface SharedSession {
 export interface SharedSessionOptions {
   /** Opens the registry. It is retried after a failure. */
   readonly registry: () => Promise<Registry>
-  /** How long after the death of this process others may still see its entries. */
+  /** How long after this process crashes others may still see its entries. */
   readonly ttlMs: number
   readonly owner: string
   readonly observer: Observer

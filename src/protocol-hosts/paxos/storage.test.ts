@@ -4,7 +4,7 @@ import type { DurableRecord } from '../../protocols/paxos/types.ts'
 import { inVirtualTime } from '../../testing/world.ts'
 import { paxosStorage } from './storage.ts'
 
-it('a state beyond the size of a segment is not written anew with every record', () =>
+it('a state beyond the size of a segment is not written again with every record', () =>
   inVirtualTime(async (_, runtime) => {
     const configuration = { members: ['a'], quorums: quorums(1), addresses: {}, retired: [] }
     const options = { folder: '/a', id: 'a', genesis: { configuration, alpha: 1 } }

@@ -84,7 +84,7 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
     if (target !== undefined && !isStopped) {
       const { id, end } = errands.begin('transfer', { timeoutMs: 2 * state.settings.electionMs })
       loop.push({ kind: 'transfer', id, target })
-      // If nobody takes over, the others elect a leader by themselves.
+      // If no member takes over, the others elect a leader by themselves.
       await end.catch(() => {})
     }
     await internals.stop({ kind: 'closed' })
@@ -205,7 +205,7 @@ export function chooseSuccessor(state: RaftState): MemberId | undefined {
   const voters = state.configurations.at(-1)?.configuration.voters ?? []
   const followers = [...(state.lead?.followers.values() ?? [])]
     .filter(({ id }) => voters.includes(id))
-    // A leader that has just begun has heard from nobody yet.
+    // A leader that was just elected has had no responses yet.
     .sort((left, right) => Number(right.active) - Number(left.active) || right.match - left.match)
   return followers[0]?.id
 }

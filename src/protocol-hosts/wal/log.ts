@@ -79,7 +79,7 @@ function writableLog(
     for (const { length } of records) requirePayload(length)
     const size = sizeOf(records)
     // A group larger than a segment gets one of its own.
-    // A large opening does not count, or a state beyond the size of a segment would be written anew with every append.
+    // A large opening does not count, or a state beyond the size of a segment would be written again with every append.
     const usedBytes = tail.position - (tail.start > 524_288 ? tail.start : 0)
     if (usedBytes + size > segmentBytes && size > 0 && tail.position > tail.start) await roll()
     if (size > 0) await writeGroup('data', records, size)

@@ -72,7 +72,7 @@ export class Gossip<State extends Replica = Replica>
   private readonly settings: GossipSettings<State>
   private readonly rumors = new Rumors<Entry>(16)
   private others: readonly string[] = []
-  /** A member that knows nobody takes a caller as its peer until this time: the list may lag. */
+  /** A member that knows no peers takes a caller as its peer until this time: the list may lag. */
   private callerUntilMs = Infinity
   private roundAtMs: number
   private send: Outgoing<GossipMessage>[] = []

@@ -1,6 +1,6 @@
 /**
  * Rumor mongering: news rides on other messages λ·log n times, and what was sent least often goes first.
- * It reaches nearly everybody. Anti-entropy reaches the rest.
+ * It reaches nearly every member. Anti-entropy reaches the rest.
  */
 interface Rumor<Item> {
   readonly key: string

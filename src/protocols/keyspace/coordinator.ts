@@ -97,7 +97,7 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
     }
   }
 
-  /** Only after a majority has answered, so a member that is cut off deposes nobody when it returns. */
+  /** Only after a majority has answered, so a member that is cut off deposes no other when it returns. */
   function claimLeadership(task: Task): void {
     const leader = leaderOf(context)
     if (leader !== member && mayLead(task)) {

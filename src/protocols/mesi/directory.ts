@@ -1,5 +1,5 @@
 /**
- * The directory of MESI: it knows who holds each line, keeps the values that nobody owns, and serves the requests of a
+ * The directory of MESI: it knows who holds each line, keeps the values that no cache owns, and serves the requests of a
  * key one after the other. A request waits until every holder in its way has released the line or run out of lease.
  *
  * A directory begins empty, or with the state of the one before. If empty, its host sees to it that the earlier leases are

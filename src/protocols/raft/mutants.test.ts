@@ -1,5 +1,5 @@
 /**
- * The judges' own trial: each planted bug must be found by random lives, and not only by lives that fail to
+ * The checkers' own scenario: each mutant must be found by random runs, and not only by runs that fail to
  * end in agreement.
  */
 import { stdout } from 'node:process'

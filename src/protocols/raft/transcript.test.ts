@@ -1,6 +1,6 @@
 /**
  * The figures of the paper and the thesis, and what went wrong elsewhere, as transcripts under
- * `transcripts/`. After a change that is meant: HOLDFAST_REWRITE=1 writes them anew, and the difference is
+ * `transcripts/`. After a change that is meant: HOLDFAST_REWRITE=1 writes them again, and the difference is
  * the review.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

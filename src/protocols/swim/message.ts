@@ -9,7 +9,7 @@ export type Update = readonly [
   state: MemberState,
   address: string,
   metadata: string | null,
-  /** Whose probe failed; empty if nobody's did. */
+  /** The member whose probe failed, or empty if none did. */
   accuser: string,
 ]
 

@@ -94,7 +94,7 @@ export function accessControl(node: HoldfastNode, options: AccessOptions): Autho
       if (peer.caller === undefined) return unauthenticated(procedure, peer, 'no token')
       return decide(procedure, peer.caller, isTokenEntry(peer.caller) ? [] : [peer.caller])
     }
-    // The certificate adds nothing: a gateway must not lend its own rights to a user.
+    // The certificate adds nothing: a gateway must not lend its own permissions to a user.
     return verifyToken(tokens, procedure, authorization).then((identity) => {
       if ('reason' in identity) return unauthenticated(procedure, peer, identity.reason)
       const caller = `token:${identity.subject}`

@@ -1,7 +1,7 @@
 /**
  * Bearer tokens: the identity of a caller from a signed JWT (RFC 7519, with the rules of RFC 8725), verified by jose.
  *
- * Not promised: anybody who has a token can use it until it expires. jose works by Web Crypto, outside the simulator's
+ * Not promised: any holder of a token can use it until it expires. jose works by Web Crypto, outside the simulator's
  * order of events, so tokens need real time.
  */
 

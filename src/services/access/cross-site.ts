@@ -1,6 +1,6 @@
 /**
  * Protection against cross-site request forgery, WebSocket hijacking and DNS rebinding, by the headers that browsers set
- * and pages cannot change. A request without them comes from no page, and has no cookies of somebody else.
+ * and pages cannot change. A request without them comes from no page, and has no cookies of another user.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, shownValue } from '../../ports/arguments.ts'

@@ -84,7 +84,7 @@ type Admit = (
   exchange: HttpExchange,
 ) => Promise<{ readonly caller: string; readonly authorization: string }>
 
-/** @returns `undefined` if the route is open to everybody. */
+/** @returns `undefined` if the route is public. */
 export function createAuthorizer(
   node: HoldfastNode,
   route: ServiceRoute,

@@ -31,7 +31,7 @@ export interface ServiceRoute {
   readonly doors?: readonly EndpointProtocol[]
   /**
    * Requires a bearer token, and forwards it to the service.
-   * @defaultValue none: the route is public, and calls have the rights of the gateway
+   * @defaultValue none: the route is public, and calls have the permissions of the gateway
    */
   readonly tokens?: BearerTokens
   /**

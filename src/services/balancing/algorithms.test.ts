@@ -222,7 +222,7 @@ describe('keyed', () => {
     const before = owners()
     expect(owners()).toEqual(before)
     expect(new Set(before).size).toBe(4)
-    // Another life of the same instance, listed in another order.
+    // Another incarnation of the same instance, listed in another order.
     picker.update(
       named([1, 1, 1, 1])
         .reverse()

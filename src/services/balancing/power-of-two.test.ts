@@ -88,7 +88,7 @@ describe('power of two', () => {
     )
   })
 
-  it('the judge sees a finish that counts twice (negative control)', () => {
+  it('the checker sees a finish that counts twice (negative control)', () => {
     const property = fc.property(fc.nat(), steps, (seed, history) => {
       const balancer = powerOfTwoPicker(seeded(seed), callsInFlight)
       let wrong = 0

@@ -69,7 +69,7 @@ describe('round robin', () => {
     )
   })
 
-  it('the judge sees a ring that starts again at each change (negative control)', () => {
+  it('the checker sees a ring that starts again at each change (negative control)', () => {
     const forgetful = (seed: number): Picker => {
       let inner = roundRobinPicker(seeded(seed))
       return {

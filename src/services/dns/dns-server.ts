@@ -41,7 +41,7 @@ export interface DnsServer extends Running {
 }
 
 const connectionsMax = 100
-/** A connection without a question for so long is closed. */
+/** A connection without a query for this long is closed. */
 const idleMs = 10_000
 /** How long the start waits for the registry. */
 const registryWaitMs = 5_000

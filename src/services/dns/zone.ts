@@ -134,7 +134,7 @@ function serviceRecords(zone: Zone, name: string, type: string, subdomain: strin
   return { code: dnsCodes.fine, answers, additionals }
 }
 
-/** Only addresses at which somebody is registered have a name here. */
+/** Only addresses of registered instances have a name here. */
 function hostRecords(zone: Zone, name: string, type: string, label: string): Records {
   const hosts = zone.addresses().map((address) => splitAddress(address).host)
   const host = hosts.find(

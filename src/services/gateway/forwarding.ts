@@ -1,5 +1,5 @@
 /**
- * Forwarding headers: who the client is. Anybody can write `X-Forwarded-For`, so only what our own proxies have appended
+ * Forwarding headers: who the client is. Any client can write `X-Forwarded-For`, so only what our own proxies have appended
  * counts, and endpoints get one address that they can believe.
  */
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'

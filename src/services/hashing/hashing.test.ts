@@ -152,7 +152,7 @@ describe.each(Object.entries(algorithms))('%s', (name, place) => {
     }
   })
 
-  it('CH-8: another seed places anew, so that keys chosen for one node are spread', () => {
+  it('CH-8: another seed places keys differently, so that keys chosen for one node are spread', () => {
     const plain = place({ nodes: names(4) })
     const aimed = keys.filter((key) => plain.pick(key) === 'cache-1')
     const secret = place({ nodes: names(4), seed: 'only we know' })

@@ -61,7 +61,7 @@ export interface RpcServer {
   ): ServedService
   /**
    * Takes no new connections and no new calls (refused with `not-applied`), finishes what was accepted,
-   * and closes. Take the endpoint out of discovery first, and nobody is refused.
+   * and closes. Take the endpoint out of discovery first, and no call is refused.
    */
   drain(options: { readonly timeoutMs: number }): Promise<DrainResult>
   /** Closes at once. Calls in flight have the outcome `unknown`. */

@@ -1,5 +1,5 @@
 /**
- * The trials that Holdfast puts itself through, by name, for `holdfast simulate NAME`: the very scenarios
+ * The scenarios that Holdfast puts itself through, by name, for `holdfast simulate NAME`: the very scenarios
  * of its test suite, with the faults each must survive.
  */
 
@@ -42,7 +42,7 @@ import { workflowScenario } from './workflow/workflow.sim.ts'
 import { workloadScenario } from './workload/workload.sim.ts'
 
 export interface NamedScenario {
-  /** What is on trial and what the judges ask, in a line. */
+  /** What is under test and what the checkers ask, in a line. */
   readonly about: string
   readonly options: SimulateOptions
   readonly scenario: Scenario

@@ -35,7 +35,7 @@ export interface TestProcess {
   /** One version of each workflow that is defined, by name. */
   readonly workflows: ReadonlyMap<string, Workflow<unknown, unknown>>
   isConnected(): boolean
-  /** It is connected, and nobody has stopped it. */
+  /** It is connected, and has not been stopped. */
   isRunning(): boolean
   /** The test's calls of the node never settle from now on, as for a client that has lost its connection. */
   disconnect(): void

@@ -88,7 +88,7 @@ export const rollbackDecision = (reason: string): CommitDecision => ({
 export const isBlocked = (stored: Pick<StoredCommit, 'state' | 'epoch'> | undefined): boolean =>
   stored?.state?.blocked !== undefined && stored.state.blocked.epoch === stored.epoch
 
-/** For callers that have no definition. Each reads the record anew, so nothing is shared. */
+/** For callers that have no definition. Each reads the record again, so nothing is shared. */
 const asStored: ResultReader = (stored) => stored
 
 export function collectResults(

@@ -53,7 +53,7 @@ async function sharesRequests([one, two, three]: readonly [
   expect(answers.map((answer) => 'response' in answer && answer.response)).toEqual(
     answers.map(() => 1),
   )
-  // An attempt that was stopped in the middle gives no sign of life, and another takes over.
+  // An attempt that was stopped in the middle sends no heartbeat, and another takes over.
   const silent = idempotency(two, 'charge', { ttlMs }).run('r-2', {}, async ({ save }) => {
     await save('half-way')
     await new Promise(() => {})

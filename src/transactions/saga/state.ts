@@ -37,7 +37,7 @@ export interface SagaState {
   readonly steps: readonly StepState[]
   /** Set while the saga waits for an operator. */
   readonly parked?: ParkedInfo
-  /** W3C trace context of the call that began it. Absent if nobody traced, and in older records. */
+  /** W3C trace context of the call that began it. Absent if tracing was off, and in older records. */
   readonly traceparent?: string
   readonly tracestate?: string
 }

@@ -1,5 +1,5 @@
 /**
- * Optimistic concurrency control with forward validation: nobody waits, and a commit invalidates each running
+ * Optimistic concurrency control with forward validation: no transaction waits, and a commit invalidates each running
  * transaction that has read what it writes.
  *
  * After H. T. Kung and J. Robinson (1981), and T. Härder, "Observations on optimistic concurrency control" (1984).
@@ -19,7 +19,7 @@ export function optimistic(): ConcurrencyControl {
 }
 
 function scheduler(table: Table): Scheduler {
-  /** The read sets of running transactions that nobody has overwritten. */
+  /** The read sets of running transactions that no commit has overwritten. */
   const valid = new Set<Set<string>>()
   return {
     begin() {

@@ -4,7 +4,7 @@
  * Guaranteed: a transaction takes effect as a whole or not at all; all are strictly serializable, unless the control is
  * snapshot isolation; one that returned is as durable as the records beneath.
  * Not guaranteed: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
- * anew after another one has written. See docs/internals/design/transactions.md.
+ * again after another one has written. See docs/internals/design/transactions.md.
  */
 
 import {

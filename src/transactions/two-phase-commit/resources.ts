@@ -118,7 +118,7 @@ export class Resources {
     return time === undefined ? undefined : Number.parseInt(time, 36)
   }
 
-  /** `undefined`: the branch belongs to another step, or to somebody else. */
+  /** `undefined`: the branch belongs to another step, or to another definition or application. */
   xidOf({ key }: BranchId, index: number): string | undefined {
     const suffix = `-${index}`
     const isOurs = key.startsWith(this.#prefix) && key.endsWith(suffix)

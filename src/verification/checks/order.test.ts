@@ -171,7 +171,7 @@ describe('convergence', () => {
 })
 
 describe('negative controls', () => {
-  it('a judge that overlooks one kind disagrees with the definition', () => {
+  it('a checker that overlooks one kind disagrees with the definition', () => {
     const blind = (history: readonly SessionStep[]) =>
       checkSession(history.filter(({ type }) => type === 'read'))
     const steps = fc.array(

@@ -17,7 +17,7 @@ import { findStackConflict } from './stack-conflict.ts'
 type Kind = 'queue' | 'stack'
 type Container = Model<unknown, ContainerCall, Value>
 
-/** The model itself, without the way that is on trial. */
+/** The model itself, without the way that is under test. */
 const searched: Readonly<Record<Kind, Container>> = {
   queue: {
     ...plain(queue()),
@@ -142,7 +142,7 @@ describe('what one container of many values costs', () => {
   })
 })
 
-describe('histories made to exhaust the judge', () => {
+describe('histories made to exhaust the checker', () => {
   const many = 20_000
   const each = <T>(make: (index: number) => T): T[] =>
     Array.from({ length: many }, (_, at) => make(at))

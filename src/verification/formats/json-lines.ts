@@ -5,7 +5,7 @@
  *     {"process":0,"type":"ok","f":"write","value":3}
  *
  * `process` is a whole number or a text; `type` one of invoke, ok (it happened), fail (it did not), info
- * (nobody knows); `key` may name a part; `value` is null if absent. Integers beyond 2^53 go in as text.
+ * (outcome unknown); `key` may name a part; `value` is null if absent. Integers beyond 2^53 go in as text.
  */
 import type { EdnValue } from './edn.ts'
 import { HistoryFormatError } from './history-format-error.ts'

@@ -1,5 +1,5 @@
 /**
- * Small histories of the shapes that other judges' examples have, written anew, with the verdict that the definition
+ * Small histories of the shapes that other checkers' examples have, written again, with the verdict that the definition
  * gives them: mutexes and transactions over registers as in Knossos, keys within values as in Jepsen, transactions
  * without processes as in Elle.
  */
@@ -160,7 +160,7 @@ describe('transactions of nobody', () => {
     )
   })
 
-  it('but what they read is judged', () => {
+  it('but what they read is checked', () => {
     const skewed = transactionsOf(
       readJepsenEdn([
         `{:type :ok :value [[:r 1 []] [:append 2 1]]} {:type :ok :value [[:r 2 []] [:append 1 1]]}

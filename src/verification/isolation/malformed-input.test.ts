@@ -60,7 +60,7 @@ describe('G-14 (d): anomalies planted in a large history', () => {
   })
 })
 
-describe('histories made to exhaust a judge', () => {
+describe('histories made to exhaust a checker', () => {
   it('all read nothing while all append: linear, not square', () => {
     const history = [
       ...indices.map((index) => overlapping([{ kind: 'read', key: 'x', value: [] }], index)),

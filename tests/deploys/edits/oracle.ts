@@ -1,4 +1,4 @@
-/** Judges a trial by what the function, its steps and `find` have seen. It knows nothing of the journal or of how calls are matched. */
+/** Checks a trial by what the function, its steps and `find` have seen. It knows nothing of the journal or of how calls are matched. */
 import { type Made, noMessage } from './interpreter.ts'
 import type { Program } from './programs.ts'
 import type { Switch, Trial, Work } from './trial.ts'

@@ -21,7 +21,7 @@ const histories: Readonly<Record<string, string>> = JSON.parse(
 )
 const verdicts: Readonly<Record<string, Verdict>> = JSON.parse(file('verdicts.json').toString())
 
-/** The judge's verdict, and the milliseconds it took once the file was read. */
+/** The checker's verdict, and the milliseconds it took once the file was read. */
 function judged(name: string): { readonly verdict: Verdict; readonly tookMs: number } {
   const isLog = name.endsWith('.log')
   const recorded = paired(readHistory([histories[name] ?? ''], isLog ? 'jepsen-log' : 'kv-text'))

@@ -115,7 +115,7 @@ function buildService(
   // If a service's processes publish nothing, its callers' measurements are used.
   const figures = mergeCalls(name, instances.length > 0 ? instances : incoming)
   const { calls, errors, totalMs } = figures
-  // Whether it waits is judged by all calls of its processes.
+  // Whether it waits is decided by all calls of its processes.
   const made = buildEdges(name, instances)
   const slowCalls = made.filter(isSlow).sort((a, b) => b.totalMs - a.totalMs)
   const isLate = instances.some(isSlow) || incoming.some(isSlow)

@@ -1,4 +1,4 @@
-/** Kafka's own groups with the least rights, and what a broker's refusals look like. */
+/** Kafka's own groups with the least permissions, and what a broker's refusals look like. */
 import {
   AclOperationTypes,
   AclPermissionTypes,

@@ -48,7 +48,7 @@ export function sessionChanges(
     stat,
   })
 
-  /** The creator gets all rights. Those who may create in the parent may create in the new node, and nothing else is opened. */
+  /** The creator gets all permissions. Those who may create in the parent may create in the new node, and nothing else is opened. */
   async function sharedAccess(path: string): Promise<Acl> {
     const parent = parentOf(path) || '/'
     const request = { type: requestTypes.getAccess, path: parent, repeatable: true }

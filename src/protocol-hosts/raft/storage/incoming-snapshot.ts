@@ -16,7 +16,7 @@ export interface IncomingFile {
   isOpen(): boolean
   /** Starts an epoch for a new sender. Calls with an earlier epoch are rejected. */
   takeOver(): number
-  /** @throws {CorruptDataError} it does not fit; the file is gone, and the next attempt begins anew. */
+  /** @throws {CorruptDataError} it does not fit; the file is gone, and the next attempt starts over. */
   accept(epoch: number, position: number, bytes: Uint8Array): Promise<void>
   /** Checks all, syncs it, and names it `.received`. @throws {CorruptDataError} and the file is gone. */
   finish(epoch: number, sizeBytes: number): Promise<void>

@@ -1,6 +1,6 @@
 /**
  * What a member stores, to the bit. A file of version 1 looks like this for ever: if this fails, raise the
- * version and keep reading the old one; do not mend the hex.
+ * version and keep reading the old one; do not edit the hex.
  */
 import { describe, expect, it } from 'vitest'
 import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'

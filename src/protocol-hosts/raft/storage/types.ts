@@ -55,7 +55,7 @@ export interface StoredSnapshot {
 export interface SnapshotReceiver {
   /** The offset at which the transfer resumes. */
   readonly position: number
-  /** @throws {CorruptDataError} it does not fit to what is here: all of it is dropped, begin anew. */
+  /** @throws {CorruptDataError} it does not fit to what is here: all of it is dropped, start over. */
   accept(position: number, bytes: Uint8Array): Promise<void>
   /**
    * Checks the whole and makes it durable, but not yet the member's own: see `adopt`.

@@ -20,7 +20,7 @@ export interface DiskPins {
 }
 
 const version = 1
-/** Members that a cluster has had, over all its life. */
+/** Members that a cluster has had, over all its lifetime. */
 const pinsMax = 4_096
 const fileName = 'peers'
 

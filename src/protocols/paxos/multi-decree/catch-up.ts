@@ -94,7 +94,7 @@ function sendSnapshotChunk(state: PaxosState, to: NodeId, position: number): voi
   send(state, to, { kind: 'snapshot-piece', ...piece })
 }
 
-/** A newer snapshot than the one asked for begins anew. */
+/** A newer snapshot than the one asked for starts over. */
 export function onSnapshotAsk(
   state: PaxosState,
   { from, slot, position }: Message & { kind: 'snapshot-ask' },

@@ -1,7 +1,7 @@
 /**
  * Linearizable reads: they see every write which ended before they began, without a slot of their
  * own and without trust in clocks. The leader notes how far it is, then hears from an accept quorum
- * that nothing higher was promised: so nobody else can have got anything chosen in between.
+ * that nothing higher was promised: so no other proposer can have got anything chosen in between.
  *
  * It must first know all that was chosen before its time: whatever phase 1 found is chosen here, too.
  *

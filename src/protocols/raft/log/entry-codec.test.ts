@@ -1,5 +1,5 @@
 /**
- * The bytes of version 1, to the bit, and what a stranger's bytes may do: be refused.
+ * The bytes of version 1, to the bit, and what untrusted bytes may do: be refused.
  */
 import { describe, expect, it } from 'vitest'
 import { CorruptDataError, FormatTooNewError, InvalidArgumentError } from '../../../errors.ts'
@@ -32,7 +32,7 @@ const entries: readonly Entry[] = [
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 const unhex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'))
 
-/** Files of version 1 look like this for ever. If this fails, raise the version; do not mend the hex. */
+/** Files of version 1 look like this for ever. If this fails, raise the version; do not edit the hex. */
 const golden = {
   configuration:
     '01' +

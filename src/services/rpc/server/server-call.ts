@@ -69,7 +69,7 @@ export interface ServerCall extends Deadline {
   /** `undefined` until it is known, and for procedures that are not served here. */
   served: ServedProcedure | undefined
   caller: string | undefined
-  /** Nobody waits for the answer: it was sent, or the caller has gone. */
+  /** No response is awaited: it was sent, or the caller has gone. */
   isFinished: boolean
   /** The handler was called, so no failure is `not-applied` any more. */
   hasStarted: boolean

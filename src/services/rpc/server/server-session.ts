@@ -25,7 +25,7 @@ export interface ServerSessionEvents {
   request(call: ServerCall): void
   /** The `reached` of every call. */
   expired(this: ServerCall): void
-  /** The caller has gone: nobody waits for this call. */
+  /** The caller has gone, so no response is awaited. */
   abandoned(call: ServerCall, reason: HoldfastError): void
   /** Called when all accepted calls have a response. The connection ends once they are sent. */
   drained(): void

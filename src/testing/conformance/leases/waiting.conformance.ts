@@ -84,7 +84,7 @@ export const waitingCases: readonly LeaseCase[] = [
       const name = unique('lease')
       const other = await another()
       const ttlMs = shortMs(store)
-      // It connects now, and not within the short life of the lease.
+      // It connects now, and not within the short lifetime of the lease.
       await other.release(await acquire(other, requestFor(bench, unique('lease'))))
       await acquire(store, requestFor(bench, name, { ttlMs }))
       const first = requestFor(bench, name, { line: { fair: true, wake() {} } })

@@ -10,7 +10,7 @@ import { probeTcp } from '../tcp-probe.ts'
 import { run } from '../template.ts'
 import { dataFolder } from '../workspace.ts'
 
-/** The first listener accepts all clients, with all rights. */
+/** The first listener accepts all clients, with all permissions. */
 export interface KafkaServerOptions {
   /**
    * The port that the second listener advertises. Clients connect to the advertised port, so set this to keep them behind a
@@ -19,7 +19,7 @@ export interface KafkaServerOptions {
   readonly proxyPort?: number
   /** Makes the second listener require this login, with SCRAM-SHA-512. */
   readonly login?: { readonly user: string; readonly password: string }
-  /** Turns ACLs on. The user of `login` has no rights until a client of the first listener grants them. */
+  /** Turns ACLs on. The user of `login` has no permissions until a client of the first listener grants them. */
   readonly authorizer?: boolean
   /** Broker settings, which replace those of the test kit. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>

@@ -13,7 +13,7 @@ import { type RedisServerOptions, startRedis } from './redis-server.ts'
 export interface RedisProfile extends AsyncDisposable {
   /** What the service connects to. */
   readonly url: string
-  /** The same server, with all rights. */
+  /** The same server, with all permissions. */
   readonly ownerUrl: string
   /** The primary; of a cluster, the first. */
   readonly server: EngineServer

@@ -25,7 +25,7 @@ it(
   timeoutMs,
 )
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: PositionScenarioOptions): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 100, failuresMax: 1 }, positionScenario(plant))
 

@@ -4,7 +4,7 @@
  * then, as a takeover would), handles several items at once, and lets the low watermark move the
  * checkpoint. Processes are killed and stopped, the machine loses power, the disk is slow.
  *
- * The judges:
+ * The checkers:
  *   skipped     An item at or below the checkpoint has its effect in the table. Read in the order checkpoint,
  *               then table, so that later effects cannot hide a gap.
  *   went-back   The checkpoint, as one observer reads it, never moves back, and never behind what an `advance`

@@ -1,6 +1,6 @@
 /**
  * A cluster in a simulated world: members on machines of their own, with real disks underneath, and a way
- * in for everybody else. There are no strangers, so nobody has credentials.
+ * in for everybody else. There are no untrusted clients, so nobody has credentials.
  */
 
 import { type ClusterStores, openStores } from '../../../drivers/cluster/cluster.ts'

@@ -8,7 +8,7 @@ const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
 const options = { faults: clusterFaults, durationMs: 10_000, livenessMs: 300_000 } as const
 
 describe('a cluster under faults', () => {
-  it(`LK-1, LK-2, RG-2, RF-5, RF-9: all judges are content, over ${seeds} seeds`, async () => {
+  it(`LK-1, LK-2, RG-2, RF-5, RF-9: all checkers are content, over ${seeds} seeds`, async () => {
     const report = await simulate({ ...options, seeds, firstSeed }, clusterScenario())
     expectClean(report, seeds / 2)
     expect(report.reached['a lease was granted']).toBe(seeds)

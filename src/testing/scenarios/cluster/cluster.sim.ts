@@ -4,8 +4,8 @@
  * write records. Members and the others are killed, paused, cut off; leaders are changed by hand; snapshots
  * are taken every few dozen entries.
  *
- *   exclusion, order, identity, fence   the judge of leases, by the world's clock
- *   ghost, order, news                  the judge of the registry
+ *   exclusion, order, identity, fence   the checker of leases, by the world's clock
+ *   ghost, order, news                  the checker of the registry
  *   record                              every record and counter is linearizable
  *   agreement                           in the end all members hold the same state, to the letter
  */

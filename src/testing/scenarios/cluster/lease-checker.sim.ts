@@ -1,5 +1,5 @@
 /**
- * The judge of leases, by the world's clock. It sees every lease as its holder sees it, and a resource that is written
+ * The checker of leases, by the world's clock. It sees every lease as its holder sees it, and a resource that is written
  * under the lease's token:
  *
  *   order      a lease that was asked for after another was granted has a larger token

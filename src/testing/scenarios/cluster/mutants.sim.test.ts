@@ -5,7 +5,7 @@ import { mutants } from './mutants.sim.ts'
 
 const options = { durationMs: 10_000, livenessMs: 300_000 } as const
 
-describe('the judges find that', () => {
+describe('the checkers find that', () => {
   for (const { name, verdicts, setup, seeds, firstSeed = 1, faults = clusterFaults } of mutants) {
     it(`G-14: ${name}`, async () => {
       const report = await simulate(

@@ -1,6 +1,6 @@
 /**
  * Mistakes that are easily made in a replicated machine and its clock, each as a small change of the real
- * parts, to show that the judges would find them.
+ * parts, to show that the checkers would find them.
  */
 import type { LeaderClock } from '../../../drivers/cluster/leader-clock.ts'
 import type { MemberOverrides } from '../../../drivers/cluster/member.ts'

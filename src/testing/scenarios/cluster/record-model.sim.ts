@@ -1,5 +1,5 @@
 /**
- * What one record, or one counter, may answer: the model by which the histories of the trial are judged.
+ * What one record, or one counter, may answer: the model by which the histories of the scenario are checked.
  * Versions only grow. Of a write whose end nobody saw the version is not known until somebody reads it.
  */
 import type { Model } from '../../../verification/index.ts'

@@ -1,4 +1,4 @@
-/** Clients that read, write, delete and add to the same few records: the judge asks whether there is one copy. */
+/** Clients that read, write, delete and add to the same few records: the checker asks whether there is one copy. */
 import type { RecordStore, RecordWrite } from '../../../ports/record-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'

@@ -1,4 +1,4 @@
-/** Atomic commits under every fault. Their planted bugs are in `tests/mutants/commits.mjs`. */
+/** Atomic commits under every fault. Their mutants are in `tests/mutants/commits.mjs`. */
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
 import { seedBudget } from '../seed-budget.sim.ts'

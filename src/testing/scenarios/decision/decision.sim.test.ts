@@ -31,7 +31,7 @@ describe('the decision kernel under faults', () => {
   })
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const violations = ['two-outcomes', 'lost-state', 'reopened', 'stale-save']
   const found = (plant: DecisionPlant): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 200 }, decisionScenario(plant))

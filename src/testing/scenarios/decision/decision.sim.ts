@@ -1,7 +1,7 @@
 /**
  * The decision primitive under faults. Workers of one machine open, take over, move and decide the same few decisions,
  * careless and slow on purpose, over a connection that loses answers, while they are killed and stopped and the machine
- * loses power. The judges believe only what some worker was told:
+ * loses power. The checkers believe only what some worker was told:
  *   two-outcomes   Everyone who is told an outcome of an id is told the same one.
  *   lost-state     Who takes over a decision finds at least what the last accepted save left.
  *   stale-save     A save that was sent after a newer epoch had been told is not accepted, and no epoch is
@@ -27,7 +27,7 @@ import type { World } from '../../simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 import { openUnreliableRecords, type RecordFaults } from './unreliable-store.sim.ts'
 
-/** A bug to plant, so that the trial can be shown to find it. */
+/** A mutant, which shows that the scenario detects such a bug. */
 export interface DecisionPlant extends RecordFaults {
   readonly store?: (store: RecordStore) => RecordStore
   readonly decisions?: (sound: Decisions, store: RecordStore) => Decisions
@@ -133,7 +133,7 @@ async function hold(
   const { random, timers, clock } = runtime
   const { epoch } = own
   const id = own.key.slice(prefix.length)
-  // The next sign of life is due a third of the time after the write that made the right was sent.
+  // The next heartbeat is due a third of the time after the write that made the right was sent.
   const sentAtMs = (own as ManagedOwnership<Count, Verdict>).atMs - ttlMs / 3
   const sinceMs = world.nowMs() - (clock.monotonicMs() - sentAtMs) - 1
   if (own.outcome === undefined) checker.claimed(id, epoch, own.state.n, sinceMs)

@@ -1,6 +1,6 @@
 /**
  * A service of several instances and two consumers on one file. Instances come, change, hand over to
- * another incarnation of themselves, leave in good order, are killed, paused and cut off from the
+ * another incarnation of themselves, leave gracefully, are killed, paused and cut off from the
  * registry for longer than their time to live; consumers too. Consumers call whom their list names.
  *
  * Safety: a choice is always on the list; what was deregistered and once gone from a list never comes
@@ -44,7 +44,7 @@ export interface DiscoveryScenarioOptions {
 }
 
 const scenarioTtlMs = 2_000
-/** Waiting for a session (10 s at most), its life, the hold, the watch's pause (5 s), and polls. */
+/** Waiting for a session (10 s at most), its lifetime, the hold, the watch's pause (5 s), and polls. */
 const convergenceMsMax = 30_000
 
 /** Of 100 ms each: the slowest poll takes 1.2 s, a slow disk some more. */
@@ -54,7 +54,7 @@ const service = 'order'
 const instances = ['a', 'b', 'c']
 const store = { path: '/registry.db', namespace: 'trial', durability: 'relaxed' } as const
 
-/** What is true, known to the judge only. */
+/** What is true, known to the checker only. */
 interface Truth {
   /** The endpoint that stands for each instance now. */
   readonly standing: Map<string, string>
@@ -252,7 +252,7 @@ async function consumer(
     if (view.state === 'protected') world.reached('a list was protected')
   }
 
-  /** News may be late, but after so many ticks of its own life a live view has heard it. */
+  /** News may be late, but after so many ticks of its own uptime a live view has heard it. */
   function tick(): void {
     check()
     if (view.state !== 'live') liveTicks.clear()

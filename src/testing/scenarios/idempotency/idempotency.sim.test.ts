@@ -19,7 +19,7 @@ describe('idempotency keys under faults', () => {
   })
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: IdempotencyPlant, kinds = faults): Promise<string | undefined> => {
     const run = { ...options, faults: kinds, seeds: 150 }
     return (await simulate(run, idempotencyScenario(plant))).failures[0]?.name

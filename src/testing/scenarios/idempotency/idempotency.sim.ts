@@ -1,5 +1,5 @@
 /**
- * Idempotency keys on trial. Callers on one machine send the same few payments again and again, over a
+ * Idempotency keys under test. Callers on one machine send the same few payments again and again, over a
  * connection to the records that loses answers; the work is done in a second database, under the key.
  * Processes are killed and stopped, the machine loses power.
  *   two-answers   Everyone who gets an answer to a key gets the same one.
@@ -23,7 +23,7 @@ import type { World } from '../../simulator/world.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
-/** A bug to plant, so that the trial can be shown to find it. */
+/** A mutant, which shows that the scenario detects such a bug. */
 export interface IdempotencyPlant {
   readonly store?: (store: RecordStore) => RecordStore
   readonly durability?: 'full' | 'relaxed'

@@ -19,7 +19,7 @@ it('SQ-2, SQ-3, SQ-6: no id comes twice, and nothing is oversold', async () => {
   }
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: IdsPlant): Promise<string | undefined> => {
     const run = { ...options, seeds: 150, failuresMax: 1 }
     return (await simulate(run, idsScenario(plant))).failures[0]?.name

@@ -17,7 +17,7 @@ import type { World } from '../../simulator/world.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 
-/** A bug to plant, so that the trial can be shown to find it. */
+/** A mutant, which shows that the scenario detects such a bug. */
 export interface IdsPlant {
   readonly store?: (store: RecordStore) => RecordStore
   readonly durability?: 'full' | 'relaxed'
@@ -34,7 +34,7 @@ interface Checkers {
 
 const stock = 40n
 const segment = 5
-/** Before the faults end, so that the last judge finds nobody who is just buying. */
+/** Before the faults end, so that the last checker finds nobody who is just buying. */
 const shopClosesMs = 3_500
 const place = ['counter', 'stock'] as const
 /** Longer than the wall clock may be set forward: a step counts as time that has passed. */
@@ -146,7 +146,7 @@ async function checkAll(
   checkers: Checkers,
 ): Promise<void> {
   const records = await open(runtime, plant, 0)
-  // With all numbers: those of the trial are taken until a clock that was set back has caught up.
+  // With all numbers: those of the scenario are taken until a clock that was set back has caught up.
   const ids = snowflakeIds(runtime, records, { name: 'order' })
   checkers.made(
     'snowflake',

@@ -22,7 +22,7 @@ describe('the lease kernel under faults', () => {
       const report = await simulate({ ...options, seeds }, leaseScenario())
       expectClean(report)
       expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
-      // The trial went where it hurts, in a good part of its worlds.
+      // The scenario went where it hurts, in a good part of its worlds.
       expect(report.reached['a lease was lost at work'] ?? 0).toBeGreaterThan(seeds / 20)
       expect(report.reached['an old token was refused at writing'] ?? 0).toBeGreaterThan(0)
     },
@@ -42,7 +42,7 @@ it(
   timeoutMs,
 )
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: LeasePlant, evictions = false): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 200, failuresMax: 1 }, leaseScenario({ plant, evictions }))
 

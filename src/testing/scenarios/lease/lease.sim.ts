@@ -5,7 +5,7 @@
  * its lease. And some processes are stopped at the worst moment, with a request to the store on its
  * way.
  *
- * The judges:
+ * The checkers:
  *   two-holders    While `isHeld()` is true, nobody has been given a larger token. Looked at after every
  *                  event, for every living process. (With an operator who evicts, for at most one TTL.)
  *   silent-loss    Where `isHeld()` is false, the signal has aborted.
@@ -22,7 +22,7 @@ import { type Runtime, type SqlFile, type SqlStatement, sleep } from '../../../r
 import type { Machine, Process, World } from '../../simulator/world.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 
-/** A bug to plant, so that the trial can be shown to find it. */
+/** A mutant, which shows that the scenario detects such a bug. */
 export interface LeasePlant {
   readonly store?: (store: LeaseStore, runtime: Runtime) => LeaseStore
   readonly lease?: (lease: HeldLease) => HeldLease

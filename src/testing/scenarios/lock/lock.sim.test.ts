@@ -21,7 +21,7 @@ simulationTest(
   lockScenario(),
 )
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: LockScenarioOptions): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 100, failuresMax: 1 }, lockScenario(plant))
 

@@ -1,10 +1,10 @@
 /**
- * Locks on trial, several at a time. Two flows in each of three processes move money between four
+ * Locks under test, several at a time. Two flows in each of three processes move money between four
  * accounts. A transfer locks both accounts, reads both, thinks, and writes both as plain values, so any
  * overlap loses money or makes some. Processes are killed and stopped, the machine loses power, hints get
  * lost and the disk is slow.
  *
- * The judges:
+ * The checkers:
  *   two-flows   While one flow's `isHeld()` is true, no other flow has been given a larger token for the
  *               same account, in the same process or another.
  *   money       At any time the sum of all accounts is what it was.

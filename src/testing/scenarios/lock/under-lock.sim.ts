@@ -1,5 +1,5 @@
 /**
- * The program of the shortest trial there is: each of several processes takes a lock, writes a value and
+ * The program of the shortest scenario there is: each of several processes takes a lock, writes a value and
  * reads it back. Whoever holds the lock need not ask the store what it says: he wrote it himself. That is
  * right only as long as he does hold it, and a process that was stopped for long enough does not.
  */

@@ -1,9 +1,9 @@
 /**
- * Whole nodes on trial, as users have them: three processes on machines of their own add to one number, each under a
+ * Whole nodes under test, as users have them: three processes on machines of their own add to one number, each under a
  * lock, with the version of the record as the fence. Each stops its node in the middle of its work and makes a new
  * one; besides that, processes are killed and paused, and all else that the simulator has.
  *
- * The judges:
+ * The checkers:
  *   sum          Every addition that was confirmed is in the number, and none that did not happen.
  *   opened-twice A node opens an engine once, however many features ask for it at the same moment.
  *   used-closed  No lock of a node uses the engine after the node has closed it.

@@ -1,9 +1,9 @@
 /**
- * Outbox and inbox on trial. Three processes change their common database and send, in the same transaction, what they
+ * Outbox and inbox under test. Three processes change their common database and send, in the same transaction, what they
  * did; a fifth of the transactions roll back. All three relay and consume; they are killed and paused, and both the
  * queues and the relay's way to the database lose answers.
  *
- * The judges:
+ * The checkers:
  *   phantom      What arrives was committed.
  *   order        Of one key, nothing arrives before what was sent before it.
  *   twice        The effect of a message is there at most once.

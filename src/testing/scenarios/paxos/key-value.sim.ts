@@ -1,4 +1,4 @@
-/** The store on trial: texts by key, to be put, appended to and got. */
+/** The store under test: texts by key, to be put, appended to and got. */
 import type { PaxosMachine } from '../../../protocol-hosts/paxos/types.ts'
 
 export type StoreCommand =

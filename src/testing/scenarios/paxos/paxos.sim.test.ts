@@ -12,7 +12,7 @@ const options: SimulateOptions = {
   ...{ faults: paxosScenarioFaults, durationMs: 6_000, faultsMax: 24, livenessMs: 60_000 },
 }
 
-describe('Paxos on trial', () => {
+describe('Paxos under faults', () => {
   it('PX-1, PX-3, PX-5: one copy, one row, each command once, and it goes on', async () => {
     const report = await simulate({ ...options, seeds }, paxosScenario())
     expectClean(report, seeds * 0.75)

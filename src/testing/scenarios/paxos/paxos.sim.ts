@@ -2,7 +2,7 @@
  * Three members, and a fourth that may take the place of one, serve a key-value store to clients, while
  * machines lose power, links break, datagrams are lost, doubled and late, and disks fail.
  *
- * Judged after every event: what any member believes chosen in a slot is what all believe. In the end: the
+ * Checked after every event: what any member believes chosen in a slot is what all believe. In the end: the
  * clients' history is that of one copy, in which each command happened once, and the members agree.
  */
 import { outcomeOf } from '../../../errors.ts'
@@ -65,7 +65,7 @@ interface Group {
   readonly setup: PaxosScenarioOptions
   readonly members: readonly string[]
   readonly configuration: Configuration
-  /** Live members' own views, for the judge. */
+  /** Live members' own views, for the checker. */
   readonly states: Map<string, Seen>
   /** The value that was first believed chosen in each slot. */
   readonly chosen: Map<number, string>

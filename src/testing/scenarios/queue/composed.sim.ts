@@ -1,5 +1,5 @@
 /**
- * The composed queue store on trial, over an engine that knows no ids. Producers send each message until they hear that it
+ * The composed queue store under test, over an engine that knows no ids. Producers send each message until they hear that it
  * is stored, though confirmations get lost and some sendings fail, and take some of them back. Processes are killed and
  * stopped, the machine loses power, hints get lost, the wall clock steps.
  *
@@ -7,7 +7,7 @@
  * sent again remembers ids for longer than any step. A second queue forgets them soon: its messages are sent once, with
  * a delay, and are all taken back.
  *
- * The judges, the first two at once and the last one after healing:
+ * The checkers, the first two at once and the last one after healing:
  *   doubled     no message comes as new twice, however often it was sent
  *   taken-back  what was taken back does not come
  *   no-loss     every message that was stored comes, unless it was taken back

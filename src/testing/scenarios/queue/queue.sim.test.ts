@@ -36,7 +36,7 @@ it(
   timeoutMs,
 )
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = (plant: QueueScenarioOptions): Promise<SimulationReport> =>
     simulate({ ...options, seeds: 100, failuresMax: 1 }, queueScenario(plant))
 

@@ -1,10 +1,10 @@
 /**
- * The queue on trial. Producers send numbered messages, of a few keys or delayed; consumers in two processes write
+ * The queue under test. Producers send numbered messages, of a few keys or delayed; consumers in two processes write
  * each message's effect into a ledger together with the note that it happened. Processes are killed and
  * stopped, the machine loses power, hints get lost, the wall clock jumps; some consumers are stopped at the
  * worst moments: with a message that has just come, and while the store answers. Some work outlasts the patience of the queue.
  *
- * The judges, the first three at once and the others after healing:
+ * The checkers, the first three at once and the others after healing:
  *   silent-loss   whose message has gone to another finds the signal of its delivery aborted
  *   doubled       what was settled as done does not come again, unless the machine breaks down
  *   early         no message comes before its delay is over
@@ -161,7 +161,7 @@ interface Watch {
   readonly settled: Map<string, string>
 }
 
-/** Judges what the store delivers, and stops the process at some deliveries. */
+/** Checks what the store delivers, and stops the process at some deliveries. */
 function watched(store: QueueStore, { world, runtime, process, settled }: Watch): QueueStore {
   const { clock, random, timers } = runtime
   const stopSometimes = (): void => {

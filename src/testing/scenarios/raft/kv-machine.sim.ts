@@ -1,5 +1,5 @@
 /**
- * A small replicated store for trials: put, append, compare-and-set, with client sessions so that a command
+ * A small replicated store for scenarios: put, append, compare-and-set, with client sessions so that a command
  * that is sent again is carried out once. It notices when it is not fed each index once, in order.
  */
 

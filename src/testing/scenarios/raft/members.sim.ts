@@ -55,7 +55,7 @@ export interface StartOptions extends Partial<Omit<RaftHostOptions, 'runtime'>> 
   readonly parts?: Partial<RaftHostParts>
 }
 
-/** Starts a member `id`; resolves when its door is open. */
+/** Starts a member `id`; resolves when it accepts connections. */
 export function startMember(world: World, id: MemberId, options: StartOptions): Promise<Member> {
   const { ids, on = id, parts, ...rest } = options
   return new Promise((resolve, reject) => {

@@ -1,5 +1,5 @@
 /**
- * A file that is nowhere: what another member's disk would hold, for snapshots that come from outside a trial.
+ * A file that is nowhere: what another member's disk would hold, for snapshots that come from outside a scenario.
  */
 import type { DiskFile } from '../../../runtime/disk.ts'
 

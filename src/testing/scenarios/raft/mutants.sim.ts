@@ -1,6 +1,6 @@
 /**
- * Bugs that a host of Raft can have although its machine is right, each planted in one place. The judges of
- * the trial must find them all.
+ * Bugs that a host of Raft can have although its machine is right, each planted in one place. The checkers of
+ * the scenario must find them all.
  */
 import { raftStorage } from '../../../protocol-hosts/raft/storage/storage.ts'
 import type { RaftStorage } from '../../../protocol-hosts/raft/storage/types.ts'
@@ -15,7 +15,7 @@ export interface Mutant {
   /** Requirements it breaks. */
   readonly breaks: string
   readonly bug: Bug
-  /** What brings it out; all faults of the trial otherwise. */
+  /** What brings it out; all faults of the scenario otherwise. */
   readonly faults?: readonly FaultKind[]
   /** It shows rarely: more faults, for longer. Virtual milliseconds. */
   readonly lastsMs?: number

@@ -1,5 +1,5 @@
 /**
- * One machine of the trial: who it is, by what its disk says; a host for as long as it runs; clients who
+ * One machine of the scenario: who it is, by what its disk says; a host for as long as it runs; clients who
  * work on it; and an operator who acts while it leads.
  */
 

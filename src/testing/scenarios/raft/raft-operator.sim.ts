@@ -1,5 +1,5 @@
 /**
- * The operator of the trial: exchanges members, hands leadership over, takes snapshots, wherever his member
+ * The operator of the scenario: exchanges members, hands leadership over, takes snapshots, wherever his member
  * happens to lead. He knows which disks are lost, and never removes so many that the rest cannot decide.
  */
 import { isHoldfastError } from '../../../errors.ts'

@@ -34,7 +34,7 @@ describe('a cluster under faults', () => {
 /** Seeds after which a bug that was not found counts as missed; each is found long before. */
 const bugSeeds = Number(env.HOLDFAST_BUG_SEEDS ?? 400)
 
-describe('the judges of the trial find', () => {
+describe('the checkers of the scenario find', () => {
   for (const {
     name,
     breaks,

@@ -1,9 +1,9 @@
 /**
- * The whole member on trial: real storage on simulated disks, real links over a simulated network, clients
+ * The whole member under test: real storage on simulated disks, real links over a simulated network, clients
  * that ask again when they do not know, an operator who hands leadership over, takes snapshots and
  * exchanges members, and every misfortune that Raft must survive, the loss of a minority's disks among them.
  *
- * The judges:
+ * The checkers:
  *   raft invariants   the five properties of the paper, after every event, over all members.
  *   linearizable      one order explains all that clients saw, true to real time; open calls may or may not
  *                     have happened.

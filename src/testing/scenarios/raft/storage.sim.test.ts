@@ -32,7 +32,7 @@ it('RF-1, RF-7, RF-10: no crash makes a member forget a vote, an entry or a snap
   }
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   async function found(
     plant: StorageScenarioOptions,
     kinds: readonly FaultKind[] = faults,

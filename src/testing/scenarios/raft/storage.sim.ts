@@ -1,9 +1,9 @@
 /**
- * A member's storage on trial. One program writes votes, entries and cuts, takes snapshots and lets the log go,
+ * A member's storage under test. One program writes votes, entries and cuts, takes snapshots and lets the log go,
  * adopts snapshots from elsewhere, and starts again, while its process is killed, the power is cut, sectors
  * tear, syncs fail and the disk fills up.
  *
- * The judges, at every start:
+ * The checkers, at every start:
  *   forgotten  Term, vote and entries are those of the last write that returned, or of one after it that
  *              was cut short: in order, nothing left out, nothing made up.
  *   picture    The snapshot is there, newest first, and says what it said.

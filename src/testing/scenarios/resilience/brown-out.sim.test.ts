@@ -10,7 +10,7 @@ it('RY-3: in a brown-out a shared budget bounds the load to 1.15 times the reque
   expectClean(report)
 })
 
-it('without a budget the same judge sees it multiplied (negative control)', async () => {
+it('without a budget the same checker sees it multiplied (negative control)', async () => {
   const report = await simulate(options, brownOut({ isBudgeted: false, amplificationMax: 3 }))
   expect(report.failures.map(({ name }) => name)).toEqual(['amplification'])
 })

@@ -13,7 +13,7 @@ import type { World } from '../../simulator/world.ts'
 export interface BrownOut {
   /** Shares one budget among all requests. Without it, the negative control. */
   readonly isBudgeted: boolean
-  /** The judge's limit on attempts per request during the bad minute. */
+  /** The checker's limit on attempts per request during the bad minute. */
   readonly amplificationMax: number
 }
 

@@ -2,7 +2,7 @@
  * One rate limit over four processes, which ask for far more than there is, while they and the store are killed, paused and
  * cut off.
  *
- * The judges:
+ * The checkers:
  *   too-many     In no stretch of time more was given than the burst and what was refilled. Only what was surely given
  *                within the stretch counts: asked for after its beginning, and answered before its end.
  *   no-progress  After healing it gives again.

@@ -2,7 +2,7 @@
  * Callers and servers on a bad day: servers are killed and paused, connections break, machines lose sight
  * of each other. Every execution is written down outside the world, every outcome as the caller was told.
  *
- * The judge asks two things. Did a call that was reported `not-applied` ever execute? And did a call of
+ * The checker asks two things. Did a call that was reported `not-applied` ever execute? And did a call of
  * a procedure that is not idempotent execute twice? Whatever else happens, both must be never.
  */
 import { outcomeOf } from '../../../errors.ts'
@@ -145,7 +145,7 @@ function check(world: World, records: ReadonlyMap<string, Record>): void {
 
 /**
  * Three servers are replaced one after another while calls go on: out of the list first, drained, ended,
- * started anew, back in the list. Without a single retry no call may fail.
+ * started again, back in the list. Without a single retry no call may fail.
  */
 export function rollingRestart(options: { readonly deregisterFirst: boolean }): Scenario {
   return (world) => {
@@ -167,7 +167,7 @@ export function rollingRestart(options: { readonly deregisterFirst: boolean }): 
               endpointAt(`${name}:7000`, `${name}.${incarnation}`),
             ])
           await sleep(runtime.timers, 2_000 + 3_000 * index)
-          // Looked at anew each time: others leave and return while this one drains.
+          // Looked at again each time: others leave and return while this one drains.
           const leave = (): void =>
             listed.set(listed.endpoints().filter(({ address }) => address !== `${name}:7000`))
           if (options.deregisterFirst) {

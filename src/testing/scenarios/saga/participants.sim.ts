@@ -1,5 +1,5 @@
 /**
- * The participants of the saga trial: a store room and a bank, each on its own machine with its own
+ * The participants of the saga scenario: a store room and a bank, each on its own machine with its own
  * database, asked over streams that break. Every effect leaves a row, so that doing it twice shows.
  */
 

@@ -21,7 +21,7 @@ describe('sagas under faults', () => {
       expect(report.reached.committed ?? 0).toBeGreaterThan(seeds / 2)
       expect(report.reached['rolled-back'] ?? 0).toBeGreaterThan(seeds / 2)
       expect(report.reached['a step failed halfway'] ?? 0).toBeGreaterThan(seeds / 2)
-      // One seed in a hundred gets there; the planted bug below shows that it is judged.
+      // One seed in a hundred gets there; the mutant below shows that it is checked.
       if (seeds < 300) return
       expect(report.reached['a tombstone refused an original'] ?? 0).toBeGreaterThan(0)
     },
@@ -58,7 +58,7 @@ describe('sagas under faults', () => {
   )
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (
     plant: SagaPlant,
     kinds: readonly FaultKind[] | 'all' = 'all',

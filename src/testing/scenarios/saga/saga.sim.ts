@@ -1,5 +1,5 @@
 /**
- * Sagas on trial. Two orchestrators of one machine run orders through a store room and a bank on two other
+ * Sagas under test. Two orchestrators of one machine run orders through a store room and a bank on two other
  * machines, over streams that break, while processes are killed and stopped, machines lose power and the
  * network parts. Originals are sent again long after they were given up, steps fail after their first call has
  * taken effect, and pivots and compensations refuse. All goes through the public `saga()`. At the end, on quiet ground:
@@ -42,7 +42,7 @@ import {
 } from './participants.sim.ts'
 import { withWriteFaults } from './write-faults.sim.ts'
 
-/** A bug to plant, so that the trial can be shown to find it. */
+/** A mutant, which shows that the scenario detects such a bug. */
 export interface SagaPlant {
   /** No bug: the same steps in parallel branches, with operators. */
   readonly branches?: boolean

@@ -19,7 +19,7 @@ const outageMs = 800
 export interface WriteFaults {
   readonly runtime: Runtime
   readonly process: Process
-  /** Not for ever: a crash also mends, and hides a process that does nothing but hold on. */
+  /** Not for ever: a crash also recovers, and hides a process that does nothing but hold on. */
   readonly isTime: () => boolean
 }
 

@@ -1,8 +1,8 @@
 /**
- * A schedule on trial: three processes on machines of their own define it, and are killed, paused and cut off while they
+ * A schedule under test: three processes on machines of their own define it, and are killed, paused and cut off while they
  * run what is due every two seconds; the store fares no better.
  *
- * The judges:
+ * The checkers:
  *   twice        What has ended does not begin again.
  *   lost         Of all due times since the first, none is left out.
  *   early        Nothing begins before it is due.

@@ -59,7 +59,7 @@ const bugs: readonly Bug[] = [
   },
 ]
 
-describe('the judges find that', () => {
+describe('the checkers find that', () => {
   for (const { name, verdicts, setup } of bugs) {
     it(`G-14: ${name}`, async () => {
       const report = await simulate({ ...options, seeds: 60 }, sqliteScenario(setup))

@@ -1,5 +1,5 @@
 /**
- * Queues and records of one SQLite file on trial: processes of one machine send orders to move money between accounts,
+ * Queues and records of one SQLite file under test: processes of one machine send orders to move money between accounts,
  * carry them out, and work off jobs that fall due. Processes are killed and stopped, and the machine loses power.
  *
  *   balance   every order that was sent has moved its money once
@@ -45,7 +45,7 @@ interface Order {
   readonly amount: number
 }
 
-/** Kept outside the processes: the next life goes on with what was not confirmed, under the same id. */
+/** Kept outside the processes: the next incarnation goes on with what was not confirmed, under the same id. */
 interface Progress {
   readonly sent: Order[]
   jobs: number
@@ -131,7 +131,7 @@ async function planJobs(
   while (progress.jobs < jobsMax) {
     const dueInMs = Math.floor(random.fraction('job') * 1_000)
     const job = { space: 'jobs', key: `j${progress.jobs}`, value: '0', dueInMs }
-    // Refused: an earlier life, or a try whose answer was lost, has written it.
+    // Refused: an earlier incarnation, or a try whose answer was lost, has written it.
     const isKnown = async (): Promise<true> => {
       await records.put({ ...job, expected: 'absent' })
       return true

@@ -41,7 +41,7 @@ const brokenParts =
       store.join(log, group, join, (part) => work({ ...part, ...change(part) })),
   })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   const found = async (plant: TopicScenarioOptions): Promise<string | undefined> => {
     const report: SimulationReport = await simulate(
       { ...options, seeds: 100, failuresMax: 1 },

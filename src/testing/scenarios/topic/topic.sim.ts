@@ -1,10 +1,10 @@
 /**
- * The topic on trial. Producers send numbered messages of a few keys, each until its `send` has returned; two processes
+ * The topic under test. Producers send numbered messages of a few keys, each until its `send` has returned; two processes
  * of one group write each message's effect into a ledger, together with the note that it happened. Handlers fail and
  * hang; processes are killed and stopped, some of them with a checkpoint that is about to leave; the machine loses power,
  * hints get lost.
  *
- * The judges, the first two at once and the others after healing:
+ * The checkers, the first two at once and the others after healing:
  *   ahead         no checkpoint passes a message that has no effect yet
  *   two-owners    no commit of an old owner is accepted after the next one has begun
  *   no-loss       every message whose `send` returned has its effect
@@ -159,7 +159,7 @@ async function consume(
   await new Promise<never>(() => {})
 }
 
-/** Judges what is committed. */
+/** Checks what is committed. */
 function watched(
   store: LogStore,
   ledger: SqlDatabase,

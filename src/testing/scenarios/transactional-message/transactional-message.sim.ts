@@ -1,9 +1,9 @@
 /**
- * Transactional messages on trial. Three processes pay orders in their common database and send a message with each
+ * Transactional messages under test. Three processes pay orders in their common database and send a message with each
  * payment. Some roll back, some take longer than they may, and all are killed and paused between the commit and its
  * answer. The check-back's way to the database loses statements and answers.
  *
- * The judges:
+ * The checkers:
  *   phantom      What arrives was committed.
  *   lost         After healing, every committed message arrives.
  */

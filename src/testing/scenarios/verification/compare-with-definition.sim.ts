@@ -1,5 +1,5 @@
 /**
- * A judge and the definition of what it judges, on many small histories. The definition is written out anew in
+ * A checker and the definition of what it checks, on many small histories. The definition is written out again in
  * each test, slowly and plainly, so that both are not wrong in the same way.
  */
 import * as fc from 'fast-check'
@@ -10,7 +10,7 @@ function balanced(met: { yes: number; no: number }): void {
   expect(Math.min(met.yes, met.no)).toBeGreaterThan(50)
 }
 
-/** The judge says violation exactly if the definition does. */
+/** The checker says violation exactly if the definition does. */
 export function compared<History>(
   histories: fc.Arbitrary<History>,
   checker: (history: History) => { readonly verdict: string },

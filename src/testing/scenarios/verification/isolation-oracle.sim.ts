@@ -1,5 +1,5 @@
 /**
- * The judge's judge: tries every order of a handful of transactions, and every choice of which unknown
+ * The checker's oracle: tries every order of a handful of transactions, and every choice of which unknown
  * ones happened, and asks of each whether one client alone would have seen the same. Exponential, obvious,
  * and therefore right.
  */

@@ -191,7 +191,7 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     expect(refuted).toBeGreaterThan(10)
   })
 
-  // G-14 (d): the oracle must notice a judge that is wrong, or its silence means nothing.
+  // G-14 (d): the oracle must notice a checker that is wrong, or its silence means nothing.
   const strict = { model: 'list-append' } as const
   const verdictAt = (history: readonly Transaction[], level: IsolationLevel): boolean =>
     checkIsolation(history, { ...strict, level }).verdict === 'violation'
@@ -234,7 +234,7 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
       )
       return checker(history) === !explainable(history, realTime)
     })
-    // The same runs every time: how rare a history that tells them apart is differs from judge to judge.
+    // The same runs every time: how rare a history that tells them apart is differs from checker to checker.
     expect(check(disagrees, { numRuns: 5_000, seed: 1 }).failed).toBe(true)
   })
 })

@@ -1,6 +1,6 @@
 /**
  * Random histories of queues and stacks whose values are all different: most answers come from a true object,
- * some are drawn blindly, some calls never hear an answer. Used to set the judge without a search beside the search.
+ * some are drawn blindly, some calls never hear an answer. Used to set the checker without a search beside the search.
  */
 import type { Operation, Value } from '../../../verification/history.ts'
 import { mixBits } from '../../../verification/linearizability/model.ts'

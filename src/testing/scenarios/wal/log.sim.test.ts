@@ -31,7 +31,7 @@ it('RF-10: what was promised is there after any crash, and nothing else', async 
   }
 })
 
-describe('planted bugs are found', () => {
+describe('mutants are found', () => {
   afterEach(() => {
     vi.doUnmock('../../../protocol-hosts/wal/checksum.ts')
     vi.doUnmock('../../../protocol-hosts/wal/torn-tail.ts')

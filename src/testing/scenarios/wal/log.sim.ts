@@ -1,9 +1,9 @@
 /**
- * The log on trial. One program writes groups of records, with a sync or without, lets old segments go,
+ * The log under test. One program writes groups of records, with a sync or without, lets old segments go,
  * closes and opens again, while its process is killed, the power is cut, sectors tear, syncs fail and the
  * disk fills up.
  *
- * The judges, at every opening:
+ * The checkers, at every opening:
  *   lost      A record whose synced append returned, or that an earlier opening showed, is there.
  *   invented  What is there was appended, in that order, without a gap.
  *   refused   The log opens: no crash may look like damage.

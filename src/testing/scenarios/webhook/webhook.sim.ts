@@ -1,8 +1,8 @@
 /**
- * Webhooks on trial. Three processes send to a partner that answers with errors, late, or never, and are killed and
+ * Webhooks under test. Three processes send to a partner that answers with errors, late, or never, and are killed and
  * paused while they do.
  *
- * The judges:
+ * The checkers:
  *   premature    What is called delivered was answered with 2xx before.
  *   no-progress  After healing, every webhook that was stored is delivered.
  */

@@ -65,7 +65,7 @@ function effect(
     ledger.applied.set(order, (ledger.applied.get(order) ?? new Map()).set(id, name))
     if (attempt > 1) world.reached('a step was repeated')
     const shareMs = random.fraction('work') * 150
-    // Only one step heeds its signal, so a cancel must wait for the others.
+    // Only one step obeys its signal, so a cancel must wait for the others.
     await sleep(
       timers,
       name === 'right' ? 100 + shareMs * 4 : shareMs,

@@ -1,5 +1,5 @@
 /**
- * Two processes and one door: mutual exclusion by Peterson's algorithm, explored whole, and three ways to
+ * Two processes and one critical section: mutual exclusion by Peterson's algorithm, explored whole, and three ways to
  * get it wrong, each found with its shortest path.
  */
 import { describe, expect, it } from 'vitest'

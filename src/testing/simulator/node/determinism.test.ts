@@ -1,4 +1,4 @@
-/** The simulator on trial: what it must notice about the scenarios, and about itself. */
+/** The simulator under test: what it must notice about the scenarios, and about itself. */
 import { describe, expect, it } from 'vitest'
 import { sleep } from '../../../runtime/sleep.ts'
 import { expectClean, faultKinds, inVirtualTime, simulate, type World } from '../../index.ts'

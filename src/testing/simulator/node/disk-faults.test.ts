@@ -90,7 +90,7 @@ describe('a full disk', () => {
   })
 })
 
-/** Writes 1 and syncs; after a failure either tries the sync again, or writes anew first. */
+/** Writes 1 and syncs; after a failure either tries the sync again, or writes again first. */
 function syncing(rewrites: boolean): (world: World) => void {
   return (world) => {
     let promised = false
@@ -119,7 +119,7 @@ function syncing(rewrites: boolean): (world: World) => void {
 describe('a sync that fails', () => {
   const plan = [fault('sync-failure', 50, 300), fault('machine-crash', 1_000, 100)]
 
-  it('and is tried again says yes to pages that are gone: who writes anew is safe', async () => {
+  it('and is tried again says yes to pages that are gone: who writes again is safe', async () => {
     const careless = await simulate({ seeds: 20, plan }, syncing(false))
     expect(careless.failures[0]?.name).toBe('durable')
     const careful = await simulate({ seeds: 20, plan }, syncing(true))

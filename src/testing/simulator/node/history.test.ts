@@ -1,4 +1,4 @@
-/** The notebook of a world: what it says of the living and the dead, and what judges make of it. */
+/** The notebook of a world: what it says of the living and the dead, and what checkers make of it. */
 import { describe, expect, it } from 'vitest'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -36,7 +36,7 @@ async function asker(runtime: Runtime): Promise<(input: RegisterInput) => Promis
   })
   let id = 0
   return async (input) => {
-    // An answer to an earlier life must not be taken for one's own.
+    // An answer to an earlier incarnation must not be taken for one's own.
     const own = `${runtime.identity.incarnation} ${++id}`
     const answered = new Promise<string | null>((resolve) => waiting.set(own, resolve))
     socket.send('memory:1', new TextEncoder().encode(JSON.stringify({ id: own, input })))
@@ -73,7 +73,7 @@ function registerWorld(lies: number): (world: World) => void {
 
 const options = { faults: ['kill', 'pause', 'datagram-loss', 'slow-network'] } as const
 
-describe('a history judged at the end', () => {
+describe('a history checked at the end', () => {
   it('of a register that tells the truth is right under every fault', async () => {
     const report = await simulate({ ...options, seeds: 60, durationMs: 3_000 }, registerWorld(0))
     expectClean(report, 30)
@@ -97,7 +97,7 @@ describe('a history judged at the end', () => {
       .filter((line) => line.includes('VIOLATION {'))
     expect(blamed?.length ?? 0).toBeGreaterThanOrEqual(told.length)
     expect(timeline?.html()).toContain('"blamed":true')
-    // The picture of a judged run replays as any other.
+    // The picture of a checked run replays as any other.
     const again = await simulate({ plan: failure?.fixture ?? [] }, registerWorld(0.1))
     expect(again.failures[0]?.message).toContain('no order of')
   })
@@ -175,7 +175,7 @@ describe('the notebook', () => {
   })
 })
 
-describe('a judge that cannot decide', () => {
+describe('a checker that cannot decide', () => {
   const undecided: HistoryJudge = {
     name: 'oracle',
     judge: () => ({ verdict: 'unknown', words: 'steps ran out' }),
@@ -211,7 +211,7 @@ describe('a judge that cannot decide', () => {
 })
 
 it('shrinking keeps to the kind of verdict, not only to the name', async () => {
-  // With any fault the judge finds "loud"; with none it finds "quiet": a smaller case, but another one.
+  // With any fault the checker finds "loud"; with none it finds "quiet": a smaller case, but another one.
   const scenario = (world: World): void => {
     const process = world.machine('m').process('p', () => new Promise(() => {}))
     let died = false

@@ -1,4 +1,4 @@
-/** `node:fs` in a world: the disk of the machine, with its faults; and modules that start anew. */
+/** `node:fs` in a world: the disk of the machine, with its faults; and modules that start again. */
 import fs from 'node:fs'
 import {
   appendFile,
@@ -137,7 +137,7 @@ describe('node:fs in a world', () => {
 })
 
 describe('modules in a world', () => {
-  it('each life requires its modules anew; outside there is one', async () => {
+  it('each incarnation requires its modules again; outside there is one', async () => {
     const require = createRequire(import.meta.url)
     const counted = (): { lives: number } => require('./counter.fixture.cjs')
     counted().lives = 100

@@ -193,7 +193,7 @@ describe('sessions and real time', () => {
     expect(report.levels.serializable).toBe('ok')
   })
 
-  it('an order that is not to be judged is not', () => {
+  it('an order that is not to be checked is not', () => {
     const history = lists('0@0-1 ax1', '1@2-3 ax2', '2@4-5 rx1', '3@6-7 rx12')
     const report = checkIsolation(history, { model: 'list-append', realtime: false })
     expect(report.verdict).toBe('unknown')

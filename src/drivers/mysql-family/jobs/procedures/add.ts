@@ -213,7 +213,7 @@ const joinedJob = jsonRows('job_json', {
 
 /**
  * A transaction whose snapshot is older than a table can insert into it, but not read it: ER_TABLE_DEF_CHANGED, which no handler
- * catches in an upsert. This table is the newest and stays empty, so a locking read of it finds that out and blocks nobody.
+ * catches in an upsert. This table is the newest and stays empty, so a locking read of it finds that out and blocks no other session.
  */
 const canaryTable =
   'create table if not exists holdfast_job_canary (id int not null primary key) engine = InnoDB'

@@ -6,7 +6,7 @@
  *
  * Kinds of message can be left out, as if always lost, to keep it small: what is not said is safe.
  *
- * Judged in every state: whatever any member ever knew to be chosen in a slot is what all know, and it was
+ * Checked in every state: whatever any member ever knew to be chosen in a slot is what all know, and it was
  * somebody's command or nothing at all.
  */
 import type { NodeId } from '../../../../protocols/paxos/ballot.ts'

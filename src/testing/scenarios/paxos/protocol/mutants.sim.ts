@@ -1,5 +1,5 @@
 /**
- * Wrong Paxoses: each takes one rule away, from outside, and is otherwise the real one. A search or a trial
+ * Wrong Paxoses: each takes one rule away, from outside, and is otherwise the real one. A search or a scenario
  * that does not find them proves nothing.
  *
  * A ballot used again is not among them: a member's own acceptances keep it from that, even if its rounds

@@ -4,7 +4,7 @@
  * never. That is loss, doubling, delay and reordering in one. Anyone may crash at any moment and comes back
  * with what was on disk; a crash between writing and sending is a message that is never delivered.
  *
- * Judged in every state: at most one value was ever accepted by a quorum in one ballot (agreement), it was
+ * Checked in every state: at most one value was ever accepted by a quorum in one ballot (agreement), it was
  * somebody's wish (validity), the learner has found exactly it, and no ballot was begun twice.
  */
 import { type Acceptor, acceptor, acceptorStep } from '../../../../protocols/paxos/acceptor.ts'
@@ -111,7 +111,7 @@ function* proposerActions(
     const next = { ...world, proposers: world.proposers.with(index, changed) }
     if (send === undefined) return next
     const isAgain = world.proposals.some((one) => sameBallot(one.ballot, send.ballot))
-    // The planted bug is to be found by what it leads to.
+    // The mutant is to be found by what it leads to.
     if (isAgain && bug.roundKept === undefined) return { ...next, broken: 'a ballot began twice' }
     return tidy(proposed(next, send))
   }

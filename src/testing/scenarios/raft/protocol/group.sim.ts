@@ -1,7 +1,7 @@
 /**
  * A small world for the pure machine: members with disks that lose what was not yet written, and messages
  * that lie about until somebody delivers them, late, twice, in any order or never. Nothing here waits; the
- * test says what happens next. One event touches one member, and the judges look at that one.
+ * test says what happens next. One event touches one member, and the checkers look at that one.
  */
 
 import { type RaftInvariants, raftInvariants } from '../../../../protocols/raft/invariants.ts'
@@ -27,7 +27,7 @@ import type {
   RestoredState,
 } from '../../../../protocols/raft/types.ts'
 
-/** The machine on trial; a planted bug is another one. */
+/** The machine under test; a mutant is another one. */
 export interface Core {
   start(options: Parameters<typeof raft>[0], restored: RestoredState, nowMs: number): RaftState
   step(state: RaftState, input: RaftInput, nowMs: number): void
@@ -121,7 +121,7 @@ export interface Group {
   deliver(parcel: Parcel): void
   crash(member: Member, worksDone: number): void
   start(member: Member): void
-  /** A proposal of one command; the judge then knows when it was asked. */
+  /** A proposal of one command; the checker then knows when it was asked. */
   propose(member: Member, id: string): void
   read(member: Member, id: string, by: 'quorum' | 'lease'): void
   /** Takes a snapshot of what is applied, and keeps so many entries before it. */

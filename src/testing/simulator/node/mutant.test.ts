@@ -78,7 +78,7 @@ function election(syncs: boolean): (world: World) => void {
 const trial = (syncs: boolean, seeds: number): Promise<SimulationReport> =>
   simulate({ seeds, faults: 'all', shrink: true, shrinkMs: Infinity }, election(syncs))
 
-describe('a planted bug', () => {
+describe('a mutant', () => {
   it('a vote that is not synced elects two leaders, and shrinks to power cuts', async () => {
     const report = await trial(false, 500)
     const [failure] = report.failures
