@@ -4,7 +4,7 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { findInstance } from '../data/ask.ts'
+import { findInstance } from '../data/commands.ts'
 import { type ConsoleView, view as shown } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { ActionButton } from '../parts/action-button.tsx'

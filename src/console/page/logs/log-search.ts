@@ -3,7 +3,7 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { FoundLogs } from '../../../log-collector/find-command.ts'
-import { type Offer, type QueryState, sendCommand } from '../data/ask.ts'
+import { type Offer, type QueryState, sendCommand } from '../data/commands.ts'
 
 export type Line = FoundLogs['lines'][number]
 export type Query = Partial<Record<'text' | 'level' | 'process' | 'trace', string>>

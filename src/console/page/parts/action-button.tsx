@@ -2,7 +2,7 @@
  * A button that asks first, and then runs an operator's command in one process. Viewers do not see it.
  */
 import type { JSX } from 'preact'
-import { findInstance } from '../data/ask.ts'
+import { findInstance } from '../data/commands.ts'
 import { mayAct, view } from '../data/view.ts'
 import { act } from '../processes/operate.ts'
 import { type Confirmation, showDialog } from './dialog.tsx'

@@ -2,7 +2,7 @@
  * Renders a command's loading state, error or output.
  */
 import type { ComponentChildren, JSX } from 'preact'
-import type { QueryState } from '../data/ask.ts'
+import type { QueryState } from '../data/commands.ts'
 
 export function QueryResult<Output>(props: {
   readonly answer: QueryState<Output>

@@ -1,7 +1,7 @@
 /**
  * Sends an operator's request to one process, and shows its answer.
  */
-import { findOffers, sendCommand } from '../data/ask.ts'
+import { findOffers, sendCommand } from '../data/commands.ts'
 import { view } from '../data/view.ts'
 import { notify } from '../parts/dialog.tsx'
 

@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Capture } from '../../../observability/profiling/breakpoint.ts'
-import { sendCommand } from '../data/ask.ts'
+import { sendCommand } from '../data/commands.ts'
 import { showDialog as confirm, notify } from '../parts/dialog.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { formatTime } from '../parts/quantity.tsx'

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { findOffers } from '../data/ask.ts'
+import { findOffers } from '../data/commands.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { Inspector } from './inspector.tsx'
 import { Profile } from './profile.tsx'

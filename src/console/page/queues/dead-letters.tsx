@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { DeadLetterSummary } from '../../publishing/sections.ts'
-import { findInstance, useCommand } from '../data/ask.ts'
+import { findInstance, useCommand } from '../data/commands.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { Json, QueryResult } from '../parts/answered.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'

@@ -2,7 +2,7 @@
  * The queues in the store. A console without a store has none.
  */
 import type { KindNames } from '../../work/stored-work.ts'
-import type { QueryState } from '../data/ask.ts'
+import type { QueryState } from '../data/commands.ts'
 import { session } from '../data/view.ts'
 import { useNames } from '../work/requests.ts'
 

@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
-import { findInstance, useCommand } from '../data/ask.ts'
+import { findInstance, useCommand } from '../data/commands.ts'
 import { groupBy, readSections } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'

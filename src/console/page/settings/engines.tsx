@@ -2,7 +2,7 @@
  * The engine behind each port that is in use, and what its capabilities say that it cannot promise.
  */
 import type { JSX } from 'preact'
-import { useCommand } from '../data/ask.ts'
+import { useCommand } from '../data/commands.ts'
 import { groupBy, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { QueryResult } from '../parts/answered.tsx'

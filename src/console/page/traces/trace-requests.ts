@@ -8,7 +8,7 @@ import type {
   RecordedTrace,
   TraceQuery,
 } from '../../../observability/tracing/recorded-trace.ts'
-import { findOffers, sendCommand } from '../data/ask.ts'
+import { findOffers, sendCommand } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type AssembledTrace, assemble } from './assembled-trace.ts'
 

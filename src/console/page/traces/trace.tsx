@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { findOffers } from '../data/ask.ts'
+import { findOffers } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Head, Panel } from '../parts/panel.tsx'

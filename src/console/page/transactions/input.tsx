@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { useCommand } from '../data/ask.ts'
+import { useCommand } from '../data/commands.ts'
 import { Json, QueryResult } from '../parts/answered.tsx'
 import { Panel } from '../parts/panel.tsx'
 import type { TransactionRow } from './transaction-list.ts'

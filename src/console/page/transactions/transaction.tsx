@@ -4,7 +4,7 @@
 
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { findInstance, findOffers } from '../data/ask.ts'
+import { findInstance, findOffers } from '../data/commands.ts'
 import { type ConsoleView, mayAct, session } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'

@@ -5,7 +5,7 @@ import { type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
 import type { KindNames } from '../../work/stored-work.ts'
 import type { WorkKind } from '../../work/types.ts'
-import type { QueryState } from '../data/ask.ts'
+import type { QueryState } from '../data/commands.ts'
 import { apiUrl } from '../data/view.ts'
 
 export type Parameters = Readonly<Record<string, string | number | undefined>>
