@@ -357,3 +357,10 @@ export function toAppendValues(
   if (Object.values(rest).some((value) => value !== undefined)) return undefined
   return [scopeOf(name) + id, lease, receipt, attempt, entry.value]
 }
+
+export function parseAppendResult(text: unknown): PostgresExchangeResult {
+  const [status, entries]: [StoredStatus, number] = JSON.parse(String(text))
+  const result = emptyResult(1)
+  result.written[0] = { outcome: 'applied', state: 'running', status, entries }
+  return result
+}

@@ -7,7 +7,7 @@ import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { appendStepFunction } from './exchange/append-step.ts'
 import { maintenanceFunctions } from './exchange/maintenance-functions.ts'
 import { invalidatePositions, positionFunctions } from './exchange/position-functions.ts'
-import { takeFunctions } from './exchange/take-functions.ts'
+import { probeWaiting, takeFunctions } from './exchange/take-functions.ts'
 import { lockTimeouts, nowMs, plannerSettings } from './tables.ts'
 
 const isEnd = "w.move = 'end'"
@@ -89,6 +89,18 @@ begin
 end $one$;
 `
 
+const updateLeased = `
+  update holdfast_job j set
+    state = case when ${isEnd} then case when child then 'reporting' else 'ended' end else state end,
+    status = coalesce(w.ending, status), changed = case when ${isEnd} then p_now else changed end,
+    due = coalesce(p_now + case when ${isEnd} and child then ${reportWithinMs} else w.ms end, due),
+    retain = case when ${isEnd} then w.ms end, lease = case when ${isEnd} then null else j.lease end,
+    entries = j.entries + coalesce(json_array_length(w.entries), 0), attempt = coalesce(w.attempt, j.attempt),
+    receipt = coalesce(w.receipt, j.receipt), progress = coalesce(w.progress, j.progress), result = w.result
+  from ${writeRecordset(', receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text, result text')}
+  where w.route = 'bulk' and j.key = w.scope || w.id and j.lease = w.lease
+    and (w.receipt = j.receipt) is not true and (w.seen <> j.entries) is not true`
+
 /**
  * Returns `[position, outcome, state, status, entries]` for each write. The routes `probe` and `bulk` (steps, renewals and
  * results under a valid lease) each use one statement for all their writes. Other writes are applied one by one. If the batch
@@ -106,18 +118,11 @@ declare
 begin
   if p_waits then perform set_config('lock_timeout', ${lockTimeouts.rowAlone}, true); end if;
   begin
-    if strpos(p_routes, 'bulk') > 0 then
-      with applied as (
-        update holdfast_job j set
-          state = case when ${isEnd} then case when child then 'reporting' else 'ended' end else state end,
-          status = coalesce(w.ending, status), changed = case when ${isEnd} then p_now else changed end,
-          due = coalesce(p_now + case when ${isEnd} and child then ${reportWithinMs} else w.ms end, due),
-          retain = case when ${isEnd} then w.ms end, lease = case when ${isEnd} then null else j.lease end,
-          entries = j.entries + coalesce(json_array_length(w.entries), 0), attempt = coalesce(w.attempt, j.attempt),
-          receipt = coalesce(w.receipt, j.receipt), progress = coalesce(w.progress, j.progress), result = w.result
-        from ${writeRecordset(', receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text, result text')}
-        where w.route = 'bulk' and j.key = w.scope || w.id and j.lease = w.lease
-          and (w.receipt = j.receipt) is not true and (w.seen <> j.entries) is not true
+    if p_count = 1 and p_routes = 'bulk' and p_writes -> 0 -> 'entries' is null then${updateLeased}
+      returning array[json_build_array(1, 'applied', j.state, j.status, j.entries)] into v_results;
+      if found then return array_to_json(v_results); end if;
+    elsif strpos(p_routes, 'bulk') > 0 then
+      with applied as (${updateLeased}
         returning w.ordinality as place, j.seq, j.state, j.status, j.entries, w.entries as appended),
       appended as (
         insert into holdfast_job_entry (job, position, name, value)
@@ -185,7 +190,11 @@ begin
     v_positions := v_outcome.p_positions;
   end if;
   if p_gated then v_admitted := holdfast_job_admit(p_takes, v_now); end if;
-  if p_takes is not null and p_scans is null then v_taken := holdfast_job_lease(p_takes, v_admitted, v_now, null);
+  if p_takes is not null and p_scans is null then
+    if p_count <= 1 and json_array_length(p_takes) = 1 then ${probeWaiting("(p_takes -> 0 ->> 'scope')")};
+      if not found then p_takes := null; end if;
+    end if;
+    if p_takes is not null then v_taken := holdfast_job_lease(p_takes, v_admitted, v_now, null); end if;
   elsif p_takes is not null then v_taken := holdfast_job_lease_from(p_takes, v_admitted, v_now, v_positions);
   end if;
   if p_surveys is not null then

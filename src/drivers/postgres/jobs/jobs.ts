@@ -33,6 +33,7 @@ import {
   encodeJobs,
   type PostgresExchangeResult,
   parseAddResults,
+  parseAppendResult,
   toAppendValues,
 } from './encoding.ts'
 import { APPEND } from './exchange/append-step.ts'
@@ -213,15 +214,15 @@ export function postgresJobs(
       return parseAddResults(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
+      const appendValues = toAppendValues(getScope, requests)
+      const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
+      if (appended != null) return [parseAppendResult(appended)]
       const { values, parseResults } = buildExchangeCall(
         getScope,
         requests,
         waitsForLocks,
         beginScan,
       )
-      const appendValues = toAppendValues(getScope, requests)
-      const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
-      if (appended != null) return parseResults(appended)
       const [row] = await query(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
       const results = parseResults(row?.result)
       const clientNotifications: ScopedNotification[] = []

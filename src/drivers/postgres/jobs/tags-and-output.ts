@@ -52,7 +52,11 @@ end $sync$;
 alter table holdfast_job add column if not exists tags text, add column if not exists outputs int,
   add column if not exists unique_key text collate "C";${[
     createTrigger('holdfast_job_added', 'insert', 'new.tags is not null'),
-    createTrigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
+    createTrigger(
+      'holdfast_job_moved',
+      'update of tags, status, changed',
+      'old.tags is not null or new.tags is not null',
+    ),
     createTrigger(
       'holdfast_job_removed',
       'delete',

@@ -4,7 +4,7 @@
  */
 import { lockTimeouts } from '../tables.ts'
 
-/** Returns a response in the format of an exchange, or null if it changed nothing. The caller then sends a full exchange. */
+/** Returns `[status, entries]`, or null if it changed nothing. The caller then sends a full exchange. */
 export const appendStepFunction: string = `
 create or replace function holdfast_job_append(p_key text, p_lease text, p_receipt text, p_attempt int, p_value text) returns text
 language plpgsql set enable_seqscan = off set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.row} as $append$
@@ -15,7 +15,7 @@ begin
   where key = p_key and lease = p_lease and receipt is distinct from p_receipt returning seq, status, entries into j;
   if not found then return null; end if;
   insert into holdfast_job_entry (job, position, value) values (j.seq, j.entries, p_value);
-  return '[0,[[1,"applied","running","' || j.status || '",' || j.entries || ']]]';
+  return '["' || j.status || '",' || j.entries || ']';
 exception when lock_not_available or deadlock_detected then return null;
 end $append$;
 `

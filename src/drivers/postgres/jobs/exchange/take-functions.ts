@@ -63,12 +63,16 @@ interface JobSearch {
 const shareCount =
   'coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))'
 
+const lastWaitingJob = (scope: string): string =>
+  `${waitingJobsByGroup} >= ${scope} and scope || grp < left(${scope}, -1) || ';' order by scope || grp desc limit 1`
+export const probeWaiting = (scope: string): string => `perform from ${lastWaitingJob(scope)}`
+
 /** The empty group sorts first. If it is the last group with waiting jobs, it is the only one. */
 const fromIndexStart: JobSearch = {
   name: 'holdfast_job_lease',
   groups: `(
     select case when ${selectNameColumn('paused')} then null when grp = '' then array[''] else holdfast_job_groups(t.scope, t.after, t.most) end
-    from (select grp from ${waitingJobsByGroup} >= t.scope and scope || grp < left(t.scope, -1) || ';' order by scope || grp desc limit 1) last)`,
+    from (select grp from ${lastWaitingJob('t.scope')}) last)`,
   jobs: `
     select ${candidateColumns} from ${waitingJobsByGroup} = t.scope || share.name order by priority desc, seq
     limit ${shareCount} for no key update skip locked`,
