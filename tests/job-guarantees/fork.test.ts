@@ -36,6 +36,28 @@ describe('fork', () => {
     expect([ids.charge.length, new Set(ids.ship).size, ids.undo]).toEqual([1, 3, []])
   })
 
+  for (const change of ['is cancelled', 'is discarded', 'continues as new']) {
+    test(`gives the same fork for a repeat after the original ${change}`, async ({
+      node,
+      pass,
+    }) => {
+      const runs = workflow(node, 'w', {}, async (_, flow) => {
+        await flow.step('charge', () => {}, { compensate() {} })
+        if (await flow.waitForSignal('go')) return flow.continueAsNew(null)
+      })
+      await runs.begin(null, { id: 'r' })
+      await pass(500)
+      const fork = (before) => runs.fork('r', { before, id: 'f' })
+      await fork('go')
+      if (change === 'is cancelled') await runs.cancel('r')
+      else await runs.signal('r', 'go', change === 'continues as new')
+      await pass(500)
+      if (change === 'is discarded') expect(await runs.discard('r')).toBe(true)
+      expect(await fork('go')).toEqual({ id: 'f' })
+      await expect(fork('charge')).rejects.toMatchObject({ outcome: 'invalid' })
+    })
+  }
+
   test('refuses to build on a step that was compensated', async ({ node }) => {
     const { runs, ids, ended } = define(node, 'r')
     await ended

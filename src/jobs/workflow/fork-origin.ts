@@ -1,13 +1,30 @@
 /**
- * The `forkOf` of a fork's metadata, a stored format: `ID@CREATED:CONTINUATIONS:CUT`. It names the point of the original at
- * which the copy ends, and so shows whether the fork's journal is complete.
+ * The `forkOf` of a fork's metadata, a stored format: `ID@CREATED:CALL:CONTINUATIONS:CUT`. It names the point of the original at
+ * which the copy ends, and so shows whether the fork's journal is complete. `CALL` is a hash of `before` and `number`, which
+ * identifies a repeated `fork` after the original has changed or expired.
  */
 import { HoldfastError } from '../../errors.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { History } from './replay/history.ts'
+import type { ForkOptions } from './types.ts'
 
-export const formatForkOf = (origin: StoredJob, history: History, cut: number): string =>
-  `${origin.id}@${origin.createdAtMs}:${history.continuations}:${cut}`
+const hashKey = new Uint8Array(32)
+
+export const hashForkCall = (runtime: Runtime, { before, number = 1 }: ForkOptions): string =>
+  runtime.cryptography.hmac(hashKey, `${number}:${before}`).slice(0, 16)
+
+export const formatForkOf = (
+  origin: StoredJob,
+  callHash: string,
+  history: History,
+  cut: number,
+): string => `${origin.id}@${origin.createdAtMs}:${callHash}:${history.continuations}:${cut}`
+
+export function isForkAt(forkOf: string | undefined, originId: string, callHash: string): boolean {
+  const [, id, hash] = forkOf?.match(/^(.*)@[^:@]+:([^:@]+):\d+:\d+$/s) ?? []
+  return id === originId && hash === callHash
+}
 
 /** A `forked` entry before the cut is a copy of the original's. A continuation of the fork removes its own. */
 export function isIncompleteFork(forkOf: string | undefined, history: History): boolean {

@@ -13,13 +13,19 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
-import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { JournalEntry, StoredJob, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { prepareJob } from '../../core/producer.ts'
 import { isSameValue } from '../../core/same-value.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
-import { formatForkOf, incompleteForkError, isIncompleteFork } from '../fork-origin.ts'
+import {
+  formatForkOf,
+  hashForkCall,
+  incompleteForkError,
+  isForkAt,
+  isIncompleteFork,
+} from '../fork-origin.ts'
 import type { Entry } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import type { ForkOptions } from '../types.ts'
@@ -44,14 +50,24 @@ export async function forkRun(
   id: string,
   options: ForkOptions,
 ): Promise<string> {
-  const { node, name: workflow } = client.options
-  const fork = await prepareFork(client, id, options).catch((cause: unknown) => {
+  function onReadError(cause: unknown): never {
     if (!(cause instanceof OutcomeUnknownError)) throw cause
     throw new UnavailableError(
       `run "${id}" could not be read, so it was not forked: ${cause.message}`,
       { cause },
     )
-  })
+  }
+  const earlier = await findCopiedFork(client, id, options).catch(onReadError)
+  if (earlier !== undefined) {
+    const { stored, history } = earlier
+    if (isHeldBack(stored)) {
+      await queueFork(client, id, stored.id, history).catch((error: unknown) => {
+        throw interruptedError(stored.id, error)
+      })
+    }
+    return stored.id
+  }
+  const fork = await prepareFork(client, id, options).catch(onReadError)
   const forkId = fork.job.id
   const { isNew } = await client.add(fork.job).catch((error: unknown) => {
     throw outcomeOf(error) === 'unknown' ? interruptedError(forkId, error) : error
@@ -65,9 +81,40 @@ export async function forkRun(
       'it was signalled, cancelled or taken by a worker during the copy, so fork with another id',
     )
   if (result === 'discarded') return forkRun(client, id, { ...options, id: forkId })
-  if (result === 'queued')
-    node.observer.event('workflowOperated', { workflow, id: fork.originId, command: 'fork' })
   return forkId
+}
+
+/** The complete copy that an earlier call with these arguments has made. The original may have changed or expired since. */
+async function findCopiedFork(
+  client: JobClient,
+  originId: string,
+  options: ForkOptions,
+): Promise<{ readonly stored: StoredJob; readonly history: History } | undefined> {
+  const stored = options.id === undefined ? undefined : await client.getStored(options.id)
+  if (stored === undefined) return undefined
+  const { forkOf } = parseMeta(stored.meta)
+  if (!isForkAt(forkOf, originId, hashForkCall(client.options.node.runtime, options)))
+    return undefined
+  const history = await readHistory(client, stored.id)
+  return isIncompleteFork(forkOf, history) ? undefined : { stored, history }
+}
+
+const isHeldBack = ({ state, startedAtMs }: StoredJob): boolean =>
+  state === 'delayed' && startedAtMs === undefined
+
+async function queueFork(
+  client: JobClient,
+  originId: string,
+  id: string,
+  copy: History,
+): Promise<void> {
+  const { node, name: workflow } = client.options
+  await client.write(
+    copy.isPastPivot
+      ? { id, from: ['running'], move: { to: 'wake' } }
+      : { id, from: ['delayed'], move: { to: 'promote' } },
+  )
+  node.observer.event('workflowOperated', { workflow, id: originId, command: 'fork' })
 }
 
 function interruptedError(id: string, error: unknown): OutcomeUnknownError {
@@ -105,7 +152,7 @@ async function prepareFork(
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
   const selected = [...selectForkEntries(client, origin, history, call), { entry: forked }]
-  const forkOf = formatForkOf(origin, history, cut)
+  const forkOf = formatForkOf(origin, hashForkCall(node.runtime, options), history, cut)
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
   const job = prepareJob(
@@ -131,7 +178,7 @@ async function completeFork(
   client: JobClient,
   fork: Fork,
   isNew: boolean,
-): Promise<'queued' | 'unchanged' | 'discarded' | 'blocked'> {
+): Promise<'complete' | 'discarded' | 'blocked'> {
   const { forkOf, copy } = fork
   const { id } = fork.job
   let isComplete = isNew && (await copyJournal(client, fork, 0))
@@ -145,8 +192,8 @@ async function completeFork(
     }
     const history = await readHistory(client, id)
     if (!isIncompleteFork(forkOf, history)) {
-      if (stored.state === 'delayed' && stored.startedAtMs === undefined) break
-      return 'unchanged'
+      if (isHeldBack(stored)) break
+      return 'complete'
     }
     if (history.length < stored.entries) throw new Error('it is no longer stored')
     if (stored.status === 'failed') {
@@ -157,12 +204,8 @@ async function completeFork(
     if (!unstarted.includes(stored.status) || !isPrefix(history, copy)) return 'blocked'
     isComplete = await copyJournal(client, fork, history.length)
   }
-  await client.write(
-    copy.isPastPivot
-      ? { id, from: ['running'], move: { to: 'wake' } }
-      : { id, from: ['delayed'], move: { to: 'promote' } },
-  )
-  return 'queued'
+  await queueFork(client, fork.originId, id, copy)
+  return 'complete'
 }
 
 /** Entries refer to each other by position, so a copy cannot continue after a foreign entry. */
