@@ -18,14 +18,18 @@ export function createChildHandle(
 ): ChildHandle<unknown> {
   const { history, matcher } = replay
   const record = history.records.get(key) as CallRecord
-  const isDetached = replay.calls.get(key)?.plan.child?.isDetached
+  const call = replay.calls.get(key)
+  let lateResult: Promise<unknown> | undefined
   let count = 0
 
   /** The function's own calls are never settled after a cancel. By then every child has ended, except a detached one. */
-  async function resultInCleanup(): Promise<unknown> {
-    const isKnown = !isDetached || (record.endAt ?? Infinity) < (history.stop?.at ?? 0)
-    if (isKnown && record.end === 'completed') return history.resultOf(record)
-    throw isKnown && record.error ? restoreError(record.error) : cancelledError(key)
+  function resultInCleanup(): Promise<unknown> {
+    if (call?.plan.child?.isDetached && (record.endAt ?? Infinity) > (history.stop?.at ?? 0)) {
+      lateResult ??= replay.awaitInCleanup(call)
+      return lateResult
+    }
+    if (record.end === 'completed') return Promise.resolve(history.resultOf(record))
+    return Promise.reject(record.error ? restoreError(record.error) : cancelledError(key))
   }
 
   return {

@@ -347,7 +347,7 @@ export class History {
     const records = parked.keys.flatMap((key) => this.records.get(key) ?? [])
     const [first] = records
     if (first === undefined) return
-    if (parked.cause === 'failed' || first.isCleanup) this.#markMovableAfter(first.endAt ?? at)
+    if (parked.cause === 'failed' || this.hasCleanup) this.#markMovableAfter(first.endAt ?? at)
     if (entry.type === 'skip') this.#complete(first, at, 'skipped', entry.atMs)
     else for (const record of records) record.reopen()
   }

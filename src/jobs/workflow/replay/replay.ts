@@ -252,6 +252,15 @@ export class Replay {
     })
   }
 
+  /** Makes a call of the function pending again, for an `onCancel` handler that needs its result. */
+  awaitInCleanup(call: Call): Promise<unknown> {
+    if (!this.acceptsCall('begin().result', true)) return new Promise(() => {})
+    return new Promise((resolve, reject) => {
+      this.#add({ ...call, state: 'pending', resolve, reject })
+      this.#completions.onCalled(this.history.records.get(call.key) as CallRecord)
+    })
+  }
+
   /** The recorded value, or a new one that is then recorded. */
   value<Value>(kind: string, name: string, make: () => Value): Value {
     const { values } = this.history
