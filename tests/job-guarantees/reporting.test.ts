@@ -220,3 +220,29 @@ testOutput('journal of a run', async ({ node }) => {
   const [{ entries }] = await made.export()
   return entries.map((entry) => show(entry).replace(/\d{13}/, 'time'))
 })
+
+test('a replay does not set progress back', async ({ node, pass }) => {
+  const runs = workflow(node, 'w', {}, async (_, flow) => {
+    flow.onCancel('bye', (cleanup) => cleanup.progress('cancelled'))
+    flow.progress('begun')
+    await flow.step('copy', () => flow.progress('copied'), {
+      compensate: (_, { attempt }) => attempt === 1 && Promise.reject(new Error('busy')),
+      backoff: { baseMs: 1_000 },
+    })
+    await flow.sleep('nap', 1_000)
+    await flow.waitForSignal('go')
+    flow.progress('going')
+    await flow.waitForSignal('never')
+  })
+  const seen = []
+  for (const act of [
+    () => runs.begin(null, { id: 'r' }),
+    () => runs.signal('r', 'go'),
+    () => runs.cancel('r'),
+  ]) {
+    await act()
+    await pass(5_000)
+    seen.push((await runs.find('r')).progress)
+  }
+  expect(seen).toEqual(['copied', 'going', 'cancelled'])
+})

@@ -40,6 +40,8 @@ export class Effects {
   readonly #id: string
   readonly #clock: Clock
   readonly #sink: EffectSink | undefined
+  /** The last turn that earlier executions are known to have run. A crash leaves later ones in doubt. */
+  readonly #storedTurn: number
   readonly #replied = new Set<string>()
   #last: Required<EffectsEntry> | undefined
 
@@ -50,9 +52,13 @@ export class Effects {
     this.#id = replay.turns.about.id
     this.#clock = clock
     this.#sink = sink
+    this.#storedTurn = replay.history.lastExecutedTurn
   }
 
   progress(value: unknown): void {
+    const { turns, matcher, lastExecutedTurn } = this.#replay
+    // A step may have set later progress, and a replay does not run it again.
+    if (turns.isActive && matcher.turn < Math.min(this.#storedTurn, lastExecutedTurn)) return
     this.#tryPublish('progress', (sink) =>
       sink.setProgress(this.#values.encodeProgress(this.#id, value)),
     )
