@@ -1,6 +1,7 @@
 /** Streams, tags and progress of a run. */
 import { workflow } from 'holdfast/jobs'
-import { describe, expect } from 'vitest'
+import { testNode } from 'holdfast/testing'
+import { describe, expect, it } from 'vitest'
 import { range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
@@ -102,6 +103,38 @@ describe('a stream', () => {
     for (const after of [cursor, 'x', 7])
       await expect(all(runs.stream('b', 'n', { after }))).rejects.toThrow('expected the cursor')
     await expect(all(runs.stream('none', 'n'))).rejects.toThrow('has no id "none"')
+  })
+
+  const numbers = (node) =>
+    workflow(node, 'w', {}, (run: string, flow) => {
+      for (const at of range(run === 'old' ? 2 : 3)) flow.emit('n', `${run} ${at}`)
+    })
+
+  test('yields no value of a run that has replaced its own', async ({ node, pass }) => {
+    const runs = numbers(node)
+    await runs.run('old', { id: 'r' })
+    const seen = []
+    async function read() {
+      for await (const { value } of runs.stream('r', 'n')) {
+        if (seen.push(value) > 1) continue
+        await pass(5)
+        await runs.signalOrBegin('r', 'go', null, 'new')
+        await runs.wait('r')
+      }
+    }
+    await expect(read()).rejects.toMatchObject({ code: 'outcome-unknown' })
+    expect(seen).toEqual(['old 0', 'old 1'])
+  })
+
+  it('refuses the cursor of a replaced run on a test node, whose time stands still', async () => {
+    const node = testNode({ observe: [] })
+    const runs = numbers(node)
+    await node.start()
+    await runs.run('old', { id: 'r' })
+    const [{ cursor: after }] = await all(runs.stream('r', 'n'))
+    await runs.signalOrBegin('r', 'go', null, 'new')
+    await expect(all(runs.stream('r', 'n', { after }))).rejects.toThrow('expected the cursor')
+    await node.stop()
   })
 })
 

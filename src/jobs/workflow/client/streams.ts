@@ -5,11 +5,12 @@ import { InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
+import { parseMeta } from '../../core/values.ts'
 import type { StreamRecord } from '../replay/entries.ts'
 import type { StreamItem, StreamOptions } from '../types.ts'
 
-/** A cursor includes the run's creation time, which distinguishes it from an earlier run with the same id. */
-const cursorPattern = /^([0-9a-z]{1,12})\.(\d{1,15})$/
+/** A cursor includes the run's creation time and salt, which distinguish it from an earlier run with the same id. */
+const cursorPattern = /^([0-9a-z]{1,24})\.(\d{1,15})$/
 
 export async function* readStream(
   client: JobClient,
@@ -30,7 +31,8 @@ export async function* readStream(
 
   async function requireSameRun(storedId: string): Promise<void> {
     const job = await client.getStored(storedId)
-    const currentStamp = job && Math.floor(job.createdAtMs).toString(36)
+    const currentStamp =
+      job && `${Math.floor(job.createdAtMs).toString(36)}${parseMeta(job.meta).salt ?? ''}`
     stamp ??= currentStamp
     if (currentStamp === undefined || currentStamp !== stamp)
       throw new OutcomeUnknownError(`${subject} was removed before its stream could be read`)
@@ -42,6 +44,8 @@ export async function* readStream(
     for (;;) {
       const page = await client.output(run.id, position)
       if (page.length === 0) break
+      // The output is read by id, and another run may have taken that id since the last page.
+      await requireSameRun(run.id)
       for (const stored of page) {
         if (signal?.aborted) return
         position += 1
