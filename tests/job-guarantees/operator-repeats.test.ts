@@ -140,3 +140,26 @@ describe('a failed child', () => {
     })
   }
 })
+
+test('a cancel that another one overtakes reports that the run is cancelled', async ({
+  node,
+  deploy,
+  pass,
+}) => {
+  const define = (concurrency) => (on) =>
+    workflow(on, 'w', { concurrency }, (_, flow) => flow.waitForSignal('never'))
+  const { app } = await deploy(define(1))
+  const runs = define(0)(node)
+  await runs.begin(null, { id: 'r' })
+  await pass(500)
+  const store = await node.port('jobs')
+  const { journal } = store
+  store.journal = async (...args) => {
+    store.journal = journal
+    const entries = await journal(...args)
+    await app.cancel('r')
+    await app.wait('r')
+    return entries
+  }
+  expect(await runs.cancel('r')).toBe(true)
+})

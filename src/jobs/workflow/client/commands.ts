@@ -36,7 +36,9 @@ export async function cancelRun(client: JobClient, id: string): Promise<boolean>
   if (before.isPastPivot) return false
   const entries = [encodeEntry(client, id, { type: 'cancel', atMs: wallMs(client) })]
   const from = [...statusesAcceptingMessages, 'compensating'] as const
-  if ((await client.write({ id, from, entries, move: wake })).outcome !== 'applied') return false
+  const written = await client.write({ id, from, entries, move: wake })
+  if (written.outcome !== 'applied')
+    return written.outcome === 'refused' && written.status === 'cancelled'
   // The journal decides whether the cancel came before a pivot or a failure.
   const after = await readHistory(client, id)
   if (after.stop !== undefined) return after.stop.error === undefined
