@@ -133,6 +133,23 @@ for (const [who, options] of [
     await expect(other.retryAll({ status: 'cancelled' })).rejects.toMatchObject(refusal)
     expect(await owner.find(id)).toMatchObject({ status: 'cancelled', input: 1 })
   })
+
+  test(`a process with ${who} sends nothing to an encrypted run`, async ({ deploy }) => {
+    const define = (concurrency) => (on) =>
+      workflow(on, 'w', { concurrency }, (_, flow) => flow.waitForSignal('go'))
+    const { app: owner } = await deploy(define(1), { secrets: ['s'.repeat(43)] })
+    const { app: other } = await deploy(define(0), options)
+    await owner.begin(null, { id: 'r' })
+    await expect(other.signal('absent', 'go')).rejects.toMatchObject({ code: 'not-running' })
+    for (const send of [
+      () => other.signal('r', 'go', 1),
+      () => other.signalOrBegin('r', 'go', 1, null),
+      () => other.ask('r', 'question'),
+    ])
+      await expect(send()).rejects.toMatchObject({ code: 'unavailable', outcome: 'not-applied' })
+    await owner.signal('r', 'go', 2)
+    expect(await owner.wait('r')).toMatchObject({ status: 'completed', result: 2 })
+  })
 }
 
 test('reschedule replaces an input that is not encrypted though it must be', async ({

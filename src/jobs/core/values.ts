@@ -5,7 +5,13 @@
 import { lossless } from '../../codecs/lossless.ts'
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { describeError, errorMessage } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, isHoldfastError, isRefusal, type Outcome } from '../../errors.ts'
+import {
+  InvalidArgumentError,
+  isHoldfastError,
+  isRefusal,
+  type Outcome,
+  outcomeOf,
+} from '../../errors.ts'
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../ports/jobs/stored-job.ts'
@@ -74,6 +80,12 @@ export interface JobValues {
   /** @param id `undefined` for a debounced job. */
   encodeInput(id: string | undefined, input: unknown): string
   decodeInput(job: Pick<StoredJob, 'id' | 'input' | 'meta'>): unknown
+  /**
+   * A process without the job's secret would add a value that the job's other readers cannot decrypt. A damaged input passes,
+   * because the caller may be about to replace it.
+   * @throws {UnavailableError}
+   */
+  requireSecret(job: Pick<StoredJob, 'id' | 'input' | 'meta'>): void
   encodeEnd(id: string, end: JobEnd<unknown>): StoredEnd
   /** The job must have ended. */
   decodeEnd(job: Pick<StoredJob, 'id' | 'status' | 'result'>): JobEnd<unknown>
@@ -101,10 +113,18 @@ export function createJobValues(
     encryption.encrypt(text, ['job', name, id, field])
   const decode = (id: string, field: string, stored: string): unknown =>
     decodeValue(encryption.decrypt(stored, ['job', name, id, field]))
+  const decodeInput: JobValues['decodeInput'] = ({ id, input, meta }) =>
+    decode(parseMeta(meta).isDebounced ? '' : id, 'input', input)
   return {
     encodeInput: (id, input) => encrypt(id ?? '', 'input', encode(`input of ${owner}`, input)),
-    decodeInput: ({ id, input, meta }) =>
-      decode(parseMeta(meta).isDebounced ? '' : id, 'input', input),
+    decodeInput,
+    requireSecret(job) {
+      try {
+        decodeInput(job)
+      } catch (error) {
+        if (outcomeOf(error) === 'not-applied') throw error
+      }
+    },
     encodeEnd(id, end) {
       if (end.status === 'cancelled') return { status: end.status, result: '' }
       const value = end.status === 'completed' ? end.result : end.error

@@ -1,7 +1,6 @@
 /**
  * Cancels, retries and reschedules stored jobs. These commands need no handler, so the console uses them too.
  */
-import { outcomeOf } from '../../errors.ts'
 import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { JobMove } from '../../ports/jobs/job-exchange.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
@@ -58,26 +57,13 @@ export function isAttachedChild({ meta }: StoredJob): boolean {
   return parent !== undefined && parent.isDetached !== true
 }
 
-/**
- * A process without the job's secret would add a value that the job's other readers cannot decrypt. A damaged input is no
- * obstacle, because the command may be its repair.
- * @throws {UnavailableError}
- */
-function requireSecret(client: JobClient, stored: StoredJob): void {
-  try {
-    client.values.decodeInput(stored)
-  } catch (error) {
-    if (outcomeOf(error) === 'not-applied') throw error
-  }
-}
-
 async function retry(
   client: JobClient,
   stored: StoredJob,
   from: readonly StoredStatus[],
 ): Promise<boolean> {
   const { id } = stored
-  requireSecret(client, stored)
+  client.values.requireSecret(stored)
   if (stored.state === 'reporting') await client.internals.notifyParent(stored)
   const retried: JobEntry = { type: 'retried', attempts: countFailedAttempts(stored) }
   const entries = [client.values.encodeEntry(id, 'a retry', retried)]
@@ -130,7 +116,7 @@ export async function rescheduleJob(
   if (next === undefined) return reschedule(client, id, move)
   const stored = await client.get(id)
   if (stored === undefined || hasEnded(stored.status)) return false
-  requireSecret(client, stored)
+  client.values.requireSecret(stored)
   const { isDebounced: _, ...storedMeta } = parseMeta(stored.meta)
   const version = Math.sign(storedMeta.version ?? 1) * versionOf(parseMeta(next.meta))
   const meta = JSON.stringify({ ...storedMeta, version } satisfies JobMeta)

@@ -1,7 +1,12 @@
 /**
  * Signals and requests: how they are stored in a run's journal, and which runs accept them.
  */
-import { HoldfastError, KeyReusedError } from '../../../errors.ts'
+import {
+  HoldfastError,
+  KeyReusedError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
 import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
@@ -56,16 +61,47 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
   return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
+const secretChecks = new WeakMap<JobClient, Promise<void>>()
+
+/**
+ * One unreadable entry would block its run, so a client reads a run before its first message. Concurrent messages wait for the
+ * same read, which keeps them in order.
+ */
+function requireSecretOnce(client: JobClient, id: string): Promise<void> {
+  async function read(): Promise<void> {
+    const run = await client.getStored(id)
+    if (run === undefined) secretChecks.delete(client)
+    else client.values.requireSecret(run)
+  }
+  const check =
+    secretChecks.get(client) ??
+    read().catch((cause: unknown) => {
+      secretChecks.delete(client)
+      if (!(cause instanceof OutcomeUnknownError)) throw cause
+      const message = `run "${id}" could not be read, so nothing was sent: ${cause.message}`
+      throw new UnavailableError(message, { cause })
+    })
+  secretChecks.set(client, check)
+  return check
+}
+
 /**
  * Appends the entry and wakes a suspended run, in one write. A run whose start is delayed stays delayed. `../worker/exits.ts`
  * explains why a leased run cannot miss the entry.
  */
-export const appendMessage = (
+export async function appendMessage(
   client: JobClient,
   id: string,
   entry: JournalEntry,
-): Promise<WriteResult> =>
-  client.write({ id, from: statusesAcceptingMessages, entries: [entry], move: { to: 'wake' } })
+): Promise<WriteResult> {
+  await requireSecretOnce(client, id)
+  return client.write({
+    id,
+    from: statusesAcceptingMessages,
+    entries: [entry],
+    move: { to: 'wake' },
+  })
+}
 
 /** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
 export async function trySendSignal(
