@@ -43,7 +43,7 @@ const add = (id: number): string => `UPDATE account SET cents = cents + 1 WHERE 
 let names = 0
 function runner<Tx>(database: Database<Tx>, more: object = {}) {
   names += 1
-  return transaction(node, `runner-${names}`, { database, isolation: 'serializable', ...more })
+  return transaction(node, `runner-${names}`, { database, ...more })
 }
 
 async function ask(database: Database<unknown>, text: string) {

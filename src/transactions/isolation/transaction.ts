@@ -35,8 +35,11 @@ import { retryConflicts } from './conflict-retry.ts'
 export interface TransactionRunnerOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, `sqlite(connection)` or `ormDatabase(orm)`. */
   readonly database: Database<Tx>
-  /** The SQL isolation level. */
-  readonly isolation: Isolation
+  /**
+   * The SQL isolation level.
+   * @defaultValue 'serializable'
+   */
+  readonly isolation?: Isolation
   /**
    * Attempts before `run` throws `busy`, the first included. 1 to 1_000.
    * @defaultValue 20
@@ -94,7 +97,7 @@ export function transaction<Tx>(
   const suffix = `of the transaction "${name}"`
   requireObject(`options ${suffix}`, options)
   checkOptionNames(node, `transaction "${name}"`, options, names)
-  const { database, isolation, attemptsMax = 20, timeoutMs = 30_000 } = options
+  const { database, isolation = 'serializable', attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {
     throw new InvalidArgumentError(
       `database ${suffix} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
