@@ -46,12 +46,12 @@ const cases: Readonly<Record<string, Case>> = {
     }
     await expect(order()).rejects.toThrow('fails here')
   },
-  async 'A sender that tries again uses the same `id`'(shop, isKept) {
+  async 'A sender that retries uses the same `id`'(shop, isKept) {
     shop.consume(shop.billOnce)
     await shop.send('order-7')
     await shop.send(isKept ? 'order-7' : 'order-7-again')
   },
-  async 'The broker keeps what it has confirmed'(shop, isKept) {
+  async 'The broker keeps what it has acknowledged'(shop, isKept) {
     // After a failover the consumer reads a copy that the message has not reached.
     const sender = shop.another(isKept ? {} : { queues: sqlite('/old-primary.db') })
     await queue(sender, 'orders').send('soap')
@@ -66,7 +66,7 @@ const cases: Readonly<Record<string, Case>> = {
     shop.consume((id) => (isKept ? work(id) : void work(id).catch(() => {})))
     return shop.send()
   },
-  'The handler asks an inbox'(shop, isKept) {
+  'The handler records the `id` in an inbox'(shop, isKept) {
     shop.consume((id) => {
       if (isKept) shop.billOnce(id)
       else shop.bill()
@@ -74,7 +74,7 @@ const cases: Readonly<Record<string, Case>> = {
     })
     return shop.send()
   },
-  'The inbox is asked in the transaction of the effect'(shop, isKept) {
+  'It does so in the transaction of the effect'(shop, isKept) {
     shop.consume((id) => {
       if (!isKept && !shop.database.transact(() => shop.isFirst(id))) return
       shop.database.transact(() => {
@@ -85,7 +85,7 @@ const cases: Readonly<Record<string, Case>> = {
     })
     return shop.send()
   },
-  'The effect lies in the database of the inbox'(shop, isKept) {
+  'The effect is in the database of the inbox'(shop, isKept) {
     shop.consume((id) =>
       shop.database.transact(() => {
         if (!shop.isFirst(id)) return
