@@ -11,6 +11,7 @@ const flows = 'Five-step workflows'
 const onRedis = 'holdfast on Redis'
 
 const bare = 'our format alone'
+const scripts = 'our scripts alone'
 
 /** @param peers the rate and latency of each have an aim. */
 const realistic = (engine, peers, bound = []) => ({
@@ -40,8 +41,10 @@ export const groups = [
     command: ['jobs/run.mjs', '--only', 'Jobs|Five|Spreading'],
     rows: [
       ['jobs with results, 16 senders, Redis', `${jobs}, Redis`, 'Redis', 'BullMQ', 3],
+      ['the same', `${jobs}, Redis`, 'Redis', scripts],
       ['the same', `${jobs}, Redis`, 'Redis', bare],
       ['the same, a connection for each sender', `${jobs} with a connection each, Redis`, 'Redis', 'BullMQ', 2],
+      ['the same', `${jobs} with a connection each, Redis`, 'Redis', scripts],
       ['the same', `${jobs} with a connection each, Redis`, 'Redis', bare],
       ['jobs with results, 16 senders, Postgres', `${jobs}, Postgres`, 'Postgres', 'pg-boss', 3],
       ['the same', `${jobs}, Postgres`, 'Postgres', 'BullMQ on Postgres', 3],

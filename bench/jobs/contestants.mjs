@@ -10,6 +10,7 @@ import { redis } from 'holdfast/drivers/redis'
 import { job } from 'holdfast/jobs'
 import pg from 'pg'
 import { bareFormat } from './bare-format.mjs'
+import { bareScripts } from './bare-scripts.mjs'
 
 const peer = createRequire(new URL('../peers/package.json', import.meta.url))
 const body = 'x'.repeat(100)
@@ -85,6 +86,14 @@ async function pgBoss({ url }) {
   }
 }
 
+async function scriptsAlone(driver) {
+  const { send, consume } = await bareScripts(driver)
+  return {
+    send: (id) => send({ id, body }),
+    consume: (handled, { concurrency }) => consume(concurrency, ({ id }) => answering(handled)(id)),
+  }
+}
+
 function formatAlone({ url }) {
   const { send, consume } = bareFormat(url)
   return {
@@ -103,6 +112,7 @@ export function contestantsOn(servers) {
     Postgres: () => ours(drivers.Postgres()),
     BullMQ: () => bullmq({ host, port, maxRetriesPerRequest: null }),
     'BullMQ on Postgres': () => bullmq(onPostgres, peer('bullmq').createPostgresBackend),
+    'our scripts alone': () => scriptsAlone(drivers.Redis()),
     'our format alone': () => formatAlone(servers.redis),
     'pg-boss': () => pgBoss(servers.postgres),
   }

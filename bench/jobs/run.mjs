@@ -55,7 +55,7 @@ async function sending(names, clients = 1) {
   return runs
 }
 
-const onRedis = ['Redis', 'BullMQ', 'our format alone']
+const onRedis = ['Redis', 'BullMQ', 'our scripts alone', 'our format alone']
 await compare('Jobs with results, 16 senders, Redis', 3, () => sending(onRedis))
 await compare('Jobs with results, 16 senders with a connection each, Redis', 2, () =>
   sending(onRedis, 16),
