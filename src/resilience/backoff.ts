@@ -14,12 +14,7 @@ export function requireBackoff({ baseMs, capMs }: Backoff): void {
   requireInteger('backoff.capMs', capMs, baseMs, 86_400_000)
 }
 
-const jitters: readonly NonNullable<Backoff['jitter']>[] = [
-  'full',
-  'equal',
-  'decorrelated',
-  'none',
-]
+const jitters: readonly NonNullable<Backoff['jitter']>[] = ['full', 'equal', 'decorrelated', 'none']
 
 /**
  * Warns of an unknown `jitter`, which released programs may pass. It acts as `equal`.

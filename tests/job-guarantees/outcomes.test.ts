@@ -187,3 +187,34 @@ for (const stuck of ['first', 'second']) {
     expect(calls).toEqual(['first', stuck, 'second'])
   })
 }
+
+test('the error of a run that stops waiting has the id of its job', async ({
+  node,
+  deploy,
+  pass,
+}) => {
+  const { node: web } = await deploy(() => {})
+  const errorOf = (options) =>
+    job(web, 'export')
+      .run(1, options)
+      .catch((error) => error)
+  const abort = new AbortController()
+  const { id } = await job(node, 'export').begin(1, { unique: { key: 'k' } })
+  const pending = [
+    errorOf({ signal: abort.signal }),
+    errorOf({ signal: abort.signal, unique: { key: 'k' } }),
+    errorOf({ id: 'a' }),
+    errorOf({ id: 'b' }),
+  ]
+  await pass(1_000)
+  abort.abort()
+  await pass(1_000)
+  await web.stop()
+  const [generated, ...others] = await Promise.all(pending)
+  expect(others).toMatchObject([
+    { code: 'cancelled', outcome: 'unknown', details: { id } },
+    { code: 'closed', outcome: 'unknown', details: { id: 'a' } },
+    { code: 'closed', outcome: 'unknown', details: { id: 'b' } },
+  ])
+  expect(await job(node, 'export').find(generated.details.id)).toMatchObject({ input: 1 })
+})

@@ -108,33 +108,6 @@ describe('results', () => {
     })
   })
 
-  test('gives the id of the job when run stops waiting', async ({ node, another }) => {
-    const web = another()
-    const errorOf = (options) =>
-      job(web, 'export')
-        .run(1, options)
-        .catch((error) => error)
-    const abort = new AbortController()
-    const { id } = await job(node, 'export').begin(1, { unique: { key: 'k' } })
-    const pending = [
-      errorOf({ signal: abort.signal }),
-      errorOf({ signal: abort.signal, unique: { key: 'k' } }),
-      errorOf({ id: 'a' }),
-      errorOf({ id: 'b' }),
-    ]
-    await pass(node, 1_000)
-    abort.abort()
-    await pass(node, 1_000)
-    await web.stop()
-    const [generated, ...others] = await Promise.all(pending)
-    expect(others).toMatchObject([
-      { code: 'cancelled', outcome: 'unknown', details: { id } },
-      { code: 'closed', outcome: 'unknown', details: { id: 'a' } },
-      { code: 'closed', outcome: 'unknown', details: { id: 'b' } },
-    ])
-    expect(await job(node, 'export').find(generated.details.id)).toMatchObject({ input: 1 })
-  })
-
   test('watches status and progress from another process', async ({ node, another }) => {
     job(node, 'export').consume(async (_, { progress }) => {
       for (const percent of [10, 90]) await pass(node, 1_000).then(() => progress(percent))

@@ -37,7 +37,7 @@ export const clusterFaults: readonly FaultKind[] = [
 ]
 
 export interface ClusterScenarioOptions
-  extends Pick<ClusterWorldOptions, 'trial' | 'through' | 'members' | 'snapshotEveryEntries'> {
+  extends Pick<ClusterWorldOptions, 'setup' | 'through' | 'members' | 'snapshotEveryEntries'> {
   /** Which of the workloads. Default all. */
   readonly parts?: readonly ('leases' | 'registry' | 'records')[]
   /** Are the members' states compared in the end? Default `true`. */
