@@ -28,6 +28,8 @@ const shownPeers = [
   'minisearch',
 ]
 const loadMax = 1
+const stealMax = 0.1
+const attemptsMax = 2
 const load = loadavg()[0]
 const run = (program, args, more) =>
   execFileSync(program, args, { cwd: inRoot('.'), stdio: ['ignore', 2, 2], ...more })
@@ -81,6 +83,27 @@ function measure(node, { title, command: [script, ...args], rows }) {
   })
 }
 
+/** The ticks of all processors, and those that the host of a virtual machine withheld. Only Linux reports them. */
+function readTicks() {
+  if (!existsSync('/proc/stat')) return { total: performance.now(), stolen: 0 }
+  const ticks = readFileSync('/proc/stat', 'utf8').split(/\s+/).slice(1, 9).map(Number)
+  return { total: ticks.reduce((sum, one) => sum + one), stolen: ticks[7] }
+}
+
+/** A busy host does not show in the load, and it slows the contestants unequally. */
+function measureOnQuietHost(node, group) {
+  for (let attempt = 1; ; attempt += 1) {
+    const before = readTicks()
+    const rows = measure(node, group)
+    const after = readTicks()
+    const steal = (after.stolen - before.stolen) / (after.total - before.total)
+    if (steal <= stealMax) return rows
+    const message = `The host withheld ${Math.round(steal * 100)} % of the processor time`
+    if (attempt === attemptsMax) throw new Error(message)
+    console.error(`${tableOf([{ title: group.title, rows }])}\n${message}; repeating the group.`)
+  }
+}
+
 function tableOf(measured) {
   const lines = measured.flatMap(({ title, rows }) => [
     `| **${title}** | | | | | |`,
@@ -114,7 +137,7 @@ const measured = []
 const failed = []
 for (const group of groups.filter(({ title }) => new RegExp(only ?? '', 'i').test(title))) {
   try {
-    measured.push({ title: group.title, rows: measure(node, group) })
+    measured.push({ title: group.title, rows: measureOnQuietHost(node, group) })
     console.error(tableOf(measured.slice(-1)))
   } catch (error) {
     console.error(error)
