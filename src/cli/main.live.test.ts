@@ -64,7 +64,7 @@ it('without a command the help goes to the error stream, with 2', () => {
 it.each([
   [
     '',
-    'demo up console doctor simulate check dns logs agent work cluster transactions migrate tables reencrypt policy example lab completion help --help --version',
+    'demo up console doctor simulate check dns logs agent work cluster transactions migrate move tables reencrypt policy example lab completion help --help --version',
   ],
   ['sim', 'simulate'],
   ['cluster st', 'start status'],
