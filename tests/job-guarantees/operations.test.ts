@@ -88,6 +88,29 @@ describe('short retention', () => {
     expect([reasons, events('jobLeaseLost')]).toEqual([['cancelled'], []])
   })
 
+  for (const command of ['retry', 'discard'] as const)
+    test(`a cancel is no lost lease if ${command} follows at once`, async ({
+      node,
+      deploy,
+      pass,
+      events,
+    }) => {
+      const seen = []
+      const worker = await deploy((own) => {
+        const mail = job(own, 'mail')
+        mail.on('leaseLost', () => void seen.push('leaseLost'))
+        mail.consume((_, { signal }) => aborted(signal).then(() => seen.push(signal.reason.code)))
+      })
+      const mail = job(node, 'mail')
+      const { id } = await mail.begin(0)
+      await pass(1_000)
+      worker.pause(3_000)
+      await mail.cancel(id)
+      await mail[command](id)
+      await pass(15_000)
+      expect([seen, events('jobLeaseLost')]).toEqual([['cancelled'], []])
+    })
+
   test('run gets its result after the store has once refused to keep it', async ({
     node,
     deploy,

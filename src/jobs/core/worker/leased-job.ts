@@ -291,17 +291,24 @@ export class LeasedJob implements Claim {
   #toStopReason(written: WriteResult): Error {
     const { subject, options } = this.#holder.client
     const { id } = this.job
-    // Without retention, a cancelled job is gone at once.
-    const hasZeroRetention =
-      (options.retainMs === 0 || options.retainedMax === 0) && this.stopReason === undefined
-    if (written.outcome === 'absent' ? hasZeroRetention : written.status === 'cancelled') {
+    if (this.#wasCancelled(written))
       return new CancelledError(`"${id}" of ${subject} was cancelled`, { details: { id } })
-    }
     if (this.stopReason === undefined)
       options.node.observer.event('jobLeaseLost', { kind: options.kind, name: options.name, id })
     return this.#leaseLostError(
       written.outcome === 'absent' ? 'it is no longer stored' : 'another worker may have it',
     )
+  }
+
+  /**
+   * A cancelled job may since have been deleted, or retried, which appends to its journal. Another worker can cause the same only
+   * after the lease has expired. The journal of a run proves nothing, because signals append to it.
+   */
+  #wasCancelled(written: WriteResult): boolean {
+    if (written.outcome === 'absent') return this.isHeld()
+    const mayBeRetried =
+      this.#holder.client.options.kind === 'job' && written.entries > this.journalLength
+    return written.status === 'cancelled' || (mayBeRetried && this.isHeld())
   }
 
   #leaseLostError(reason: string): LeaseLostError {
