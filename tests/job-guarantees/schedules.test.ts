@@ -1,6 +1,7 @@
 /** What the guide on jobs says about schedules as data. */
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { ConfigurationError, InvalidArgumentError } from '../../src/errors.ts'
 import { all, dayMs, idsOf } from './helpers.ts'
 import { test } from './virtual-time.ts'
 
@@ -66,6 +67,32 @@ test('by default the latest missed time runs once, after the previous job has en
   await pass(31_000)
   expect(await periods()).toEqual([4])
 })
+
+const storeErrors = [
+  ['keeps', 'a changed password', new ConfigurationError('cannot log in'), 3],
+  [
+    'keeps',
+    'a missing privilege',
+    new InvalidArgumentError('denied', { cause: { code: '42501' } }),
+    3,
+  ],
+  ['skips', 'a refused value', new InvalidArgumentError('bad', { cause: { code: '22021' } }), 1],
+] as const
+
+for (const [verb, cause, error, begun] of storeErrors)
+  test(`a schedule ${verb} a due time that fails with ${cause}`, async ({ node, pass, events }) => {
+    const digest = job(node, 'digest')
+    const digests = schedules(node, 'digest', { to: digest, missed: 'all', overlap: 'allow' })
+    await digests.set('a', { everyMs: 100_000 })
+    const { batch } = await node.port('jobs')
+    const { add } = batch
+    batch.add = () => Promise.reject(error)
+    await pass(250_000)
+    batch.add = add
+    await pass(100_000)
+    expect(await all(digest.list())).toHaveLength(begun)
+    expect(events('scheduleSkipped')).toHaveLength(3 - begun)
+  })
 
 test('list goes by key, from after', async ({ node }) => {
   const digests = schedules(node, 'digest', { to: job(node, 'digest') })

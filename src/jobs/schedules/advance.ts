@@ -5,8 +5,9 @@
  * process that finds the mark begins that id again.
  */
 
+import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'
-import { isHoldfastError, outcomeOf } from '../../errors.ts'
+import { isHoldfastError } from '../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import {
   advancePosition,
@@ -167,7 +168,12 @@ async function beginJob(
   } catch (error) {
     // The job was already begun, and `set` has changed the input since.
     if (isHoldfastError(error) && error.code === 'id-reused') return
-    if (outcomeOf(error) !== 'invalid') throw error
+    if (!isInputFault(error)) throw error
     node.observer.event('scheduleSkipped', { name, key, id, ...errorFields(error) })
   }
 }
+
+/** Other `invalid` errors, such as a missing privilege, concern the store. The due time stays pending until that is repaired. */
+const isInputFault = (error: unknown): boolean =>
+  isRefusedValue(error) ||
+  (isHoldfastError(error) && ['schema-mismatch', 'corrupt-data'].includes(error.code))
