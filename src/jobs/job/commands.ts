@@ -98,8 +98,13 @@ async function toRescheduleMove(
   return { to: 'reschedule', inMs: delayMs, atMs: dueAtMs, priority }
 }
 
-const reschedule = async (client: JobClient, id: string, move: Reschedule): Promise<boolean> =>
-  (await client.write({ id, from: queuedStatuses, move })).outcome === 'applied'
+const reschedule = async (
+  client: JobClient,
+  id: string,
+  move: Reschedule,
+  progress?: string,
+): Promise<boolean> =>
+  (await client.write({ id, from: queuedStatuses, progress, move })).outcome === 'applied'
 
 export async function rescheduleJob(
   { client, prepare }: Pick<Target, 'client' | 'prepare'>,
@@ -120,7 +125,9 @@ export async function rescheduleJob(
   const { isDebounced: _, ...storedMeta } = parseMeta(stored.meta)
   const version = Math.sign(storedMeta.version ?? 1) * versionOf(parseMeta(next.meta))
   const meta = JSON.stringify({ ...storedMeta, version } satisfies JobMeta)
-  return reschedule(client, id, { ...move, input: next.input, meta })
+  // A handler would otherwise resume the new input from where the old one stopped.
+  const progress = client.values.encodeProgress(id, undefined)
+  return reschedule(client, id, { ...move, input: next.input, meta }, progress)
 }
 
 export function createBulkMethods(

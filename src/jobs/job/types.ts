@@ -233,7 +233,7 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    */
   cancel(id: string, options?: CancelOptions): Promise<boolean>
   /**
-   * Changes the due time, priority or input of a job, atomically.
+   * Changes the due time, priority or input of a job, atomically. A new input resets the job's progress.
    * @returns `false` unless it is `delayed` or `waiting`.
    */
   reschedule(id: string, changes: RescheduleOptions<Input>): Promise<boolean>

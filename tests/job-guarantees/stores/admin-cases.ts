@@ -44,6 +44,25 @@ export const adminCases: Cases = {
     expect((await mail.wait('a')).status).toBe('completed')
   },
 
+  async 'reschedule drops the progress only with a new input'({ node, expect }) {
+    const scan = job(node, 'scan')
+    scan.consume(async (_, { dueAtMs, createdAtMs, lastProgress, progress, runLater }) => {
+      if (dueAtMs > createdAtMs) return lastProgress ?? 0
+      await progress(500)
+      return runLater(dayMs)
+    })
+    await node.start()
+    const resumesAt = async (changes) => {
+      const { id } = await scan.begin('old')
+      await expect
+        .poll(() => scan.find(id), { timeout: 15_000 })
+        .toMatchObject({ status: 'delayed' })
+      await scan.reschedule(id, { delayMs: 50, ...changes })
+      return (await scan.wait(id)).result
+    }
+    expect([await resumesAt({}), await resumesAt({ input: 'new' })]).toEqual([500, 0])
+  },
+
   async 'with retainMs 0, run and watchAll get every end, and failures are kept apart'(store) {
     const { node, expect } = store
     const options = { retainMs: 0, retainFailedMs: dayMs }
