@@ -3,7 +3,6 @@
  * used.
  */
 import { skipSequences } from '../../coordination/ids/sequence.ts'
-import { errorMessage } from '../../errors/describe-error.ts'
 import { requireInteger, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Port, Stores } from '../../ports/driver.ts'
@@ -58,7 +57,7 @@ async function advanceEvents(database: DatabaseStore, floor: number): Promise<vo
   try {
     await run('SELECT 1 FROM holdfast_event LIMIT 1')
   } catch (error) {
-    if (isMissingTable(errorMessage(error))) return
+    if (isMissingTable(error)) return
     throw error
   }
   if (database.dialect === 'postgres') {

@@ -8,7 +8,7 @@ import { Kysely, SqliteDialect } from 'kysely'
 import { describe, expect, it } from 'vitest'
 import { fence, fenceTables } from '../../coordination/lock/fence.ts'
 import type { SyncTransaction, Transaction } from '../../ports/transaction.ts'
-import { join } from './join.ts'
+import { isMissingTable, join } from './join.ts'
 import { sqlTransaction } from './sql-transaction.ts'
 
 interface Database extends SyncTransaction {
@@ -103,6 +103,19 @@ describe.runIf(hasNewNode)('join over better-sqlite3', () => {
     pass(7n)
     expect(() => pass(6n)).toThrow('a newer holder')
     expect(() => fence(drizzled as never, fenced(8n))).toThrow('expected an open transaction')
+  })
+})
+
+describe('a missing table in another language', () => {
+  it.each([
+    [{ code: '42P01' }, 'Relation »public.holdfast_fence« existiert nicht'],
+    [{ errno: 1146 }, "Tabelle 'shop.holdfast_fence' existiert nicht"],
+  ])('is recognised by %o', (fields, message) => {
+    const error = (text) => Object.assign(new Error(text), fields)
+    expect(isMissingTable(error(message))).toBe(true)
+    expect(isMissingTable(new Error('Failed query', { cause: error(message) }))).toBe(true)
+    expect(isMissingTable(error(message.replace('holdfast_fence', 'orders')))).toBe(false)
+    expect(isMissingTable(new Error(message))).toBe(false)
   })
 })
 

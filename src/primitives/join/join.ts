@@ -7,7 +7,8 @@
  * BEGIN IMMEDIATE, or a transaction that has read may fail with SQLITE_BUSY at its first write.
  */
 
-import { messagesOf } from '../../errors/client-error.ts'
+import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
+import { describeError } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type {
   Joined,
@@ -75,17 +76,28 @@ async function runAsync<Result>(
   }
 }
 
+/** SQLite has no code for a missing table, and some ORMs drop the server's. */
 const missingTable =
   /relation "(?:[^"]+\.)?holdfast_\w+" does not exist|table '[^']*holdfast_\w+' doesn't exist|no such table: (?:main\.)?holdfast_\w+/i
 
-/** Whether an error message says that one of Holdfast's tables is missing. */
-export const isMissingTable = (text: string): boolean => missingTable.test(text)
+/** @returns the database's message, if it says in any language that one of Holdfast's tables is missing. */
+function findMissingTableMessage(error: unknown): string | undefined {
+  const [english] = missingTable.exec(messagesOf(error)) ?? []
+  if (english !== undefined || !hasErrorCode(error, /^(42P01|1146)$/)) return english
+  // An ORM's own message may quote the statement, although the missing table is that of a trigger.
+  const description = describeError(error)
+  const { message } = description.cause ?? description
+  return /holdfast_\w/i.test(message) ? message : undefined
+}
+
+export const isMissingTable = (error: unknown): boolean =>
+  findMissingTableMessage(error) !== undefined
 
 function withMissingTable(error: unknown, dialect: SqlDialect): unknown {
-  const match = missingTable.exec(messagesOf(error))
-  if (match === null) return error
+  const message = findMissingTableMessage(error)
+  if (message === undefined) return error
   return new ConfigurationError(
-    `your database says: ${match[0]}; "npx holdfast tables ${dialect}" prints the tables that it needs, and "npx holdfast migrate URL" creates them`,
+    `your database says: ${message}; "npx holdfast tables ${dialect}" prints the tables that it needs, and "npx holdfast migrate URL" creates them`,
     { cause: error },
   )
 }

@@ -2,7 +2,6 @@
  * Implements `attempt.keep`: stores responses in the user's transactions, finds them for later attempts, and deletes them when
  * they expire.
  */
-import { errorText } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
@@ -103,7 +102,7 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
     while (!step.done) {
       const result = await opened.run(step.value).catch((error: unknown) => {
         const isForeign = !isUsed && outcomeOf(error) === 'invalid'
-        if (!isForeign && !isMissingTable(errorText(error))) throw error
+        if (!isForeign && !isMissingTable(error)) throw error
       })
       if (result === undefined) return 'absent'
       step = part.next(result)

@@ -1,7 +1,6 @@
 /**
  * Reads the outbox table for operators. It never creates the table: without one there are no rows.
  */
-import { errorText } from '../../../errors/describe-error.ts'
 import { type OutboxRow, parseRow } from '../../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { PartStatement } from '../../../ports/transaction.ts'
@@ -40,7 +39,7 @@ export function createOutboxTable(database: DatabaseStore, namespace: string): O
     try {
       return (await database.run({ text, values })).rows
     } catch (error) {
-      if (isMissingTable(errorText(error))) return []
+      if (isMissingTable(error)) return []
       throw error
     }
   }

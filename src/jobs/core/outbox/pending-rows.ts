@@ -2,7 +2,6 @@
  * Finds the outbox rows of a job. A message may be encrypted, so the id of its row starts with a digest of the job's name and id.
  */
 import { createBatcher } from '../../../drivers/shared/batcher.ts'
-import { errorMessage } from '../../../errors/describe-error.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
@@ -98,7 +97,7 @@ async function selectRows(
       isDirty,
     }))
   } catch (error) {
-    if (isMissingTable(errorMessage(error))) return []
+    if (isMissingTable(error)) return []
     throw error
   }
 }

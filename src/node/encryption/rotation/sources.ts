@@ -2,7 +2,6 @@
  * Scans the encrypted values of a namespace for a key rotation, and reports what it cannot inspect.
  */
 import { columnValues } from '../../../drivers/shared/stored-values/table-scan.ts'
-import { errorMessage } from '../../../errors/describe-error.ts'
 import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
@@ -145,7 +144,7 @@ async function* tableValues(
         }
         tableKinds.set(kind, tableKinds.get(kind) ?? false)
       } catch (error) {
-        if (!isMissingTable(errorMessage(error))) throw error
+        if (!isMissingTable(error)) throw error
       }
     }
   }
