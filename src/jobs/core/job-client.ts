@@ -94,7 +94,11 @@ export function createJobClient(options: JobClientOptions): JobClient {
 
   async function write(change: JobWrite): Promise<WriteResult> {
     requireOpen(change.id)
-    const result = await sendWrite(change)
+    // A handler would otherwise resume a new input from where the old one stopped.
+    const hasNewInput = change.move?.to === 'reschedule' && change.move.input !== undefined
+    const result = await sendWrite(
+      hasNewInput ? { ...change, progress: values.encodeProgress(change.id, undefined) } : change,
+    )
     if (result.outcome !== 'applied') return result
     const isQueued = result.state === 'waiting' || change.move?.to === 'reschedule'
     localNotifications.notify(isQueued ? 'ready' : 'interrupted')

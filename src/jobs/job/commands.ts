@@ -98,13 +98,8 @@ async function toRescheduleMove(
   return { to: 'reschedule', inMs: delayMs, atMs: dueAtMs, priority }
 }
 
-const reschedule = async (
-  client: JobClient,
-  id: string,
-  move: Reschedule,
-  progress?: string,
-): Promise<boolean> =>
-  (await client.write({ id, from: queuedStatuses, progress, move })).outcome === 'applied'
+const reschedule = async (client: JobClient, id: string, move: Reschedule): Promise<boolean> =>
+  (await client.write({ id, from: queuedStatuses, move })).outcome === 'applied'
 
 export async function rescheduleJob(
   { client, prepare }: Pick<Target, 'client' | 'prepare'>,
@@ -125,9 +120,7 @@ export async function rescheduleJob(
   const { isDebounced: _, ...storedMeta } = parseMeta(stored.meta)
   const version = Math.sign(storedMeta.version ?? 1) * versionOf(parseMeta(next.meta))
   const meta = JSON.stringify({ ...storedMeta, version } satisfies JobMeta)
-  // A handler would otherwise resume the new input from where the old one stopped.
-  const progress = client.values.encodeProgress(id, undefined)
-  return reschedule(client, id, { ...move, input: next.input, meta }, progress)
+  return reschedule(client, id, { ...move, input: next.input, meta })
 }
 
 export function createBulkMethods(
