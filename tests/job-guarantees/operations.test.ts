@@ -88,8 +88,12 @@ describe('short retention', () => {
     expect([reasons, events('jobLeaseLost')]).toEqual([['cancelled'], []])
   })
 
-  for (const command of ['retry', 'discard'] as const)
-    test(`a cancel is no lost lease if ${command} follows at once`, async ({
+  // A discarded job cannot be told from one that the store has lost.
+  for (const [command, reason, reports] of [
+    ['retry', 'cancelled', []],
+    ['discard', 'lease-lost', ['leaseLost']],
+  ] as const)
+    test(`a cancel aborts the handler as ${reason} if ${command} follows at once`, async ({
       node,
       deploy,
       pass,
@@ -108,7 +112,8 @@ describe('short retention', () => {
       await mail.cancel(id)
       await mail[command](id)
       await pass(15_000)
-      expect([seen, events('jobLeaseLost')]).toEqual([['cancelled'], []])
+      expect(seen.sort()).toEqual([reason, ...reports])
+      expect(events('jobLeaseLost')).toHaveLength(reports.length)
     })
 
   test('run gets its result after the store has once refused to keep it', async ({

@@ -58,7 +58,7 @@ export interface JobEvents<Input, Result> {
   readonly attemptFailed: FailedAttemptEvent<Input> & { readonly retryMs?: number }
   /** The job has failed, and is not retried. `outcome` is that of the whole job, while `error` is only the last attempt's. */
   readonly failed: FailedAttemptEvent<Input> & Pick<JobError, 'outcome'>
-  /** Another worker may run the job: this one has missed its heartbeat, or its id was cancelled and begun again. */
+  /** Another worker may run the job: this one has missed its heartbeat, or the job was deleted while it ran. */
   readonly leaseLost: FailedAttemptEvent<Input>
 }
 

@@ -301,13 +301,15 @@ export class LeasedJob implements Claim {
   }
 
   /**
-   * A cancelled job may since have been deleted, or retried, which appends to its journal. Another worker can cause the same only
-   * after the lease has expired. The journal of a run proves nothing, because signals append to it.
+   * A cancelled job may since have been retried, which appends to its journal. Another worker can do so only after the lease has
+   * expired. The journal of a run proves nothing, because signals append to it.
    */
   #wasCancelled(written: WriteResult): boolean {
-    if (written.outcome === 'absent') return this.isHeld()
-    const mayBeRetried =
-      this.#holder.client.options.kind === 'job' && written.entries > this.journalLength
+    const { kind, retainMs, retainedMax } = this.#holder.client.options
+    // Without retention, a cancelled job is gone at once. Otherwise the store may have lost it, which must be reported.
+    if (written.outcome === 'absent')
+      return (retainMs === 0 || retainedMax === 0) && this.stopReason === undefined
+    const mayBeRetried = kind === 'job' && written.entries > this.journalLength
     return written.status === 'cancelled' || (mayBeRetried && this.isHeld())
   }
 
