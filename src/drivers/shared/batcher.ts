@@ -118,6 +118,11 @@ export function isRefusedValue(error: unknown): boolean {
   return typeof state !== 'string' || !statementErrors.test(state)
 }
 
+/** An `invalid` error that concerns the store and not a value, such as a revoked privilege. The same call succeeds after a repair. */
+export const isStoreMisconfigured = (error: unknown): boolean =>
+  isHoldfastError(error) &&
+  (error.code === 'configuration' || (error.code === 'invalid-argument' && !isRefusedValue(error)))
+
 /**
  * The SQLSTATE classes for a missing privilege, table, routine or feature. They say nothing about a value, and may be
  * temporary.

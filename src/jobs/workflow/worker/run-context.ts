@@ -1,6 +1,7 @@
 /**
  * What the parts of a worker share while it holds one run.
  */
+import { isStoreMisconfigured } from '../../../drivers/shared/batcher.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
@@ -71,7 +72,8 @@ export async function retryWhileLeased<Result>(
     try {
       return await work()
     } catch (error) {
-      if (claim.stopReason !== undefined || outcomeOf(error) === 'invalid') throw error
+      const isFinal = outcomeOf(error) === 'invalid' && !isStoreMisconfigured(error)
+      if (claim.stopReason !== undefined || isFinal) throw error
       const retryMs = Math.round(backoffMs(outageBackoff, random, 'workflow-outage', failures))
       node.observer.event('workflowStoreFailed', { ...about, retryMs, ...errorFields(error) })
       await sleep(timers, retryMs, { signal: claim.signal })

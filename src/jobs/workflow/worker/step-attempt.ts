@@ -2,6 +2,7 @@
  * One attempt at a step or its compensation: it calls the user's code, and adds how that ended to the journal. Code cannot be
  * stopped, so an attempt that has timed out may continue, and its outcome is unknown.
  */
+import { isStoreMisconfigured } from '../../../drivers/shared/batcher.ts'
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
 import { innerOutcomeOf, throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../../../errors/retry-after.ts'
@@ -310,8 +311,10 @@ export class StepAttempt {
     const isKnown = isNotSent && this.#stepContext.attempt === 1
     const error = toJobError(thrown, isKnown ? thrown.outcome : 'unknown')
     // A retry would repeat an `invalid` error. That outcome describes one inner call, so the step may still have had an effect.
-    const isFinal =
-      isRefused || isNotSent || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'
+    const wouldRepeat =
+      (isNotSent || innerOutcomeOf(thrown) === 'invalid') &&
+      !(plan.isSignal && isStoreMisconfigured(thrown))
+    const isFinal = isRefused || wouldRepeat || failures >= attemptsMax
     if (!isFinal) {
       const { random } = this.#context.node.runtime
       const delayMs = backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures)
