@@ -3,6 +3,8 @@
  * user code. They need no workflow function, so the console uses them too.
  */
 
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../../errors.ts'
 import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { BulkCommand } from '../../core/bulk.ts'
@@ -40,7 +42,10 @@ export async function cancelRun(client: JobClient, id: string): Promise<boolean>
   if (written.outcome !== 'applied')
     return written.outcome === 'refused' && written.status === 'cancelled'
   // The journal decides whether the cancel came before a pivot or a failure.
-  const after = await readHistory(client, id)
+  const after = await readHistory(client, id).catch((cause: unknown) => {
+    const message = `run "${id}" of ${client.subject} may have been cancelled; cancel it again: ${errorMessage(cause)}`
+    throw new OutcomeUnknownError(message, { cause, details: { id } })
+  })
   if (after.stop !== undefined) return after.stop.error === undefined
   const hasExpired = after.length === 0
   return hasExpired
