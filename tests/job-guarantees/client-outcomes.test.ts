@@ -4,6 +4,7 @@ import { workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
 import { test } from './virtual-time.ts'
 
+const [oldSecret, newSecret] = ['o', 'n'].map((letter) => letter.repeat(43))
 const waiting = (concurrency) => (on) =>
   workflow(on, 'w', { concurrency }, (_, flow) => flow.waitForSignal('go'))
 
@@ -30,3 +31,20 @@ for (const [method, cancel] of [
     expect(error).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' })
   })
 }
+
+test('ask is unknown if it cannot read the reply', async ({ deploy }) => {
+  let handled = 0
+  const define = (concurrency) => (on) =>
+    workflow(on, 'w', { concurrency }, async (_, flow) => {
+      const request = await flow.waitForRequest('pay')
+      request.reply(await flow.step('pay', () => ++handled))
+      await flow.waitForSignal('end')
+    })
+  const { app: worker } = await deploy(define(1), { secrets: [newSecret, oldSecret] })
+  const { app: client } = await deploy(define(0), { secrets: [oldSecret] })
+  await client.begin(null, { id: 'r' })
+  const error = await client.ask('r', 'pay').catch((thrown) => thrown)
+  expect(handled).toBe(1)
+  expect(error).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' })
+  expect(await worker.ask('r', 'pay', undefined, { id: error.details.requestId })).toBe(1)
+})

@@ -79,9 +79,13 @@ export function createAsk(client: JobClient): Ask {
     const isStored =
       written.outcome !== 'refused' || (await client.journal(id)).some((entry) => entry.key === key)
     if (!isStored) throw notRunningError(client, id, written.status, 'request')
-    const result = await waitForReply(id, replyKey(key), from, signal).catch(throwUnknown)
+    const result = await waitForReply(id, replyKey(key), from, signal)
+      .then((found) =>
+        'reply' in found ? (client.values.decodeEntry(id, found.reply) as ReplyEntry) : found,
+      )
+      .catch(throwUnknown)
     if ('history' in result) throw noReplyError(client, result.history, key, details)
-    const { value, error } = client.values.decodeEntry(id, result.reply) as ReplyEntry
+    const { value, error } = result
     if (error === undefined) return value
     if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details })
