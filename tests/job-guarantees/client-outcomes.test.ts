@@ -48,3 +48,21 @@ test('ask is unknown if it cannot read the reply', async ({ deploy }) => {
   expect(error).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' })
   expect(await worker.ask('r', 'pay', undefined, { id: error.details.requestId })).toBe(1)
 })
+
+test('a signal to an unknown run does not let a concurrent one pass without the secret', async ({
+  deploy,
+}) => {
+  const { app: owner } = await deploy(waiting(1), { secrets: [newSecret] })
+  const { app: other } = await deploy(waiting(0))
+  for (const id of ['a', 'b']) await owner.begin(null, { id })
+  const errors = await Promise.all(
+    ['absent', 'a', 'b'].map((id) => other.signal(id, 'go', 1).catch((thrown) => thrown)),
+  )
+  expect(errors).toMatchObject([
+    { code: 'not-running' },
+    { code: 'unavailable', message: expect.stringContaining('w a ') },
+    { code: 'unavailable', message: expect.stringContaining('w b ') },
+  ])
+  await owner.signal('a', 'go', 2)
+  expect(await owner.wait('a')).toMatchObject({ result: 2 })
+})

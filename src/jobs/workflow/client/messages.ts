@@ -61,27 +61,33 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
   return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
-const secretChecks = new WeakMap<JobClient, Promise<void>>()
+/** The clients that have decrypted a run. */
+const verifiedClients = new WeakSet<JobClient>()
+/** The reads in flight, by the id of the run. */
+const secretChecks = new WeakMap<JobClient, Map<string, Promise<void>>>()
+
+async function checkSecret(client: JobClient, id: string): Promise<void> {
+  const run = await client.getStored(id).catch((cause: unknown) => {
+    if (!(cause instanceof OutcomeUnknownError)) throw cause
+    const message = `run "${id}" could not be read, so nothing was sent: ${cause.message}`
+    throw new UnavailableError(message, { cause })
+  })
+  if (run === undefined) return
+  client.values.requireSecret(run)
+  verifiedClients.add(client)
+}
 
 /**
- * One unreadable entry would block its run, so a client reads a run before its first message. Concurrent messages wait for the
- * same read, which keeps them in order.
+ * One unreadable entry would block its run, so a client reads the run before each message until it has decrypted one.
+ * Concurrent messages to one run wait for the same read, which keeps them in order.
  */
-function requireSecretOnce(client: JobClient, id: string): Promise<void> {
-  async function read(): Promise<void> {
-    const run = await client.getStored(id)
-    if (run === undefined) secretChecks.delete(client)
-    else client.values.requireSecret(run)
-  }
-  const check =
-    secretChecks.get(client) ??
-    read().catch((cause: unknown) => {
-      secretChecks.delete(client)
-      if (!(cause instanceof OutcomeUnknownError)) throw cause
-      const message = `run "${id}" could not be read, so nothing was sent: ${cause.message}`
-      throw new UnavailableError(message, { cause })
-    })
-  secretChecks.set(client, check)
+function requireSecret(client: JobClient, id: string): Promise<void> | undefined {
+  const checks = secretChecks.get(client) ?? new Map<string, Promise<void>>()
+  if (checks.has(id) || verifiedClients.has(client)) return checks.get(id)
+  const check = checkSecret(client, id)
+  secretChecks.set(client, checks.set(id, check))
+  const forget = (): boolean => checks.delete(id)
+  check.then(forget, forget)
   return check
 }
 
@@ -94,7 +100,7 @@ export async function appendMessage(
   id: string,
   entry: JournalEntry,
 ): Promise<WriteResult> {
-  await requireSecretOnce(client, id)
+  await requireSecret(client, id)
   return client.write({
     id,
     from: statusesAcceptingMessages,
