@@ -1,7 +1,10 @@
 /** What a call on a run reports when only a part of it succeeds. */
+import { sqlite } from 'holdfast/drivers/sqlite'
 import { UnavailableError } from 'holdfast/errors'
 import { workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
+import { idsOf } from './helpers.ts'
 import { test } from './virtual-time.ts'
 
 const [oldSecret, newSecret] = ['o', 'n'].map((letter) => letter.repeat(43))
@@ -65,4 +68,18 @@ test('a signal to an unknown run does not let a concurrent one pass without the 
   ])
   await owner.signal('a', 'go', 2)
   expect(await owner.wait('a')).toMatchObject({ result: 2 })
+})
+
+test('signalOrBegin follows the id of a debounced beginIn that joined another run', async ({
+  deploy,
+}) => {
+  const connection = userDatabase()
+  const { app } = await deploy(waiting(1), { database: sqlite(connection) })
+  const debounce = { key: 'k', delayMs: 60_000 }
+  const [first, second] = await Promise.all(
+    [1, 2].map((input) => connection.transact((tx) => app.beginIn(tx, input, { debounce }))),
+  )
+  expect(await app.signalOrBegin(second.id, 'go', 7, 3)).toEqual({ id: first.id, isNew: false })
+  expect(await idsOf(app.list())).toEqual([first.id])
+  expect(await app.wait(second.id)).toEqual({ status: 'completed', result: 7 })
 })

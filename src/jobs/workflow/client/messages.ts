@@ -12,6 +12,7 @@ import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { JobClient } from '../../core/internal-types.ts'
+import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type { Entry, SignalEntry } from '../replay/entries.ts'
 import { readHistory } from './view.ts'
@@ -164,7 +165,9 @@ export async function signalOrBegin(
   for (let tries = 1; ; tries++) {
     const refusingStatus = await trySendSignal(client, id, signalEntry)
     if (refusingStatus === undefined) return false
-    if (tries === beginTriesMax) throw notRunningError(client, id, refusingStatus)
+    // The caller repeats the call with the alias's target.
+    const isAlias = refusingStatus === 'unknown' && (await resolveAlias(client, id)) !== undefined
+    if (isAlias || tries === beginTriesMax) throw notRunningError(client, id, refusingStatus)
     if (refusingStatus === 'compensating') {
       // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
       if ((await readHistory(client, id)).stop !== undefined)

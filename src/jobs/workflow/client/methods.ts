@@ -198,6 +198,7 @@ function withAliases(
     ...workflow,
     find: withAliasFallback(client, workflow.find),
     signal: withAliasFallback(client, workflow.signal, () => false),
+    signalOrBegin: withAliasFallback(client, workflow.signalOrBegin),
     ask: withAliasFallback(client, workflow.ask, () => false) as typeof workflow.ask,
     cancel: withAliasFallback(client, workflow.cancel),
     retry: withAliasFallback(client, workflow.retry),
