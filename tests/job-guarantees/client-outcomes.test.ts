@@ -1,7 +1,7 @@
 /** What a call on a run reports when only a part of it succeeds. */
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { UnavailableError } from 'holdfast/errors'
-import { workflow } from 'holdfast/jobs'
+import { OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
+import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
 import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
 import { idsOf } from './helpers.ts'
@@ -82,4 +82,49 @@ test('signalOrBegin follows the id of a debounced beginIn that joined another ru
   expect(await app.signalOrBegin(second.id, 'go', 7, 3)).toEqual({ id: first.id, isNew: false })
   expect(await idsOf(app.list())).toEqual([first.id])
   expect(await app.wait(second.id)).toEqual({ status: 'completed', result: 7 })
+})
+
+/** The next write that cancels the job `child` takes effect, and its response is lost. */
+async function loseCancelResponse(node) {
+  const { batch } = await node.port('jobs')
+  const { exchange } = batch
+  batch.exchange = async (requests, options) => {
+    const results = await exchange(requests, options)
+    if (!JSON.stringify(requests).includes('"status":"cancelled"') || requests[0].name !== 'child')
+      return results
+    batch.exchange = exchange
+    throw new OutcomeUnknownError('the response was lost')
+  }
+}
+
+/** No process consumes the child, so no worker can notify its parent. */
+const withIdleChild = (on) => {
+  const child = job(on, 'child')
+  return { child, parent: workflow(on, 'w', {}, (_, flow) => flow.run('child', child, null)) }
+}
+
+test('a repeated cancel of a child notifies its parent', async ({ node, deploy, pass }) => {
+  const { app } = await deploy(withIdleChild)
+  await app.parent.begin(null, { id: 'r' })
+  await pass(1_000)
+  const child = job(node, 'child')
+  const [id] = await idsOf(child.list())
+  await loseCancelResponse(node)
+  await expect(child.cancel(id)).rejects.toMatchObject({ outcome: 'unknown' })
+  expect(await child.cancel(id)).toBe(true)
+  await pass(1_000)
+  expect(await app.parent.find('r')).toMatchObject({ error: { code: 'cancelled' } })
+})
+
+test('a cancelled run ends if the response to cancelling its child is lost', async ({
+  deploy,
+  pass,
+}) => {
+  const { app, node } = await deploy(withIdleChild)
+  await app.parent.begin(null, { id: 'r' })
+  await pass(1_000)
+  await loseCancelResponse(node)
+  await app.parent.cancel('r')
+  await pass(60_000)
+  expect(await app.parent.find('r')).toMatchObject({ status: 'cancelled' })
 })

@@ -145,8 +145,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
         from,
         move: { to: 'end', inMs: resolveRetainMs(options, end.status), ...end },
       })
-      if (result.outcome !== 'applied') return result
-      // If this fails, a worker notifies the parent later.
+      if (result.outcome === 'absent' || result.status !== 'cancelled') return result
+      // A repeated cancel notifies too, because the child's name may have no worker that would do so later.
       const child =
         result.state === 'reporting' && (await nameClient.get(id).catch(() => undefined))
       if (child) await notifyParent(child)
