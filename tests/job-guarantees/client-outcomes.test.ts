@@ -128,3 +128,22 @@ test('a cancelled run ends if the response to cancelling its child is lost', asy
   await pass(60_000)
   expect(await app.parent.find('r')).toMatchObject({ status: 'cancelled' })
 })
+
+test('signalOrBegin is unknown if it has deleted the ended run and cannot add the new one', async ({
+  node,
+  deploy,
+}) => {
+  await deploy(waiting(1))
+  const client = waiting(0)(node)
+  await client.signalOrBegin('r', 'go', 1, null)
+  await client.wait('r')
+  const { batch } = await node.port('jobs')
+  const { add } = batch
+  batch.add = () => Promise.reject(new UnavailableError('down'))
+  const failure = (id) => client.signalOrBegin(id, 'go', 2, null).catch((thrown) => thrown)
+  expect(await failure('other')).toMatchObject({ outcome: 'not-applied' })
+  expect(await failure('r')).toMatchObject({ outcome: 'unknown', details: { id: 'r' } })
+  expect(await client.find('r')).toBeUndefined()
+  batch.add = add
+  expect(await client.signalOrBegin('r', 'go', 2, null)).toEqual({ id: 'r', isNew: true })
+})

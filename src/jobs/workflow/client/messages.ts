@@ -1,10 +1,12 @@
 /**
  * Signals and requests: how they are stored in a run's journal, and which runs accept them.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   HoldfastError,
   KeyReusedError,
   OutcomeUnknownError,
+  outcomeOf,
   UnavailableError,
 } from '../../../errors.ts'
 import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
@@ -162,24 +164,31 @@ export async function signalOrBegin(
     signal,
     entry.key,
   )
-  for (let tries = 1; ; tries++) {
-    const refusingStatus = await trySendSignal(client, id, signalEntry)
-    if (refusingStatus === undefined) return false
-    // The caller repeats the call with the alias's target.
-    const isAlias = refusingStatus === 'unknown' && (await resolveAlias(client, id)) !== undefined
-    if (isAlias || tries === beginTriesMax) throw notRunningError(client, id, refusingStatus)
-    if (refusingStatus === 'compensating') {
-      // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
-      if ((await readHistory(client, id)).stop !== undefined)
-        throw notRunningError(client, id, refusingStatus)
-      await sleep(client.options.node.runtime.timers, tries * endingMs)
-      continue
+  let hasDeleted = false
+  try {
+    for (let tries = 1; ; tries++) {
+      const refusingStatus = await trySendSignal(client, id, signalEntry)
+      if (refusingStatus === undefined) return false
+      // The caller repeats the call with the alias's target.
+      const isAlias = refusingStatus === 'unknown' && (await resolveAlias(client, id)) !== undefined
+      if (isAlias || tries === beginTriesMax) throw notRunningError(client, id, refusingStatus)
+      if (refusingStatus === 'compensating') {
+        // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
+        if ((await readHistory(client, id)).stop !== undefined)
+          throw notRunningError(client, id, refusingStatus)
+        await sleep(client.options.node.runtime.timers, tries * endingMs)
+        continue
+      }
+      if (refusingStatus !== 'unknown' && (await client.discard(id))) hasDeleted = true
+      try {
+        if ((await client.add(job)).isNew) return true
+      } catch (error) {
+        if (!(error instanceof KeyReusedError)) throw error // another caller has begun it first
+      }
     }
-    if (refusingStatus !== 'unknown') await client.discard(id)
-    try {
-      if ((await client.add(job)).isNew) return true
-    } catch (error) {
-      if (!(error instanceof KeyReusedError)) throw error // another caller has begun it first
-    }
+  } catch (cause) {
+    if (!hasDeleted || outcomeOf(cause) === 'unknown') throw cause
+    const message = `the ended run "${id}" of ${client.subject} was deleted, but the signal was not stored; send it again: ${errorMessage(cause)}`
+    throw new OutcomeUnknownError(message, { cause, details: { id } })
   }
 }
