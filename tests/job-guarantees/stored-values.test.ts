@@ -1,4 +1,5 @@
 /** Values at the size limit, values that a process cannot read, and stored state that a deploy reads differently. */
+import { reencrypt } from 'holdfast'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { fixedWindow, slidingWindow, tokenBucket } from 'holdfast/resilience'
 import { expect } from 'vitest'
@@ -160,4 +161,30 @@ test('reschedule replaces an input that is not encrypted though it must be', asy
   const { id } = await job(node, 'j').begin(1)
   expect(await app.reschedule(id, { input: 2 })).toBe(true)
   expect(await app.find(id)).toMatchObject({ input: 2 })
+})
+
+test('reencrypt loads in no virtual time, and rewrites a waiting run', async ({
+  deploy,
+  nowMs,
+  pass,
+}) => {
+  const [older, newer] = ['o', 'n'].map((letter) => letter.repeat(43))
+  const define = (on) =>
+    workflow(on, 'w', {}, async (input, flow) => {
+      const stored = await flow.step('copy', () => input)
+      await flow.waitForSignal('go')
+      return stored
+    })
+  const before = await deploy(define, { secrets: [older] })
+  await before.app.begin(7, { id: 'r' })
+  await pass(1_000)
+  before.kill()
+  const rotating = await deploy(define, { secrets: [newer, older] })
+  const startedAtMs = nowMs()
+  expect(await reencrypt(rotating.node)).toMatchObject({ oldSecrets: 'unused' })
+  expect(nowMs() - startedAtMs).toBeLessThan(1_000)
+  rotating.kill()
+  const { app } = await deploy(define, { secrets: [newer] })
+  await app.signal('r', 'go')
+  expect(await app.wait('r')).toEqual({ status: 'completed', result: 7 })
 })

@@ -11,8 +11,11 @@ import {
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { lazyModule } from '../../../runtime/lazy-module.ts'
 import type { ReencryptOptions, RotationReport } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
+
+const loadRotation = lazyModule(() => import('./rotation.ts'))
 
 const names = optionNames<ReencryptOptions>(
   { check: true, databases: true, ignore: true, signal: true },
@@ -54,5 +57,5 @@ export async function reencrypt(
       'the node has no secrets; expected holdfast({ secrets: [newer, older] })',
     )
   }
-  return (await import('./rotation.ts')).rotate(node, node.encryption as NodeKeyring, options)
+  return (await loadRotation()).rotate(node, node.encryption as NodeKeyring, options)
 }
