@@ -48,7 +48,9 @@ const databases = {
   async mysql() {
     const pool = (await import('mysql2/promise')).createPool(values.database)
     const query = async (tx, text, parameters) => (await tx.query(text, parameters))[0]
-    return { database: mariadb(pool), query, close: () => pool.end() }
+    // MySQL cannot create a table inside a transaction.
+    const single = (work) => work(pool)
+    return { database: mariadb(pool), query, single, close: () => pool.end() }
   },
 }
 
@@ -63,5 +65,6 @@ export const transaction = opened.transaction ?? ((work) => database.transaction
 /** Runs a statement with `?` parameters in a transaction, and returns its rows. */
 export const sqlIn = (tx, text, ...parameters) => opened.query(tx, text, parameters)
 /** The same, in a transaction of its own. */
-export const sql = (text, ...parameters) => transaction((tx) => sqlIn(tx, text, ...parameters))
+export const sql = (text, ...parameters) =>
+  (opened.single ?? transaction)((tx) => sqlIn(tx, text, ...parameters))
 export const closeDatabase = opened.close
