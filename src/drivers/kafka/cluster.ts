@@ -5,8 +5,8 @@
 
 import { ClosedError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { processHold } from '../shared/connection/process-hold.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
 import {
   isKafkaError,

@@ -5,8 +5,8 @@
 
 import { ClosedError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
+import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import type { Outages } from '../shared/connection/outages.ts'
-import { processHold } from '../shared/connection/process-hold.ts'
 import type { OffsetLog } from '../shared/logs/offset-log.ts'
 import type { LogIdentity } from '../shared/logs/record-groups.ts'
 import { latest } from './client.ts'

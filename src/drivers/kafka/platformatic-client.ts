@@ -4,7 +4,7 @@
  */
 
 import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
-import { unref } from '../shared/connection/process-hold.ts'
+import { unref } from '../../runtime/lifecycle/process-hold.ts'
 import {
   allReplicas,
   brokerTimeoutMs,

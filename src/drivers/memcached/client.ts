@@ -15,8 +15,8 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { processHold } from '../shared/connection/process-hold.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
 import { findFailure, formatReply, type ParsedReply } from './replies.ts'

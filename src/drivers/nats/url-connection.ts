@@ -5,8 +5,8 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { unref } from '../../runtime/lifecycle/process-hold.ts'
 import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
-import { unref } from '../shared/connection/process-hold.ts'
 import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
 import { type NatsConnection, responseTimeoutMs } from './connection.ts'
 

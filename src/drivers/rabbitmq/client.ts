@@ -4,8 +4,8 @@
  */
 import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { unref } from '../../runtime/lifecycle/process-hold.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { unref } from '../shared/connection/process-hold.ts'
 import { amqpError } from './errors.ts'
 
 export type AmqpTable = Readonly<Record<string, unknown>>

@@ -8,11 +8,11 @@
 
 import { ClosedError } from '../../errors.ts'
 import type { QueueCapabilities, QueueStore } from '../../ports/queue-store.ts'
+import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import { processHold } from '../shared/connection/process-hold.ts'
 import {
   requireMessage,
   requirePage,

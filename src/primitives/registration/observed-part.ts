@@ -8,6 +8,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
@@ -43,6 +44,8 @@ export function observedPart<State, Source extends StateSource<State>>(
   { subject, unknown, open }: ObservedOptions<State, Source>,
 ): ObservedPart<State, Source> {
   const { timers } = node.runtime
+  // Sources poll in the background, so a process that only awaits a change would exit.
+  const hold = processHold(timers)
   const opened = openOnce(openSource)
   const lifecycle = createLifecycle(`the ${subject}`, {
     close: async () => (await opened.settled())?.close(),
@@ -76,11 +79,11 @@ export function observedPart<State, Source extends StateSource<State>>(
       const changes = notifier(timers)
       const unsubscribe = source.subscribe(changes.notify)
       try {
-        await source.ready(stopSignal).catch(() => {})
+        await hold.during(source.ready(stopSignal)).catch(() => {})
         while (!stopSignal.aborted) {
           changes.clear()
           yield source.state()
-          await changes.wait({ signal: stopSignal })
+          await hold.during(changes.wait({ signal: stopSignal }))
         }
       } finally {
         unsubscribe()

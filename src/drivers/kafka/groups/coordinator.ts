@@ -3,9 +3,9 @@
  * client, which looks the coordinator up again.
  */
 import { ClosedError } from '../../../errors.ts'
+import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { processHold } from '../../shared/connection/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import { responseTimeoutMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'

@@ -7,13 +7,13 @@
  * alive.
  */
 import type { Clock, Timers } from '../../../runtime/clock.ts'
+import { unref } from '../../../runtime/lifecycle/process-hold.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import {
   overflowAfterMs,
   overflowSlots,
   overflowSlotsMax,
 } from '../../shared/connection/overflow.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
 import { type CorePool, corePool, type Mysql2Pool, type Mysql2PoolConnection } from './mysql2.ts'
 
 export interface Checkout {

@@ -2,9 +2,10 @@
  * The pool behind `mariadb(url)` and `mysql(url)`. It stands in for a pool of mysql2, and loads that package at its first use. Idle
  * connections do not keep the process alive.
  */
+
+import { unref } from '../../../runtime/lifecycle/process-hold.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
 import { parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { CoreConnection, Mysql2Pool } from './mysql2.ts'
 

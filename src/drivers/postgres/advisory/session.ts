@@ -5,9 +5,9 @@
 
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import { cancelUntilEnded } from '../../shared/connection/cancellation.ts'
-import { processHold } from '../../shared/connection/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { Session, SessionSource } from '../connection/sessions.ts'
 import { digest } from '../connection/statements.ts'

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Timers } from '../../../runtime/clock.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
+import { unref } from '../../../runtime/lifecycle/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { PgPoolClient } from '../server/client-types.ts'
 

@@ -5,8 +5,8 @@
 import { ConfigurationError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { unref } from '../../../runtime/lifecycle/process-hold.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
 import type { PgPool, PgPoolClient, PostgresClient, PostgresJs } from '../server/client-types.ts'
 import {
   type BackendKey,

@@ -8,7 +8,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
+import { unref } from '../../../runtime/lifecycle/process-hold.ts'
 import type {
   IoredisClient,
   NodeRedisClient,

@@ -3,8 +3,8 @@
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
-import { processHold } from '../../shared/connection/process-hold.ts'
 import type { RedisClient, RedisConnectionOptions, RedisListener } from './client-types.ts'
 import { toRedisError } from './errors.ts'
 import { type Link, openLink } from './link.ts'

@@ -2,7 +2,7 @@
  * Keeps the process alive while calls are pending. The drivers' own sockets are unreferenced, so that a script exits when
  * its last call has returned. Consumers, services and schedules are kept alive by their node.
  */
-import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Timer, Timers } from '../clock.ts'
 
 export interface ProcessHold {
   begin(): void
