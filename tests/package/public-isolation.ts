@@ -33,7 +33,7 @@ export function ofIsolation(node: HoldfastNode, db: Connection): Rows {
     transaction: row(transactions.transaction, () => [
       only(node),
       name(),
-      options({ database: only(database), isolation: only('serializable'), ...limits }),
+      options({ database: only(database), isolation: optional(only('serializable')), ...limits }),
     ]),
     'transaction().run': row(runner.run, () => [only(() => 1), waiting]),
     mvcc: row(transactions.mvcc, () => [options({ isolation: optional(only('snapshot')) })]),

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { createDeadline, createDeadlines } from '../../../runtime/lifecycle/deadlines.ts'
-import { nodeClock, nodeTimers } from '../../../runtime/nodejs/clock.ts'
+import { nodeClock, nodeTimers } from '../nodejs/clock.ts'
+import { createDeadline, createDeadlines } from './deadlines.ts'
 import { processHold } from './process-hold.ts'
 
 function watchedTimers() {
