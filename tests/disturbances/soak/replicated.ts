@@ -58,6 +58,8 @@ async function postgresPair(): Promise<Pair> {
     async rejoin(primary, standby) {
       await group.rewind(standby, primary)
       await synchronize(primary)
+      // A promoted standby reuses no free page of an index until a vacuum, and the next failover is only two minutes away.
+      await query(primary, 'vacuum')
     },
   }
 }
