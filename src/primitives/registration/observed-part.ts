@@ -79,6 +79,7 @@ export function observedPart<State, Source extends StateSource<State>>(
       const changes = notifier(timers)
       const unsubscribe = source.subscribe(changes.notify)
       try {
+        // This rejects only on an abort or a close, and both end the loop.
         await hold.during(source.ready(stopSignal)).catch(() => {})
         while (!stopSignal.aborted) {
           changes.clear()

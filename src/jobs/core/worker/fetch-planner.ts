@@ -139,10 +139,10 @@ export function createFetchPlanner(
     },
     onFailure: () => maintenance.onFailure(),
     onResponse(request, response) {
-      const { tends, take, survey } = request
+      const { tends: ranMaintenance = false, take, survey } = request
       const { taken } = response
       const nowMs = clock.monotonicMs()
-      maintenance.onResponse(tends === true, response, nowMs)
+      maintenance.onResponse(ranMaintenance, response, nowMs)
       if (take === undefined && survey === undefined) return
       notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
       lastGroup = taken.at(-1)?.group ?? lastGroup

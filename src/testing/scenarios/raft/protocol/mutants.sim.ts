@@ -1,7 +1,6 @@
 /**
- * Broken machines, each with one bug that somebody once wrote: the negative controls of the random runs.
- * Each wraps the sound machine from outside and meddles with what goes in, what comes out, or the state in
- * between; nothing of this is within a user's reach.
+ * Mutants of Raft, each with one known bug that the random runs must detect. Each wraps the correct state machine and alters
+ * its inputs, outputs or state. The package does not ship them.
  */
 
 import { advanceCommit } from '../../../../protocols/raft/leader/commit.ts'
