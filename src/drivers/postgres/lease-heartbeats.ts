@@ -22,7 +22,10 @@ const deadlineOf = (entry: string): string =>
 const isOverdue = (entry: string): string =>
   `${deadlineOf(entry)} < case when left(${entry}, 1) = 'u' then now_ms else fair_ms end`
 
-/** Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free. */
+/**
+ * Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free.
+ * Two heartbeats of a waiter can arrive in either order, so a deadline never moves back.
+ */
 const heartbeatStatement = `
 with cutoff as (
   select now_ms, case when not $5::boolean or own_ms < now_ms then 0
@@ -31,7 +34,8 @@ with cutoff as (
 beat as (
   insert into holdfast_lease (name, token, until, told, told_until)
   select ${waiterRowName('$3::text')}, 0, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
-  on conflict (name) do update set until = excluded.until, told = excluded.told, told_until = excluded.told_until),
+  on conflict (name) do update set until = excluded.until, told = excluded.told,
+    told_until = greatest(excluded.told_until, holdfast_lease.told_until)),
 pruned as (
   update holdfast_lease l set line = array(
     select entry from unnest(l.line) with ordinality as places (entry, i)

@@ -1,7 +1,7 @@
 /** Every lease case on a real Postgres, with both clients, a network that fails when told to, and kills. */
 import { Pool } from 'pg'
 import postgres from 'postgres'
-import { afterAll, beforeAll, describe, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
@@ -15,7 +15,9 @@ import {
   engineSuiteWith,
   postgresServer,
 } from '../../testing/engines/index.ts'
+import { leaseWakes } from '../shared/lease-wakes.ts'
 import { createPostgresConnection, type PostgresClient, type PostgresConnection } from './client.ts'
+import { createWaiterHeartbeats } from './lease-heartbeats.ts'
 import { postgresLeases } from './leases.ts'
 import { postgresStoreSchema } from './server/schema.ts'
 
@@ -81,6 +83,26 @@ for (const [name, clientFor] of Object.entries(clients)) {
       }
       return postgresLeases(counted, { namespace: 'test', runtime })
     }
+
+    it('LK-6: a heartbeat that arrives late does not shorten the deadline of a waiter', async () => {
+      const connection = connect(server.url)
+      const wakes = leaseWakes(timers, 'channel', async () => {})
+      const heartbeat = createWaiterHeartbeats(connection, timers, wakes, (name) => `late/${name}`)
+      const line = { fair: true, wake() {} }
+      const request = { name: 'lock', attemptId: 'attempt', ttlMs: 1_000, line }
+      await wakes.registerWaiter(request)
+      const read = () =>
+        connection.query(
+          `select until::text, told_until from holdfast_lease where name like 'late/waiter:%'`,
+        )
+
+      heartbeat(request, 1_000)
+      await expect.poll(read).toHaveLength(1)
+      const [newer] = await read()
+      heartbeat(request, 1)
+      await expect.poll(read).not.toEqual([newer])
+      expect((await read())[0].told_until).toBeGreaterThanOrEqual(newer.told_until)
+    })
 
     for (const one of leaseStoreCases) {
       it(formatTitle(one), async ({ skip }) => {
