@@ -147,3 +147,55 @@ test('signalOrBegin is unknown if it has deleted the ended run and cannot add th
   batch.add = add
   expect(await client.signalOrBegin('r', 'go', 2, null)).toEqual({ id: 'r', isNew: true })
 })
+
+for (const [method, read] of [
+  ['run', (made) => made.run('first', { id: 'j' })],
+  ['wait', (made) => made.begin('first', { id: 'j' }).then(() => made.wait('j'))],
+]) {
+  test(`${method} does not return the result of a later job with the same id`, async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const { app: other } = await deploy((on) => job(on, 'j'))
+    const reading = read(job(node, 'j')).catch((thrown) => thrown)
+    await pass(1_000)
+    const store = await node.port('jobs')
+    const { get } = store
+    store.get = () => Promise.reject(new UnavailableError('down'))
+    await other.cancel('j')
+    await other.discard('j')
+    other.consume((input) => input)
+    expect(await other.run('second', { id: 'j' })).toMatchObject({ result: 'second' })
+    store.get = get
+    expect(await reading).toMatchObject({ outcome: 'unknown', details: { id: 'j' } })
+  })
+}
+
+test('a sender that has read a plain run checks its secret again after a minute', async ({
+  deploy,
+  pass,
+}) => {
+  const { app: sender } = await deploy(waiting(0))
+  await sender.begin(null, { id: 'plain', delayMs: 1e9 })
+  await sender.signal('plain', 'go', 1)
+  await pass(60_000)
+  const { app: owner } = await deploy(waiting(1), { secrets: [newSecret] })
+  await owner.begin(null, { id: 'encrypted' })
+  await expect(sender.signal('encrypted', 'go', 1)).rejects.toMatchObject({ code: 'unavailable' })
+})
+
+for (const status of ['failed', 'cancelled']) {
+  test(`a run that is ${status} warns of its unread signals`, async ({ node, pass, events }) => {
+    const made = workflow(node, 'w', {}, async (_, flow) => {
+      await flow.sleep('pause', 5_000)
+      throw new Error('broken')
+    })
+    await made.signalOrBegin('r', 'add', 1, null)
+    await pass(1_000)
+    if (status === 'cancelled') await made.cancel('r')
+    expect(await made.wait('r')).toMatchObject({ status })
+    await pass(100)
+    expect(events('workflowSignalsUnread')).toMatchObject([{ id: 'r', count: 1, signal: 'add' }])
+  })
+}

@@ -25,7 +25,7 @@ export const workflows: Section = {
     '{workflow}: {id} was parked, and continues because the code now fits its history',
   ),
   workflowSignalsUnread: warn(
-    '{workflow}: {id} completed without reading {count} of its signals; the first is {signal}',
+    '{workflow}: {id} ended without reading {count} of its signals; the first is {signal}',
   ),
   workflowOperated: info('{workflow}: an operator called {command} on {id}'),
   workflowVersionMissing: warn(

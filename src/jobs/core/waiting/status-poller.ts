@@ -13,7 +13,8 @@ import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { createPageSize, jobLengths } from '../store/page-size.ts'
 
-export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
+export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'> &
+  Partial<Pick<StoredJob, 'createdAtMs'>>
 
 export interface StatusListener {
   /** `false` while the job is being added. Until then, the listener receives only changes made in this process. */

@@ -58,12 +58,17 @@ function subscribe(
   let wasSeen = false
   let isMissing = false
   let isAliasResolved = false
+  /** Tells the job from a later one with its id. */
+  let createdAtMs: number | undefined
+  let isReplaced = false
   let lookupAbort: AbortController | undefined
   const listener: StatusListener = {
     isStored: false,
     onSnapshot(job) {
       if (latest !== undefined && hasEnded(latest.status)) return
-      if (job !== undefined) [latest, wasSeen] = [job, true]
+      createdAtMs ??= job?.createdAtMs
+      isReplaced ||= (job?.createdAtMs ?? createdAtMs) !== createdAtMs
+      if (job !== undefined && !isReplaced) [latest, wasSeen] = [job, true]
       isMissing = job === undefined
       if (!isMissing) lookupAbort?.abort()
       change.notify()
@@ -137,6 +142,7 @@ function subscribe(
           if (!hasEnded(job.status)) latest = undefined
           return job
         }
+        if (isReplaced) throw missingJobError(subject, id, true)
         if (closed.aborted) throw closed.reason
         await (isMissing ? onMiss() : change.wait({ signal }))
       }
@@ -155,7 +161,7 @@ function missingJobError(subject: string, id: string, wasSeen: boolean): Error {
     const message = `${subject} has no id "${id}": it was never begun, or is no longer retained`
     return new InvalidArgumentError(message, options)
   }
-  const message = `"${id}" of ${subject} was discarded, or has expired, before its end could be read`
+  const message = `"${id}" of ${subject} was discarded or replaced, or has expired, before its end could be read`
   return new OutcomeUnknownError(message, options)
 }
 

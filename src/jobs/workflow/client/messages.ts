@@ -64,8 +64,10 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
   return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
-/** The clients that have decrypted a run. */
-const verifiedClients = new WeakSet<JobClient>()
+/** A client may outlive the change to a secret that it lacks, so a check expires. */
+const verifiedForMs = 60_000
+const verifiedUntilMs = new WeakMap<JobClient, number>()
+const nowMs = (client: JobClient): number => client.options.node.runtime.clock.monotonicMs()
 /** The reads in flight, by the id of the run. */
 const secretChecks = new WeakMap<JobClient, Map<string, Promise<void>>>()
 
@@ -77,7 +79,7 @@ async function checkSecret(client: JobClient, id: string): Promise<void> {
   })
   if (run === undefined) return
   client.values.requireSecret(run)
-  verifiedClients.add(client)
+  verifiedUntilMs.set(client, nowMs(client) + verifiedForMs)
 }
 
 /**
@@ -86,7 +88,8 @@ async function checkSecret(client: JobClient, id: string): Promise<void> {
  */
 function requireSecret(client: JobClient, id: string): Promise<void> | undefined {
   const checks = secretChecks.get(client) ?? new Map<string, Promise<void>>()
-  if (checks.has(id) || verifiedClients.has(client)) return checks.get(id)
+  const isVerified = nowMs(client) < (verifiedUntilMs.get(client) ?? Number.NEGATIVE_INFINITY)
+  if (checks.has(id) || isVerified) return checks.get(id)
   const check = checkSecret(client, id)
   secretChecks.set(client, checks.set(id, check))
   const forget = (): boolean => checks.delete(id)

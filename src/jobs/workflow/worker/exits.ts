@@ -85,7 +85,7 @@ export async function storeExit(
   if ((await claim.end(exit.end, { seen, progress }, retainMinMs)).outcome === 'behind')
     return false
   reportEnd(node, about, exit.end.status, exit.error)
-  if (exit.unread !== undefined) reportUnread(context, history, exit.unread)
+  reportUnread(context, history, exit.unread)
   const labels = { name: about.workflow, status: exit.end.status }
   node.observer.measure('workflowMs', Math.max(0, nowMs - claim.job.createdAtMs), labels)
   return true
@@ -136,10 +136,10 @@ export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEn
 function reportUnread(
   { node, about }: RunContext,
   history: History,
-  positions: ReadonlySet<number>,
+  positions: ReadonlySet<number> | undefined,
 ): void {
   const unread = [...history.messages.values()].filter(
-    ({ kind, at }) => kind === 'signal' && positions.has(at),
+    ({ kind, at, isRead }) => kind === 'signal' && (!isRead || positions?.has(at)),
   )
   const [first] = unread
   if (first === undefined) return
