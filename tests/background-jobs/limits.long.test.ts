@@ -1,7 +1,7 @@
 /** Permits and fair groups with real processes and a large backlog, on every engine. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { job } from 'holdfast/jobs'
@@ -53,7 +53,11 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
       onTestFinished(() => void workers.map((worker) => worker.kill('SIGKILL')))
       await Promise.all(workers.map((worker) => once(worker, 'message')))
       const limited = job(own.node, 'limited')
+      // The first handlers wait, so that the limits are reached however slow the machine is.
+      for (const path of [notesPath, `${notesPath}.hold`]) writeFileSync(path, '')
       const begun = await limited.beginAll(jobsOf(200, (input) => `g${input % 4}`))
+      await expect.poll(() => mostAtOnce(readFileSync(notesPath, 'utf8')).all).toBe(5)
+      rmSync(`${notesPath}.hold`)
       const { result: pid } = await limited.wait(begun[40].id)
       const victim = workers.find((worker) => worker.pid === pid)
       victim.kill('SIGKILL')

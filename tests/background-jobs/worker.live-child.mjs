@@ -1,5 +1,5 @@
 /** A worker that notes the start and the end of each job in a file that all share. */
-import { appendFileSync } from 'node:fs'
+import { appendFileSync, existsSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { job } from 'holdfast/jobs'
 import { connect } from '../workflows/engines.mjs'
@@ -11,7 +11,8 @@ const note = (...words) => appendFileSync(notesPath, `${[process.pid, ...words].
 job(node, 'limited', { permits: 5, groups: { permits: 2 } }).consume(
   async (_, { id, group }) => {
     note('began', id, group)
-    await setTimeout(30)
+    do await setTimeout(30)
+    while (existsSync(`${notesPath}.hold`))
     note('ended', id, group)
     return process.pid
   },
