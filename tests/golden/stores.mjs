@@ -65,6 +65,9 @@ export async function runSql({ engine, address: { url, folder } }, text) {
 /** The user's own tables, which `program/` writes to. */
 export const appTables = `
   CREATE TABLE app_order (id VARCHAR(20), user_id INT NOT NULL, PRIMARY KEY (user_id, id));
+  CREATE TABLE app_item_0 (id VARCHAR(20), user_id INT NOT NULL, PRIMARY KEY (user_id, id));
+  CREATE TABLE app_item_1 (id VARCHAR(20), user_id INT NOT NULL, PRIMARY KEY (user_id, id));
+  CREATE TABLE app_region (id VARCHAR(20) PRIMARY KEY);
   CREATE TABLE app_transfer (id VARCHAR(20) /*!80000 , row_id SERIAL PRIMARY KEY INVISIBLE */);`
 
 /** A folder with a copy of `program/`, in which `holdfast` is the given build. */

@@ -17,6 +17,7 @@ async function movableKinds(...stores: TestStore[]): Promise<string[]> {
   const isMoved = (port) => movedPorts.includes(port) && drivers.every(({ offers }) => offers[port])
   return Object.entries(await kindsOf())
     .filter(([name, { needs }]) => needs.every(isMoved) && !name.includes('webhooks'))
+    .filter(([, { isLeftByMove }]) => !isLeftByMove)
     .filter(([, { not }]) => !stores.some(({ engine }) => not?.includes(engine)))
     .map(([name]) => name)
 }

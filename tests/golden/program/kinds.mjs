@@ -8,6 +8,7 @@ const modules = {
     '0.3/console-kinds.mjs',
     '0.3/file-kinds.mjs',
   ],
+  0.4: ['0.4/job-kinds.mjs', '0.4/workflow-kinds.mjs', '0.4/database-kinds.mjs'],
 }
 
 /** @returns whether `release` is `first` or a later one. Without a release it is today's build. */
