@@ -42,7 +42,7 @@ const seedsOf = {
 
 const chaos = (flags) => node('build/shop/load/chaos.js', ...flags.split(' '))
 
-/** One step for each test file, so that an interruption loses little. */
+/** One step for each test file, so that an interruption loses little. The steps share Vitest's cache of transformed sources. */
 function eachFile(projects, command) {
   const [file, ...list] = npx(
     'vitest',
@@ -54,7 +54,10 @@ function eachFile(projects, command) {
   return JSON.parse(execFileSync(file, list, { cwd: root, encoding: 'utf8' }))
     .map((test) => relative(root, test.file))
     .sort()
-    .map((path) => [path, [...command, ...reporterFlags, path]])
+    .map((path) => [
+      path,
+      [...command, ...reporterFlags, '--experimental.fsModuleCache=true', path],
+    ])
 }
 
 const live = (...parameters) => node('scripts/test-live.mjs', ...parameters)
