@@ -3,6 +3,7 @@
  * over after a crash knows of every child that may exist.
  */
 import { outcomeOf } from '../../../errors.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import { decodeValue, toJobError } from '../../core/values.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import type { History } from '../replay/history.ts'
@@ -41,13 +42,39 @@ export function createChildren(context: RunContext, history: History, journal: J
     }
     try {
       const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
-      if (claim.isHeld()) await retryWhileLeased(context, () => target.client.add(job))
+      if (claim.isHeld()) await addOnce(call, job)
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
       const error = toJobError(thrown, 'invalid')
       const atMs = Math.floor(node.runtime.clock.wallMs())
       journal.add({ type: 'ended', key: call.key, status: 'failed', error, atMs })
     }
+  }
+
+  /** After a lost response the child may have run and expired, and then its id no longer prevents a duplicate. */
+  function addOnce(call: Call, job: NewJob): Promise<void> {
+    let mayBeAdded = false
+    return retryWhileLeased(context, async () => {
+      if (mayBeAdded && ((await isStored(call)) || (await neverAdded([call])).length === 0)) return
+      try {
+        await planOf(call).target.client.add(job)
+      } catch (error) {
+        mayBeAdded ||= outcomeOf(error) === 'unknown'
+        throw error
+      }
+    })
+  }
+
+  /**
+   * A child expires only after its end is in this journal, so a read after the lookup distinguishes "gone" from "never added".
+   * @param absent calls whose children the store does not have.
+   */
+  async function neverAdded(absent: readonly Call[]): Promise<readonly Call[]> {
+    const later = await client.journal(about.id, history.length)
+    const ended = new Set(later.map(({ key }) => key))
+    return absent.filter(
+      (call) => history.records.get(call.key)?.end === undefined && !ended.has(idOf(call)),
+    )
   }
 
   /** A deploy may have given the call another target since the child was begun. */
@@ -67,12 +94,7 @@ export function createChildren(context: RunContext, history: History, journal: J
         if (await retryWhileLeased(context, () => isStored(call))) absent.delete(call)
       })
       if (absent.size === 0) return
-      // A child expires only after its end is in this journal, so a read after the lookup distinguishes "gone" from "never added".
-      const later = await retryWhileLeased(context, () => client.journal(about.id, history.length))
-      const ended = new Set(later.map(({ key }) => key))
-      const isOpen = (call: Call): boolean =>
-        history.records.get(call.key)?.end === undefined && !ended.has(idOf(call))
-      await inBatches([...absent].filter(isOpen), beginOne)
+      await inBatches(await retryWhileLeased(context, () => neverAdded([...absent])), beginOne)
     },
     cancel: (calls) =>
       inBatches(calls, (call) =>

@@ -1,0 +1,32 @@
+/** With `retainMs: 0`, an id is free again as soon as its job has ended. */
+import { OutcomeUnknownError } from 'holdfast/errors'
+import { job, workflow } from 'holdfast/jobs'
+import { expect } from 'vitest'
+import { test } from './virtual-time.ts'
+
+for (const [name, isStored] of [
+  ['a child that has expired is not begun again after a lost response', true],
+  ['a child is begun again if its lost request had no effect', false],
+]) {
+  test(name, async ({ deploy, pass }) => {
+    let calls = 0
+    const defineChild = (on) => job(on, 'child', { retainMs: 0 })
+    await deploy((on) => defineChild(on).consume(() => ++calls))
+    const { app, node } = await deploy((on) => {
+      const child = defineChild(on)
+      return workflow(on, 'w', {}, (_, flow) => flow.run('child', child, null))
+    })
+    const { batch } = await node.port('jobs')
+    const { add } = batch
+    batch.add = async (jobs, options) => {
+      if (jobs[0].name !== 'child') return add(jobs, options)
+      batch.add = add
+      if (isStored) await add(jobs, options)
+      await pass(2_000)
+      throw new OutcomeUnknownError('the response was lost')
+    }
+    expect(await app.run(null)).toEqual({ status: 'completed', result: 1 })
+    await pass(10_000)
+    expect(calls).toBe(1)
+  })
+}
