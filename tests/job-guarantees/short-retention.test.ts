@@ -2,6 +2,7 @@
 import { OutcomeUnknownError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { latch } from './helpers.ts'
 import { test } from './virtual-time.ts'
 
 for (const [name, isStored] of [
@@ -30,3 +31,20 @@ for (const [name, isStored] of [
     expect(calls).toBe(1)
   })
 }
+
+test('run does not return the result of an earlier job with the same id', async ({
+  node,
+  pass,
+}) => {
+  const made = job(node, 'j', { retainMs: 0 })
+  const { opened, open } = latch()
+  made.consume((input) => opened.then(() => input))
+  await made.begin('first', { id: 'j' })
+  await pass(1_000)
+  const { batch } = await node.port('jobs')
+  const { add } = batch
+  batch.add = (jobs, options) => pass(100).then(() => add(jobs, options))
+  const running = made.run('second', { id: 'j' })
+  open()
+  expect(await running).toEqual({ status: 'completed', result: 'second' })
+})

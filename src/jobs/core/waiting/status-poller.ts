@@ -14,11 +14,13 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { createPageSize, jobLengths } from '../store/page-size.ts'
 
 export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'> &
-  Partial<Pick<StoredJob, 'createdAtMs'>>
+  Partial<Pick<StoredJob, 'createdAtMs' | 'input'>>
 
 export interface StatusListener {
   /** `false` while the job is being added. Until then, the listener receives only changes made in this process. */
   isStored: boolean
+  /** If set, a local worker's changes to a job with another input are not delivered, because that may be an earlier job with this id. */
+  input?: string
   /** The job is not read before this monotonic time. */
   readFromMs?: number
   /** Receives `undefined` if the job does not exist. It must not throw. */
@@ -72,7 +74,7 @@ export function createStatusPoller(
   const deliver = (
     id: string,
     job: JobSnapshot | undefined,
-    listeners = byId.get(id) ?? [],
+    listeners: Iterable<StatusListener> = byId.get(id) ?? [],
   ): void => {
     for (const listener of [...listeners]) if (byId.get(id)?.has(listener)) listener.onSnapshot(job)
   }
@@ -164,14 +166,16 @@ export function createStatusPoller(
     },
     publish(job) {
       if (!byId.has(job.id)) return
+      const listeners = [...(byId.get(job.id) ?? [])].filter(
+        ({ input = job.input }) => input === job.input,
+      )
       if (hasEnded(job.status)) {
         wasEndedHere = true
         // The end of the lease wakes the loop, which can run before these callers stop observing.
-        for (const listener of byId.get(job.id) ?? [])
-          listener.readFromMs = Number.POSITIVE_INFINITY
+        for (const listener of listeners) listener.readFromMs = Number.POSITIVE_INFINITY
       }
       publishedDuringRead?.add(job.id)
-      deliver(job.id, job)
+      deliver(job.id, job, listeners)
     },
   }
 }

@@ -217,6 +217,8 @@ export async function run(
   if (options?.signal?.aborted) throw abortedWaitError(options.signal)
   // Subscribe first, because a local worker may finish the job before `add` resolves.
   const subscription = subscribe(context, await context.open(), job.id, options?.signal)
+  // A later call may replace the input of a debounced job.
+  if (job.debounce === undefined) subscription.listener.input = job.input
   try {
     const onAdded = context.poller.beforeAdd(subscription.listener)
     const { id, isNew } = await context.add(job)

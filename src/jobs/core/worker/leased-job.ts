@@ -268,10 +268,18 @@ export class LeasedJob implements Claim {
 
   #onApplied({ progress, move }: JobWrite, status: StoredJob['status']): void {
     const { internals } = this.#holder.client
-    const { id, attempt, createdAtMs } = this.job
+    const { id, attempt, createdAtMs, input } = this.job
     this.#progress = progress ?? this.#progress
     const result = move?.to === 'end' ? move.result : undefined
-    internals.poller.publish({ id, status, attempt, progress: this.#progress, result, createdAtMs })
+    internals.poller.publish({
+      id,
+      status,
+      attempt,
+      progress: this.#progress,
+      result,
+      createdAtMs,
+      input,
+    })
     if (move === undefined) return
     if (move.to === 'end') internals.onEnded(id, move, this.#retainMinMs)
     const unsent = this.#pending
