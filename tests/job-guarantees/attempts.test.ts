@@ -1,5 +1,6 @@
 /** The options of one job, its events, its context, and what crashes cost. */
 import { refuse } from 'holdfast'
+import { OutcomeUnknownError } from 'holdfast/errors'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { aborted, dayMs, fail, quickly, range } from './helpers.ts'
@@ -319,3 +320,32 @@ describe('crashesMax', () => {
     })
   }
 })
+
+for (const options of [{}, { crashesMax: 0 }]) {
+  for (const lostAttempt of [1, 2, 3, 4]) {
+    test(`a lost take of attempt ${lostAttempt} is no crash, with ${JSON.stringify(options)}`, async ({
+      node,
+    }) => {
+      const { batch } = await node.port('jobs')
+      const { exchange } = batch
+      batch.exchange = async (...parameters) => {
+        const results = await exchange(...parameters)
+        if (results[0].taken[0]?.attempt !== lostAttempt) return results
+        batch.exchange = exchange
+        throw new OutcomeUnknownError('the response was lost')
+      }
+      const mail = job(node, 'mail')
+      mail.consume((_, { attempt }) => Promise.reject(new Error(`try ${attempt}`)), {
+        ...quickly,
+        ...options,
+        attemptsMax: 4,
+      })
+      await mail.run(null, { id: 'a' })
+      expect(batch.exchange).toBe(exchange)
+      const { attempts } = await mail.find('a')
+      expect(attempts.map(({ error }) => error.message)).toEqual(
+        [1, 2, 3, 4].map((n) => `try ${n}`),
+      )
+    })
+  }
+}

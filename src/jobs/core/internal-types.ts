@@ -232,6 +232,8 @@ export interface WorkerOptions {
   work(claim: Claim): Promise<void>
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
+  /** The number of the last attempt that is known to have failed, or 0. */
+  lastFailedAttempt?(job: StoredJob): Promise<number>
   /**
    * Runs before `work` if the job may have run before, and may end the job.
    * @returns how long to isolate the job if it is suspected of crashing its workers (see `crash-isolation.ts`), and otherwise

@@ -13,7 +13,7 @@ import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/optio
 import { createWorker, type JobWorker } from '../core/worker/worker.ts'
 import { runAttempt } from './attempt.ts'
 import type { ConsumerConfig, JobEmitter } from './consumer-config.ts'
-import { beforeRetry } from './crashes.ts'
+import { beforeRetry, readLastFailedAttempt } from './crashes.ts'
 import { defaultBackoff } from './failure.ts'
 import { createHandlerThreads } from './threads.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './types.ts'
@@ -83,6 +83,7 @@ export function createConsumer(
     attemptsMax,
     versions: () => [{ version: definition.version ?? 1 }],
     work: (claim) => runAttempt(config, claim),
+    lastFailedAttempt: (job) => readLastFailedAttempt(client, job),
     beforeRetry: (claim) => beforeRetry(config, claim),
     open: threads?.check,
     async close() {

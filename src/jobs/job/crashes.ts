@@ -80,6 +80,12 @@ async function readEntriesSinceRetry(
   }
 }
 
+/** As `WorkerOptions.lastFailedAttempt`. A full journal lacks the latest failures. */
+export async function readLastFailedAttempt(client: JobClient, job: StoredJob): Promise<number> {
+  const entries = job.entries < entriesMax ? await readEntriesSinceRetry(client, job.id) : []
+  return entries?.findLast(endsAttempt)?.attempt ?? 0
+}
+
 /** How many entries to read from the end of the journal. */
 const tailLength = 8
 

@@ -5,6 +5,7 @@ import type { JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { type RetryOptions, retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
+import { hasLostLease } from './lease-format.ts'
 
 export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
   readonly lease: string
@@ -15,7 +16,7 @@ export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'sig
 export async function recoverLostTake(
   client: JobClient,
   store: JobStore,
-  { ttlMs, attemptsMax = Number.POSITIVE_INFINITY }: WorkerOptions,
+  options: WorkerOptions,
   { lease, sentAtMs, ...retry }: LostTake,
 ): Promise<readonly StoredJob[]> {
   const { node, name } = client.options
@@ -29,7 +30,7 @@ export async function recoverLostTake(
     limit: 32,
   }
   const list = () =>
-    runtime.clock.monotonicMs() - sentAtMs < ttlMs
+    runtime.clock.monotonicMs() - sentAtMs < options.ttlMs
       ? store.list(name, page)
       : Promise.resolve(undefined)
   for (;;) {
@@ -39,18 +40,21 @@ export async function recoverLostTake(
     )
     if (listing === undefined) return []
     jobs.push(...listing.jobs.filter((job) => job.lease === lease))
-    if (listing.next === undefined) return jobs.map((job) => asTaken(job, attemptsMax - 1))
+    if (listing.next === undefined) return Promise.all(jobs.map((job) => asTaken(job, options)))
     page = { ...page, after: listing.next }
   }
 }
 
 /**
  * Gives a listed job the attempt number that the take would have returned. A take does not store the count of a last attempt.
- * If it is unclear whether it stored this one, the job gets one attempt fewer.
+ * At that limit the journal shows whether it stored this one. If that is unclear too, the job gets one attempt fewer.
  */
-function asTaken(job: StoredJob, countedAttemptsMax: number): StoredJob {
+async function asTaken(job: StoredJob, options: WorkerOptions): Promise<StoredJob> {
+  const { attemptsMax = Number.POSITIVE_INFINITY, lastFailedAttempt } = options
   const { attempt, startedAtMs, changedAtMs } = job
   const isFirstLease = attempt === 1 && startedAtMs === changedAtMs
-  const isCounted = attempt < countedAttemptsMax || isFirstLease
-  return isCounted ? job : { ...job, attempt: attempt + 1 }
+  if (attempt < attemptsMax - 1 || isFirstLease) return job
+  const mayBeCounted = attempt > 1 && attempt < attemptsMax && !hasLostLease(job)
+  const lastFailed = mayBeCounted ? await lastFailedAttempt?.(job).catch(() => 0) : undefined
+  return lastFailed === attempt - 1 ? job : { ...job, attempt: attempt + 1 }
 }
