@@ -231,3 +231,26 @@ describe('a replay', () => {
     expect([other === invoice, ...rest]).toEqual([false, invoice, 'old'])
   })
 })
+
+for (const [kind, define] of Object.entries({
+  job(on, version) {
+    const made = job(on, 'new', { version, upgrade: version > 1 ? { 1: (input) => input } : {} })
+    made.consume(() => version)
+    return made
+  },
+  workflow: (on, version) => workflow(on, 'new', { version }, async () => version),
+})) {
+  test(`a nearer worker that lacks the version of a ${kind} does not starve it`, async ({
+    deploy,
+    pass,
+  }) => {
+    await deploy((on) => define(on, 1))
+    const { app, node } = await deploy((on) => define(on, 2))
+    const { batch } = await node.port('jobs')
+    const { exchange } = batch
+    batch.exchange = (...parameters) => pass(20).then(() => exchange(...parameters))
+    await app.begin(null, { id: 'a', delayMs: 1_010 })
+    await pass(15_000)
+    expect(await app.find('a')).toMatchObject({ status: 'completed', result: 2 })
+  })
+}

@@ -26,7 +26,7 @@ export interface FetchPlanner {
   onNotification(): void
   /** Called when a permit that only this worker counted has become free. */
   onPermitFreed(): void
-  /** Refunds the rate limit for a job of the last take that was released without starting. */
+  /** Called for a job of the last take that was released without starting. It refunds the rate limit. */
   onNotStarted(job: StoredJob): void
   /**
    * Whether the next take must wait until the `starting` jobs have started or been released. Only the last take can be
@@ -54,6 +54,8 @@ const echoMaintenanceEveryMs = 100
  */
 const takeDuringBacklogMs = 1_000
 const takeMax = 500
+/** The lag of a worker that has left a job to others, and how long it lasts, which is longer than such a job is delayed. */
+const deference = { lagMs: 250, forMs: 90_000 } as const
 
 /** Periodic work is due at multiples of its interval, so that all names of a node share one round trip. */
 export const nextMultiple = (afterMs: number, intervalMs: number): number =>
@@ -103,7 +105,10 @@ export function createFetchPlanner(
     onPermitFreed() {
       if (limits?.hasPermits) requestTake()
     },
-    onNotStarted: (job) => limits?.onNotStarted(job),
+    onNotStarted(job) {
+      limits?.onNotStarted(job)
+      maintenance.deferToOthers()
+    },
     mustWaitForStarts: (starting) =>
       starting > 0 &&
       limits?.hasRate === true &&
@@ -183,6 +188,7 @@ class MaintenanceSchedule {
    * holders have had time to retry.
    */
   #reclaimFromMs = 0
+  #deferUntilMs = Number.NEGATIVE_INFINITY
   #respondedAtMs: number
   readonly #clock: Clock
   readonly #pollMs: number
@@ -204,6 +210,11 @@ class MaintenanceSchedule {
     this.#nextAtMs = Math.min(this.#nextAtMs, this.lastAtMs + intervalMs)
   }
 
+  /** All workers wake when a job is due. If the fastest cannot run it, it would take and release the job every time. */
+  deferToOthers(): void {
+    this.#deferUntilMs = this.#clock.monotonicMs() + deference.forMs
+  }
+
   startIfDue(nowMs: number): boolean {
     if (this.isInOutage || (!this.hasMoreDue && nowMs < this.dueAtMs)) return false
     this.lastAtMs = nowMs
@@ -218,7 +229,8 @@ class MaintenanceSchedule {
     if (hasRun) this.hasMoreDue = hasMoreDue === true
     if (nextInMs === undefined) return
     const earliestMs = this.lastAtMs + maintenanceEveryMs
-    this.#nextAtMs = Math.min(this.#nextAtMs, Math.max(nowMs + nextInMs, earliestMs))
+    const lagMs = nowMs < this.#deferUntilMs ? deference.lagMs : 0
+    this.#nextAtMs = Math.min(this.#nextAtMs, Math.max(nowMs + nextInMs + lagMs, earliestMs))
   }
 
   onFailure(): void {
