@@ -71,13 +71,28 @@ describe('signals:', () => {
     const made = workflow(node, 'w', {}, async (isNew, flow) => {
       if (isNew) return flow.sleep('nap', dayMs)
       for (const _ of range(101)) await flow.waitForSignal('n')
+      await flow.sleep('age', 600_000)
       return flow.continueAsNew(true)
     })
     await made.begin(false, { id: 'r', delayMs: 1_000 })
     await Promise.all(range(102).map((n) => made.signal('r', 'n', n, { id: `${n}` })))
-    await pass(3_000)
+    await pass(603_000)
     for (const n of [0, 1, 100, 101]) await made.signal('r', 'n', n, { id: `${n}` })
     expect((await made.find('r')).signals.map(({ payload }) => payload)).toEqual([101, 0])
+  })
+
+  test('continueAsNew keeps up to 1,000 ids of signals for ten minutes', async ({ node, pass }) => {
+    const made = workflow(node, 'w', {}, async (round, flow) => {
+      if (round === 7) return flow.sleep('nap', dayMs)
+      for (const _ of range(143)) await flow.waitForSignal('n')
+      await flow.sleep('age', 80_000)
+      return flow.continueAsNew(round + 1)
+    })
+    await made.begin(0, { id: 'r', delayMs: 1_000 })
+    await Promise.all(range(1_001).map((n) => made.signal('r', 'n', n, { id: `${n}` })))
+    await pass(600_000)
+    for (const n of [0, 1, 500, 1_000]) await made.signal('r', 'n', n, { id: `${n}` })
+    expect((await made.find('r')).signals.map(({ payload }) => payload)).toEqual([0])
   })
 
   for (const sender of ['a call on another version', 'a child']) {

@@ -238,7 +238,7 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals> {
   ): Promise<ChildHandle<Result>>
 
   /**
-   * Sends a signal to any run, once. It is a step with the given `name`.
+   * Sends a signal to any run. It is a step with the given `name`, and the step's id deduplicates the signal.
    * @throws what `signal` of that workflow throws, such as `not-running`.
    */
   signal<Theirs, Name extends keyof Theirs & string>(

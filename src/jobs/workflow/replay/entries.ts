@@ -195,7 +195,7 @@ export type Entry =
    * With a key, it deduplicates a message that was read before `continueAsNew`. Without one, it marks that the function has
    * received every earlier completion.
    */
-  | { readonly type: 'read' }
+  | { readonly type: 'read'; readonly sentAtMs?: number }
   /** The tags have changed. A fork from before this point gets the previous ones. */
   | { readonly type: 'tagged'; readonly previous: JobTags }
   /** The run uses something that release 0.3 lacks. That release does not know this type, so it leaves the run alone. */

@@ -19,6 +19,8 @@ const keptMax = 100
 const repliesLengthMax = 1_000_000
 /** Younger replies are all kept, because their callers may not have read them. */
 const replyKeptMs = 15_000
+/** More ids of young signals are kept, because a sender that has crashed repeats its signal only when it is taken over. */
+const youngSignals = { ageMs: 600_000, keptMax: 1_000 } as const
 
 const noReplyError: JobError = {
   name: 'HoldfastError',
@@ -51,13 +53,23 @@ export function buildContinuationJournal(
   const unread = findUnreadMessages(replay)
   const encode = (entry: Entry, key?: string): JournalEntry =>
     client.values.encodeEntry(about.id, 'input of continueAsNew', entry, key)
-  const readKeys = (prefix: string): string[] =>
-    history.stored.flatMap(({ key }, at) => (key?.startsWith(prefix) && !unread.has(at) ? key : []))
+  const findRead = (prefix: string): { key: string; at: number }[] =>
+    history.stored.flatMap(({ key }, at) =>
+      key?.startsWith(prefix) && !unread.has(at) ? { key, at } : [],
+    )
 
+  const signalIds = findRead('signal:')
+    .slice(-youngSignals.keptMax)
+    .flatMap(({ key, at }, index, { length }) => {
+      const sentAtMs =
+        history.messages.get(at)?.atMs ?? (history.read(at) as { sentAtMs?: number }).sentAtMs ?? 0
+      const isKept = index >= length - keptMax || sentAtMs > nowMs - youngSignals.ageMs
+      return isKept ? encode({ type: 'read', sentAtMs }, key) : []
+    })
   let repliesLength = 0
-  const replies = readKeys('request:')
+  const replies = findRead('request:')
     .toReversed()
-    .flatMap((key, index) => {
+    .flatMap(({ key }, index) => {
       const at = history.replies.get(replyKey(key))
       const reply =
         history.stored[at ?? -1] ??
@@ -90,9 +102,7 @@ export function buildContinuationJournal(
     ...(isExtended || deadlineAtMs !== undefined
       ? [encode({ type: 'extended', ...(hasOutput && { hasOutput }) })]
       : []),
-    ...readKeys('signal:')
-      .slice(-keptMax)
-      .map((key) => encode({ type: 'read' }, key)),
+    ...signalIds,
     ...replies,
     ...messages,
   ]
