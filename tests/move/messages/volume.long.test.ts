@@ -18,6 +18,7 @@ engineSuite(['postgres', 'redis', 'mariadb'], 'many messages', () => {
       const some = range(10_000).map((at) => ({ id: `m${first + at}`, body: 'x'.repeat(100) }))
       await Promise.all(some.flatMap((one) => [queues.publish('q', one), logs.append('l', one)]))
     }
+    await source.transfer.prepare(['queues', 'logs'])
     const digests: string[] = []
     for (const server of [...servers, file, file]) {
       const target = await sideOf(server)
