@@ -3,7 +3,12 @@
  * `Database` promises beyond that: outcomes, refusals and cancellation.
  */
 
-import { hasErrorCode, isMysqlRollback, isTransactionGone } from '../../../errors/client-error.ts'
+import {
+  hasErrorCode,
+  isMysqlRollback,
+  isTransactionGone,
+  messagesOf,
+} from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { endedByWorkError, isEndedByWork } from '../../../errors/ended-transaction.ts'
 import {
@@ -256,10 +261,20 @@ async function beginChecks(
   try {
     await execute('SAVEPOINT holdfast')
   } catch (error) {
-    if (isNotPreparable(error)) return async () => {}
-    throw error
+    if (!isNotPreparable(error)) throw error
+    // MySQL refuses this statement inside a transaction.
+    return () =>
+      execute('SET TRANSACTION READ WRITE').then(
+        () => Promise.reject(endedByWorkError()),
+        (cause) => hasErrorCode(cause, /^1568$/) || throwCheckError(cause),
+      )
   }
-  return () => execute('RELEASE SAVEPOINT holdfast').catch(throwCheckError)
+  return () =>
+    execute('RELEASE SAVEPOINT holdfast').catch(async (cause) => {
+      // If its ROLLBACK fails, TypeORM nests all later transactions in this one, and may never commit them.
+      if (messagesOf(cause).includes('no such savepoint')) await execute('BEGIN').catch(() => {})
+      throwCheckError(cause)
+    })
 }
 
 /** A serialization failure, a deadlock or a deferred constraint, in the codes of the databases and of Prisma. */
