@@ -310,7 +310,11 @@ function databaseCases(given): void {
   test('a refusal after a commit of the work has an unknown outcome', async () => {
     const { orm, name, dialect } = given
     // The guide says that a commit can be missed if a new transaction follows.
-    const missesChain = { mysql: /Prisma/, postgres: /Prisma|Kysely|MikroORM 7/, sqlite: /./ }
+    const missesChain = {
+      mysql: /Prisma/,
+      postgres: /Prisma|Kysely|MikroORM \(newest/,
+      sqlite: /./,
+    }
     const canChain = !missesChain[dialect].test(name)
     for (const text of canChain ? ['COMMIT', 'COMMIT AND CHAIN'] : ['COMMIT']) {
       const refused = ormDatabase(orm.root).transaction(async (tx) => {
