@@ -24,6 +24,18 @@ const filler = (rows: number): string => `create table if not exists filler (byt
   with recursive n (i) as (select 1 union all select i + 1 from n where i < ${rows})
   insert into filler select cast(printf('%.3900c', 'x') || random() as blob) from n`
 
+/** A restore marks its file in the table that holds the database's id, so that page is blanked. */
+function withoutMark(path: string): Buffer {
+  const bytes = readFileSync(path)
+  const database = new DatabaseSync(path, { readOnly: true })
+  const { page, size } = database
+    .prepare(`select rootpage as page, page_size as size from sqlite_master, pragma_page_size
+      where name = 'holdfast_backup_source'`)
+    .get()
+  database.close()
+  return bytes.fill(0, (page - 1) * size, page * size)
+}
+
 it('PI-2: every moment across three generations can be restored, while a writer never rests', async () => {
   const ledger = await sqliteLedger()
   const writes = writer(ledger)
@@ -71,7 +83,7 @@ it.each([
       into: sqlite(into),
     })
     await ledger.run('pragma wal_checkpoint(truncate)')
-    expect(readFileSync(into).equals(readFileSync(ledger.address))).toBe(true)
+    expect(withoutMark(into).equals(withoutMark(ledger.address))).toBe(true)
   },
 )
 
