@@ -14,7 +14,10 @@ describe('skip', () => {
       await current?.node.stop()
       current = await deploy((on) =>
         workflow(on, 'w', {}, async (_, flow) => {
-          for (const name of names) await flow.step(name, () => ran.push(name))
+          for (const name of names)
+            await flow.step(name, () => ran.push(name), {
+              compensate: () => ran.push(`undo ${name}`),
+            })
           await flow.waitForSignal('go')
           return flow.step('last', last)
         }),
@@ -29,23 +32,50 @@ describe('skip', () => {
   for (const changed of [
     ['new', 'a', 'b'],
     ['b', 'a'],
+    ['a', 'new', 'b'],
+    ['renamed', 'b'],
   ]) {
-    test(`runs no step again after a deploy of ${changed}, and a rollback ends the run`, async (fixture) => {
+    test(`is refused after a deploy of ${changed}, and a rollback ends the run`, async (fixture) => {
       const { ran, to } = deploys(fixture)
       await to('a', 'b')
       const made = await to(...changed)
       await made.signal('r', 'go')
-      const skips = []
-      while (skips.length < 3) skips.push(await fixture.pass(1_000).then(() => made.skip('r')))
-      expect(skips).toEqual([true, false, false])
+      for (const waitMs of [1_000, 1_000, 60_000]) {
+        await fixture.pass(1_000).then(() => made.skip('r'))
+        await fixture.pass(waitMs)
+        expect((await made.find('r')).parked.reason.match(/was refused/g)).toHaveLength(1)
+      }
       const restored = await to('a', 'b')
       await restored.retry('r')
-      await fixture.pass(1_000)
-      await restored.skip('r')
       expect((await restored.wait('r')).result).toBe('done')
-      expect(ran.toSorted()).toEqual(changed.toSorted())
+      expect(ran).toEqual(['a', 'b'])
     })
   }
+
+  test('of a cancelled run does not drop the compensation of a step that is still there', async (fixture) => {
+    const { ran, to } = deploys(fixture)
+    await to('charge')
+    const made = await to('reserve', 'charge')
+    await made.cancel('r')
+    await fixture.pass(1_000)
+    await made.skip('r')
+    await fixture.pass(60_000)
+    expect((await made.find('r')).parked.reason).toContain('makes step "charge" later')
+    expect(await (await to('charge')).wait('r')).toEqual({ status: 'cancelled' })
+    expect(ran).toEqual(['charge', 'undo charge'])
+  })
+
+  test('of a removed step keeps the results of those after it', async (fixture) => {
+    const { ran, to } = deploys(fixture)
+    await to('a', 'b', 'c')
+    const made = await to('b', 'c', 'new')
+    await made.signal('r', 'go')
+    await fixture.pass(1_000)
+    expect(await made.skip('r')).toBe(true)
+    await made.signal('r', 'go')
+    expect((await made.wait('r')).result).toBe('done')
+    expect(ran).toEqual(['a', 'b', 'c', 'new'])
+  })
 
   test('of a child whose job was renamed begins no second child after a crash', async ({
     node,

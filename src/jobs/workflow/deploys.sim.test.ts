@@ -96,6 +96,7 @@ describe('a deploy', () => {
       expect((await client.find('r')).parked.reason).toContain('give it another name')
       await current.node.stop()
       await fixture.deploy(define((step, flow) => rest(step, flow, 'new balance')))
+      await client.skip('r')
       expect((await client.wait('r')).result).toBe('fresh')
     }),
   )

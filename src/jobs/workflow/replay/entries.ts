@@ -152,6 +152,8 @@ export interface ParkedEntry {
   /** The length of the journal that the worker had read, if the write did not depend on it. */
   readonly seen?: number
   readonly atMs: number
+  /** Reverses the `skip` of `keys` that came before. */
+  readonly refusesSkip?: true
 }
 
 export type CommandEntry =

@@ -64,6 +64,8 @@ export class History {
   parked: ParkedEntry | undefined
   /** The latest reason for parking, and when the run was first parked for it. */
   parkedSince: Pick<ParkedEntry, 'reason' | 'atMs'> | undefined
+  /** A `skip` of calls that the function had not reached, until a worker has acted on it. */
+  uncheckedSkip: { readonly at: number; readonly parked: ParkedEntry } | undefined
   /** The entries before `at` were copied from another run. */
   fork: (ForkedEntry & { readonly at: number }) | undefined
   continuations = 0
@@ -138,7 +140,10 @@ export class History {
     const entry = decoded ?? (this.#codec.decodeEntry(this.#id, stored) as Entry)
     const at = this.stored.length
     this.#apply(entry, at, stored.key)
-    if (progressEntryTypes.has(entry.type)) this.lastExecutedTurn = at
+    if (progressEntryTypes.has(entry.type)) {
+      this.lastExecutedTurn = at
+      this.uncheckedSkip = undefined
+    }
     if ('atMs' in entry) this.lastTimedAt = at
     this.stored.push(stored)
     this.textLength += stored.value.length
@@ -312,6 +317,8 @@ export class History {
   #applyParked(entry: ParkedEntry): void {
     const hasMissedCancel = this.stop !== undefined && this.stop.at >= (entry.seen ?? Infinity)
     if (hasMissedCancel) return
+    if (entry.refusesSkip && this.uncheckedSkip) this.#countSkips(entry.keys, -1)
+    this.uncheckedSkip = undefined
     this.parked = entry
     this.lastExecutedTurn = entry.passedTo ?? this.lastExecutedTurn
     if (this.parkedSince?.reason !== entry.reason) this.parkedSince = entry
@@ -338,10 +345,9 @@ export class History {
       return
     }
     if (parked.cause === 'code') {
-      for (const key of entry.type === 'skip' ? parked.keys : []) {
-        const record = this.records.get(key) ?? this.values.get(key)
-        if (record !== undefined) record.skips += 1
-      }
+      if (entry.type !== 'skip') return
+      this.#countSkips(parked.keys, 1)
+      this.uncheckedSkip = { at, parked }
       return
     }
     const records = parked.keys.flatMap((key) => this.records.get(key) ?? [])
@@ -350,6 +356,13 @@ export class History {
     if (parked.cause === 'failed' || this.hasCleanup) this.#markMovableAfter(first.endAt ?? at)
     if (entry.type === 'skip') this.#complete(first, at, 'skipped', entry.atMs)
     else for (const record of records) record.reopen()
+  }
+
+  #countSkips(keys: readonly string[], change: number): void {
+    for (const key of keys) {
+      const record = this.records.get(key) ?? this.values.get(key)
+      if (record !== undefined) record.skips += change
+    }
   }
 
   /** The function may have made these calls only because of the error that an operator has now retried or skipped. */

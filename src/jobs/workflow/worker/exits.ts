@@ -158,8 +158,11 @@ async function park(
 ): Promise<boolean> {
   const { node, client, about } = context
   const atMs = Math.floor(node.runtime.clock.wallMs())
-  const { cause, reason, keys } = parking
+  const { cause, keys } = parking
   const { parked, parkedSince } = history
+  // The note on a refused skip stays while the difference does.
+  const reason =
+    parked?.refusesSkip && parked.reason.startsWith(parking.reason) ? parked.reason : parking.reason
   const parkedMs = parkedSince?.reason === reason ? atMs - parkedSince.atMs : 0
   const inMs = cause === 'code' ? Math.min(recheckMaxMs, Math.max(recheckMinMs, parkedMs)) : neverMs
   const isNewReason = parked?.reason !== reason

@@ -17,6 +17,7 @@ import { lastExecutedTurn, mustPark } from '../definition.ts'
 import { type Difference, keysMax } from '../replay/difference.ts'
 import type { History } from '../replay/history.ts'
 import { restoreError } from '../replay/stored-error.ts'
+import { checkSkip } from '../skip-check.ts'
 import { Activities } from './activities.ts'
 import { Compensations } from './compensations.ts'
 import { type Execution, startExecution } from './execution.ts'
@@ -146,6 +147,8 @@ export class Segment {
     const { claim, node } = context
     const finished = await activities.collect()
     if (history.revision !== this.#execution.replay.revision) await this.#restart()
+    const refusal = history.uncheckedSkip && (await checkSkip(context, history))
+    if (refusal !== undefined) return { kind: 'park', parking: refusal }
     const { replay, waits } = this.#execution
     const planner = this.#planner
     await replay.catchUp()
