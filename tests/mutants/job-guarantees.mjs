@@ -47,8 +47,8 @@ export const jobGuarantees = [
   mutant(
     'first-signal-ids-are-kept',
     'workflow/worker/continuation',
-    '.slice(-keptMax)',
-    '.slice(0, keptMax)',
+    '.slice(-youngSignals.keptMax)',
+    '.slice(0, youngSignals.keptMax)',
     'a recent signal is read twice after `continueAsNew`',
   ),
 ]
