@@ -67,11 +67,12 @@ order by name limit ${listMax}`
 
 /**
  * Deletes the names that have been unused for an hour, among the next thousand after `$1`. Their tokens start from the clock
- * again, so they still grow unless it was set back by more than that. Returns the next cursor, or null to start over.
+ * again, so they still grow unless it was set back by more than that. A shared lease without holders has no end time, so its
+ * last turn counts too. Returns the next cursor, or null to start over.
  */
 export const sweepStatement: string = `
 with page as (select name from holdfast_lease where name > $1 order by name limit 1000),
 old as (select name from holdfast_lease where name in (select name from page)
-  and until < clock_timestamp() - interval '1 hour' for update skip locked),
+  and greatest(until, to_timestamp(told_until / 1000)) < clock_timestamp() - interval '1 hour' for update skip locked),
 gone as (delete from holdfast_lease where name in (select name from old))
 select max(name) as last from page`

@@ -18,6 +18,7 @@ import {
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { createPostgresConnection, type PostgresClient, type PostgresConnection } from './client.ts'
 import { createWaiterHeartbeats } from './lease-heartbeats.ts'
+import { sweepStatement } from './lease-statements.ts'
 import { postgresLeases } from './leases.ts'
 import { postgresStoreSchema } from './server/schema.ts'
 
@@ -102,6 +103,17 @@ for (const [name, clientFor] of Object.entries(clients)) {
       heartbeat(request, 1)
       await expect.poll(read).not.toEqual([newer])
       expect((await read())[0].told_until).toBeGreaterThanOrEqual(newer.told_until)
+    })
+
+    it('LK-6: the sweep keeps the queue of a shared lease that has just become free', async () => {
+      const store = open(server.url)
+      const request = (attemptId) => ({ name: 'swept', attemptId, ttlMs: 60_000, shared: false })
+      const { lease } = await store.acquire(request('holder'))
+      for (const waiter of ['first', 'second'])
+        await store.acquire({ ...request(waiter), line: { fair: true, wake() {} } })
+      await store.release(lease)
+      await connect(server.url).query(sweepStatement, [''])
+      expect((await store.acquire(request('newcomer'))).lease).toBeUndefined()
     })
 
     for (const one of leaseStoreCases) {
