@@ -71,7 +71,8 @@ export function conformsOn(title: string, setUp: SetUp): void {
     let profile: PostgresProfiles[keyof PostgresProfiles]
 
     beforeAll(async () => {
-      profile = await postgresProfile(name, { settings })
+      // One case has 21 processes, each with several connections.
+      profile = await postgresProfile(name, { settings: { max_connections: '200', ...settings } })
       const owner = name === 'least-privilege' ? profile.ownerUrl : profile.url
       await migrate(postgres(owner, { schema: options?.schema }), { grant: profile.role })
       await profile.failOver?.()
