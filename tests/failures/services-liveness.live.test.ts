@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as pause, setImmediate } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { election, lock } from '../../src/coordination/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
@@ -120,6 +120,8 @@ it('timers run between the items of a stream whose two ends compute', async () =
   })
   const items = await call()
   await expect.poll(() => writer.calls()).toBe(numbers.length)
+  // From a timer, the first item would run in the same iteration of the event loop as the second.
+  await setImmediate()
   for await (const _ of items) reader.compute()
   expect([writer.starved(), reader.starved()]).toEqual([0, 0])
 })
