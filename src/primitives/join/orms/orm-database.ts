@@ -272,6 +272,7 @@ async function beginChecks(
   return () =>
     execute('RELEASE SAVEPOINT holdfast').catch(async (cause) => {
       // If its ROLLBACK fails, TypeORM nests all later transactions in this one, and may never commit them.
+      // BEGIN fails if the work has opened another transaction. The caller gets `cause` in either case.
       if (messagesOf(cause).includes('no such savepoint')) await execute('BEGIN').catch(() => {})
       throwCheckError(cause)
     })
