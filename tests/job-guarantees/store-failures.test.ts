@@ -153,6 +153,23 @@ test("a parent gets its child's result although the first notification fails", a
   expect(events('jobParentNotTold')).toMatchObject([{ name: 'j', ...down }])
 })
 
+test('a cancelled parent ends although its child has no worker, and notifications fail', async ({
+  node,
+  pass,
+}) => {
+  const child = job(node, 'j')
+  const made = workflow(node, 'w', {}, (_, flow) => flow.run('c', child, 0))
+  await node.start()
+  const { id } = await made.begin(0)
+  await pass(1_000)
+  let left = 3
+  const isNotification = (requests) => JSON.stringify(requests).includes('child') && left-- > 0
+  breakCalls((await node.port('jobs')).batch, 'exchange', isNotification)
+  await made.cancel(id)
+  await pass(60_000)
+  expect([(await made.find(id)).status, left < 0]).toEqual(['cancelled', true])
+})
+
 test('a failed purge of aliases is reported, and the job still arrives', async ({
   deploy,
   pass,

@@ -20,10 +20,10 @@ import {
   toJournalError,
 } from './values.ts'
 
-/** Never rejects: a failure is reported, and a worker tries again. */
+/** Never rejects: a failure is reported and gives `false`, and a worker of the child's name tries again. */
 export type ParentNotifier = (
   child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>,
-) => Promise<void>
+) => Promise<boolean>
 
 /**
  * Stored: the key of a result that follows the child's first end, as after an operator's `retry`. A replay ignores that entry. It
@@ -75,8 +75,10 @@ export function createParentNotifier(
         })
       }
       await children.write({ id: child.id, move: { to: 'reported' } })
+      return true
     } catch (error) {
       node.observer.event('jobParentNotTold', { name, id: child.id, ...errorFields(error) })
+      return false
     }
   }
 }

@@ -231,7 +231,7 @@ function startWorker(
         executor.add(job, sentAtMs)
       }
       for (const child of response.unreported)
-        runtime.tasks.spawn(task, () => client.internals.notifyParent(child))
+        runtime.tasks.spawn(task, async () => void (await client.internals.notifyParent(child)))
       isInFlight = false
       if (onDrained) onChange()
     },

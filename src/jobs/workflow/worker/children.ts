@@ -2,7 +2,7 @@
  * Begins and cancels the children of a run. The parent's journal names a child before the child is added, so a worker that takes
  * over after a crash knows of every child that may exist.
  */
-import { outcomeOf } from '../../../errors.ts'
+import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import { decodeValue, toJobError } from '../../core/values.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
@@ -86,6 +86,15 @@ export function createChildren(context: RunContext, history: History, journal: J
     return (await (await client.open()).get(name, [idOf(call)])).length > 0
   }
 
+  /** The child's name may have no worker that would repeat a failed notification, so this run does. */
+  async function cancelOne(call: Call): Promise<void> {
+    const { target } = planOf(call)
+    if (!(await target.cancel(idOf(call)))) return
+    const child = await target.client.getStored(idOf(call))
+    if (child?.state === 'reporting' && !(await target.client.internals.notifyParent(child)))
+      throw new UnavailableError(`the end of the cancelled child "${child.id}" was not stored`)
+  }
+
   return {
     begin: (calls) => inBatches(calls, beginOne),
     async beginIfAbsent(calls) {
@@ -96,9 +105,6 @@ export function createChildren(context: RunContext, history: History, journal: J
       if (absent.size === 0) return
       await inBatches(await retryWhileLeased(context, () => neverAdded([...absent])), beginOne)
     },
-    cancel: (calls) =>
-      inBatches(calls, (call) =>
-        retryWhileLeased(context, () => planOf(call).target.cancel(idOf(call))),
-      ),
+    cancel: (calls) => inBatches(calls, (call) => retryWhileLeased(context, () => cancelOne(call))),
   }
 }
