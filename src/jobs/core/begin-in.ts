@@ -93,7 +93,7 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       )
     }
     const [id, sent] = sender.send(client, tx, job, hasCustomId)
-    client.expectCommit(id)
+    client.expectCommit(id, job.debounce?.key)
     const mayJoin = hasCustomId || (job.debounce ?? job.unique) !== undefined
     const begun = { id, isNew: mayJoin ? undefined : true }
     return sync ? begun : Promise.resolve(sent).then(() => begun)

@@ -86,8 +86,11 @@ export interface JobClient {
    * @throws as `add` does.
    */
   handleAddResult(job: NewJob, added: AddResult): Begun
-  /** Records that the job was begun in a transaction, so that `wait` and `watch` tolerate its absence for a while. */
-  expectCommit(id: string): void
+  /**
+   * Records that the job was begun in a transaction, so that `wait` and `watch` tolerate its absence for a while.
+   * @param debounceKey only of a job that goes through the outbox.
+   */
+  expectCommit(id: string, debounceKey?: string): void
   /** Changes a job without holding its lease. Calls in the same tick share a round trip, and are not retried. */
   write(write: JobWrite): Promise<WriteResult>
   /** Cancels the job if it has one of these statuses, and notifies its parent. */

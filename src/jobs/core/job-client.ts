@@ -24,7 +24,7 @@ import type { JobClient, JobClientOptions } from './internal-types.ts'
 import { listMerged, toListedJob, toPageRequests, toSummary } from './listing.ts'
 import { requireAdmin, requireKey, resolveRetainMs } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
-import { getAfterDelivery, withDeliveryWait } from './outbox/delivery.ts'
+import { createDebounceOrder, getAfterDelivery, withDeliveryWait } from './outbox/delivery.ts'
 import { createParentNotifier } from './parent-notifier.ts'
 import { createRetention } from './retention.ts'
 import { isSameValue } from './same-value.ts'
@@ -59,6 +59,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const nameClient = createNameClient(node, openStore, name)
   const delivery = { node, name, open: openStore, signal: closed.signal }
   const sendWrite = withDeliveryWait(delivery, nameClient.write)
+  const debounceOrder = createDebounceOrder(delivery)
   const poller = createStatusPoller(node, name, subject, closed.signal)
   const localNotifications = subscribers<'added' | 'ready' | 'interrupted'>()
   const notifyParent = createParentNotifier(options, openStore, {
@@ -125,6 +126,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
     handleAddResult,
     async add(job) {
       if (closed.signal.aborted) throw closed.signal.reason
+      const relaying = job.debounce && debounceOrder.waitForRelay(job.debounce.key)
+      if (relaying !== undefined) await relaying
       const added = await nameClient.add(job).catch((error: unknown) => {
         throw addIdToError(error, job.id)
       })
@@ -132,7 +135,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
       if (added.outcome === 'added') localNotifications.notify(isDue ? 'added' : 'ready')
       return handleAddResult(job, added)
     },
-    expectCommit(id) {
+    expectCommit(id, debounceKey) {
+      if (debounceKey !== undefined) debounceOrder.remember(debounceKey, id)
       if (expectedSince.size >= pendingCommits.countMax)
         expectedSince.delete(expectedSince.keys().next().value as string)
       expectedSince.set(id, runtime.clock.monotonicMs())

@@ -43,7 +43,7 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
   readonly retainMs?: number
   /** The option `retainFailedMs`, for runs only. */
   readonly retainFailedMs?: number
-  /** The message of the outbox that last set the input of a debounced or unique job. */
+  /** The message of the outbox that added the job, or last set its debounced input. */
   readonly delivery?: string
 }
 

@@ -159,6 +159,34 @@ test('the last input wins although the store fails for the first', async ({
   expect([inputs, failures]).toEqual([['second'], 2])
 })
 
+test("a begin wins over the same process's earlier beginIn", async ({ node, begin, pass }) => {
+  const { indexing, inputs } = await consuming(node)
+  begin(indexing, 'first')
+  await indexing.beginAll(['second', 'third'].map((input) => ({ input, debounce })))
+  await pass(60_000)
+  expect(inputs).toEqual(['third'])
+})
+
+test('a redelivery recognizes its job after a reschedule, and another job with its id is refused', async ({
+  node,
+  begin,
+  pass,
+}) => {
+  const { indexing, inputs } = await consuming(node)
+  const isDelete = ({ text }) => /^\s*delete from holdfast_outbox/i.test(text)
+  const repair = replace(await node.port('database'), 'run', isDelete, down)
+  const options = { id: 'a', debounce: undefined, delayMs: 300_000 }
+  begin(indexing, 'first', options)
+  expect(await indexing.reschedule('a', { input: 'second' })).toBe(true)
+  await pass(60_000)
+  repair()
+  begin(indexing, 'third', options)
+  await pass(600_000)
+  expect(inputs).toEqual(['second'])
+  const text = 'SELECT seq FROM holdfast_outbox'
+  expect((await (await node.port('database')).run({ text, values: [] })).rows).toEqual([{ seq: 2 }])
+})
+
 test('an alias lasts as long as its job, and is then deleted', async ({ node, begin, pass }) => {
   const indexing = job(node, 'index')
   await node.start()

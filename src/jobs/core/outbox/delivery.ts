@@ -20,6 +20,7 @@ import { findPendingRows, outboxName, outboxPath } from './pending-rows.ts'
 /** Longer than the lease of a relay, so that a call outlasts a takeover. */
 const deliveryTimeoutMs = 15_000
 const pollBackoff = { baseMs: 2, capMs: 500 }
+const debounceKeysMax = 10_000
 
 export interface DeliveryContext {
   readonly node: HoldfastNode
@@ -103,6 +104,36 @@ export async function getAfterDelivery(
   const job = delivery && (await get(id))
   if (job === undefined && delivery?.error !== undefined) throw delivery.error
   return job
+}
+
+export interface DebounceOrder {
+  /** Records a debounced job that this process has written to the outbox. */
+  remember(key: string, id: string): void
+  /** @throws {UnavailableError} the last job with this key is, or may be, still in the outbox. */
+  waitForRelay(key: string): Promise<void> | undefined
+}
+
+/** Keeps a debounced `begin` behind this process's `beginIn` with the same key, whose older input would otherwise replace it. */
+export function createDebounceOrder(context: DeliveryContext): DebounceOrder {
+  const sent = new Map<string, { readonly id: string; waiting?: Promise<void> | undefined }>()
+  return {
+    remember(key, id) {
+      sent.delete(key)
+      if (sent.size >= debounceKeysMax) sent.delete(sent.keys().next().value as string)
+      sent.set(key, { id })
+    },
+    waitForRelay(key) {
+      const last = sent.get(key)
+      if (last === undefined) return undefined
+      // Concurrent calls share one wait, which keeps them in order.
+      last.waiting ??= waitForDelivery(context, last.id, 'read').then((delivery) => {
+        last.waiting = undefined
+        if (delivery?.error !== undefined && !isInOutbox(delivery.error, 'dead'))
+          throw delivery.error
+      })
+      return last.waiting
+    },
+  }
 }
 
 /** Wraps `write`. Later writes to a job queue behind one that waits for the relay, so that signals keep their order. */

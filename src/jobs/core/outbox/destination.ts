@@ -1,6 +1,7 @@
 /**
  * The outbox's destination for jobs of every name, also those that this process has not defined.
  */
+import { KeyReusedError } from '../../../errors.ts'
 import { senders } from '../../../messaging/dispatch/senders.ts'
 import { messageOptionNames } from '../../../messaging/queue/message-options.ts'
 import { createPayloads } from '../../../messaging/queue/payloads.ts'
@@ -23,10 +24,7 @@ export interface RelayedJob {
   readonly kind: JobKind
   readonly job: NewJob
   readonly atMs: number
-  /**
-   * Identifies this message, which an id that the caller chose does not. Only debounced and unique jobs have it, and release
-   * 0.3 does not write it.
-   */
+  /** Identifies this message, which an id that the caller chose does not. Release 0.3 does not write it. */
   readonly delivery?: string
 }
 
@@ -57,7 +55,7 @@ export function getDestination(node: HoldfastNode): JobDestination {
         const due = { ...job, delayMs: Math.max(0, job.delayMs - ageMs) }
         return job.unique
           ? addDeduplicated(client, aliases, { ...relayed, job: due })
-          : client.add(due)
+          : addOnce(client, { ...relayed, job: due })
       },
     })
   })
@@ -83,6 +81,26 @@ function registerDestination(node: HoldfastNode, destination: JobDestination): J
   return destination
 }
 
+const withDelivery = (job: NewJob, delivery: string | undefined): NewJob => ({
+  ...job,
+  meta: JSON.stringify({ ...parseMeta(job.meta), ...(delivery && { delivery }) } satisfies JobMeta),
+})
+
+/** A redelivery finds its own job with another input if that was rescheduled in between. */
+async function addOnce(
+  client: JobClient,
+  { job, delivery }: RelayedJob,
+): Promise<{ readonly id: string }> {
+  try {
+    return await client.add(withDelivery(job, delivery))
+  } catch (error) {
+    if (!(error instanceof KeyReusedError) || delivery === undefined) throw error
+    const stored = await client.getStored(job.id)
+    if (stored === undefined || parseMeta(stored.meta).delivery !== delivery) throw error
+    return stored
+  }
+}
+
 /**
  * Adds a debounced or unique job. If the job was merged into another, the store cannot recognize a redelivery, which would
  * restore an old input or run the job again. The alias therefore also serves as the delivery's idempotency record: it is
@@ -104,10 +122,9 @@ async function addDeduplicated(
   }
   const { version, earlier } = await aliases.reserve(name, delivery)
   if (earlier?.to !== undefined) return { id: earlier.to }
-  const meta = JSON.stringify({ ...parseMeta(job.meta), delivery } satisfies JobMeta)
   const id =
     (earlier && (await findDelivered(client, delivery, atMs))) ??
-    (await client.add({ ...job, meta })).id
+    (await client.add(withDelivery(job, delivery))).id
   if (job.id !== delivery && job.id !== id) await aliases.set(name, job.id, id)
   await aliases.set(name, delivery, id, version)
   return { id }

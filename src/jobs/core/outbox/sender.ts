@@ -49,7 +49,8 @@ function sendThroughOutbox(
 ): readonly [string, unknown] {
   const { node, name, kind } = client.options
   const { clock, cryptography } = node.runtime
-  const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()) }
+  const delivery = newAliasId(node)
+  const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()), delivery }
   const destination =
     (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
   const deduplication = job.debounce ?? job.unique
@@ -58,7 +59,6 @@ function sendThroughOutbox(
       job.id,
       getOutbox(node).send(tx, destination, message, { id: newRowId(node, name, job.id) }),
     ]
-  const delivery = newAliasId(node)
   const id = hasCustomId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
   const input = job.unique
@@ -66,6 +66,6 @@ function sendThroughOutbox(
     : job.input
   // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
-  const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }
+  const aliased: RelayedJob = { ...message, job: { ...job, id, input } }
   return [id, getOutbox(node).send(tx, destination, aliased, { key, id: newRowId(node, name, id) })]
 }
