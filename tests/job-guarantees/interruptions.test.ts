@@ -3,7 +3,7 @@ import { refuse } from 'holdfast'
 import { HoldfastError } from 'holdfast/errors'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
-import { aborted, dayMs, fail, range } from './helpers.ts'
+import { aborted, dayMs, fail, onExchange, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
 const noop = (): void => {}
@@ -252,4 +252,65 @@ test('a step that has made a flow call does not run again while the code is the 
   await pass(2_000)
   expect([runs, await made.find('a')]).toMatchObject([1, { status: 'parked', parked }])
   expect(await made.stats()).toMatchObject({ inFlight: 0, ready: 0 })
+})
+
+for (const [change, killedIn, withReserve] of [
+  ['rolls back a guarded step', 'reserve', [true, false]],
+  ['adds an earlier step', 'charge', [false, true]],
+]) {
+  for (const ending of ['cancel', 'none']) {
+    test(`a deploy that ${change} parks a run that was killed early in it, with ${ending}`, async ({
+      node,
+      deploy,
+      pass,
+    }) => {
+      const effects = []
+      const release = (hasReserve) =>
+        running(async (flow) => {
+          const step = (name) =>
+            flow.step(name, () => effects.push(name) && name === killedIn && hang(), {
+              // A guard is stored before the step anyway, so that needs no compensation to leave a trace.
+              ...((name !== 'reserve' || ending === 'cancel') && {
+                compensate: () => void effects.push(`undo ${name}`),
+              }),
+            })
+          await step('order')
+          if (hasReserve && (killedIn !== 'reserve' || flow.patched('p'))) await step('reserve')
+          await step('charge')
+        })
+      const client = running(noop, 0)(node)
+      const first = await deploy(release(withReserve[0]))
+      await first.app.begin(0, { id: 'a' })
+      await pass(500)
+      first.kill()
+      if (ending === 'cancel') await client.cancel('a')
+      const second = await deploy(release(withReserve[1]))
+      await pass(5_000)
+      expect([(await client.find('a')).status, effects]).toEqual(['parked', ['order', killedIn]])
+      second.kill()
+      await client.cancel('a')
+      await deploy(release(withReserve[0]))
+      await pass(60_000)
+      const undone = killedIn === 'reserve' && ending === 'none' ? [] : [`undo ${killedIn}`]
+      expect(effects).toEqual(['order', killedIn, ...undone, 'undo order'])
+    })
+  }
+}
+
+test('a step that a cancel overtakes before it starts is neither run nor compensated', async ({
+  node,
+}) => {
+  const effects = []
+  const compensate = () => void effects.push('undo')
+  const made = running((flow) => flow.step('s', () => effects.push('run'), { compensate }))(node)
+  let isFirst = true
+  await onExchange(node, async (requests, _, send) => {
+    if (isFirst && JSON.stringify(requests).includes('started')) {
+      isFirst = false
+      const entries = [{ value: JSON.stringify({ type: 'cancel', atMs: 0 }) }]
+      await (await node.port('jobs')).exchange('w', { writes: [{ id: 'a', entries }] })
+    }
+    return send()
+  })
+  expect([await made.run(0, { id: 'a' }), effects]).toEqual([{ status: 'cancelled' }, []])
 })

@@ -4,7 +4,7 @@ import { withWorkflows } from '../../testing/scenarios/workflow/fixture.sim.ts'
 import { workflow } from './workflow.ts'
 
 it(
-  'costs one write for each step and one for the end, and no read of the journal',
+  'costs one write for each step, compensation and end, and no read of the journal',
   withWorkflows(async ({ node }) => {
     const store = await node.port('jobs')
     const { journal } = store
@@ -16,10 +16,11 @@ it(
     }
     store.journal = (...values) => calls.push('read') && journal(...values)
     const made = workflow(node, 'w', {}, async (_, flow) => {
-      for (const name of ['a', 'b', 'c']) await flow.step(name, () => name, { compensate() {} })
+      for (const name of ['a', 'b']) await flow.step(name, () => name)
+      await flow.step('c', () => 'c', { compensate() {} })
     })
     await made.run(null)
-    expect(calls).toEqual(['step', 'step', 'step', 'end'])
+    expect(calls).toEqual(['step', 'step', 'step', 'step', 'end'])
   }),
 )
 

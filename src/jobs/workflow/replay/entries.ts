@@ -59,7 +59,7 @@ interface CallEntry {
   readonly undo?: true
 }
 
-/** Stored before a timer, a child or a pivot starts, and for another step once it has run for a while. */
+/** Stored before a timer, a child, a pivot or a step with a compensation starts, and for another step at the latest after a second. */
 export interface StartedEntry extends CallEntry {
   readonly type: 'started'
   readonly dueAtMs?: number

@@ -8,7 +8,7 @@ import type { Journal } from './journal.ts'
 import type { RunContext } from './run-context.ts'
 import type { StepAttempt } from './step-attempt.ts'
 
-/** A step that runs for longer gets a `started` entry, so that `find` shows it. Shorter ones cost one write. */
+/** A step that runs for longer gets a `started` entry, if it has none, so that `find` shows it. */
 const announceAfterMs = 1_000
 
 export class Activities {

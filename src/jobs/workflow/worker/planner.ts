@@ -197,13 +197,15 @@ export class Planner {
     }
   }
 
-  /** Recorded values, and the entries of pivots and children, are stored first. */
+  /** Recorded values, and the entries of `#recordStart`, are stored first. */
   async #start(calls: readonly Call[], nowMs: number): Promise<void> {
     const { replay, children } = this.#execution
     const { history } = replay
     const journal = this.#journal
     const { stop } = history
-    for (const call of calls) this.#recordStart(call, nowMs)
+    const firstAttempts = new Set(calls.filter((call) => this.#recordOf(call) === undefined))
+    const isWriting = journal.hasUnstored
+    for (const call of calls) this.#recordStart(call, nowMs, isWriting)
     if (journal.hasUnstored) await journal.sync()
     if (history.revision !== replay.revision || !this.#context.claim.isHeld()) return
     const begun: Call[] = []
@@ -213,6 +215,9 @@ export class Planner {
         this.#activities.startAttempt(
           new StepAttempt(this.#context, this.#execution, journal, call, false),
         )
+      } else if (firstAttempts.has(call) && this.#recordOf(call) !== undefined) {
+        // A cancel came first, so the step has nothing to compensate.
+        journal.add({ type: 'ended', key: call.key, status: 'cancelled', atMs: nowMs })
       }
     }
     if (begun.length === 0) return
@@ -220,20 +225,27 @@ export class Planner {
     this.#activities.track(begun, createChildren(this.#context, history, journal).begin)
   }
 
-  #recordStart(call: Call, atMs: number): void {
+  /**
+   * A step without an entry leaves no trace in a crash, so changed code could neither notice nor compensate it. Only a step
+   * that has nothing to compensate saves this write.
+   * @param isWriting a write is needed anyway, as for a new `flow.patched`.
+   */
+  #recordStart(call: Call, atMs: number, isWriting: boolean): void {
     const { history, matcher } = this.#execution.replay
     const { key, plan } = call
     const record = this.#recordOf(call)
+    const undo = plan.compensate === undefined ? {} : { undo: true as const }
     if (plan.child !== undefined) {
       const id = buildCallId(this.#context, history, key, record?.retries)
       const child = { name: plan.child.target.client.options.name, id }
-      const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'started', key, atMs, child, ...undo })
     } else if (plan.isPivot && (record === undefined || !history.pivots.has(record))) {
       this.#journal.add({ type: 'started', key, atMs, pivot: true })
     } else if (matcher.isCleanup && !history.hasCleanup) {
       // After a crash, this shows that none of the function's own steps was running.
       this.#journal.add({ type: 'started', key, atMs })
+    } else if (record === undefined && (isWriting || plan.compensate !== undefined)) {
+      this.#journal.add({ type: 'started', key, atMs, ...undo })
     }
   }
 }
