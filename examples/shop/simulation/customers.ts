@@ -43,6 +43,8 @@ export interface CustomerOptions {
 
 const poorCents = 50
 const scarce = 'scarce'
+const patientPolls = 100
+const clockAheadMaxMs = 3_600_000
 
 export async function customer(
   world: World,
@@ -108,7 +110,10 @@ export async function customer(
     const approved = [true, true, false, undefined][draw(4)]
     await sleep(runtime.timers, draw(2_000))
     if (approved !== undefined) await insist(key, () => front.decide({ refundId, approved }))
-    for (; ; await sleep(runtime.timers, 1_000)) {
+    for (let polls = 1; ; polls++, await sleep(runtime.timers, 1_000)) {
+      // A timer that was set while the shop's clock was ahead is late by as much, so that time has to pass. SQLite's clock
+      // does not go back, and is still ahead.
+      if (polls === patientPolls) world.faults.stepWallClock('shop', 2 * clockAheadMaxMs)
       const view = await insist(key, () => front.readRefund({ refundId }))
       if (view === null) return world.fail('accepted, yet unknown', `${key} is ${refundId}`)
       if (view.status === 'pending') continue
