@@ -313,4 +313,5 @@ test('a step that a cancel overtakes before it starts is neither run nor compens
     return send()
   })
   expect([await made.run(0, { id: 'a' }), effects]).toEqual([{ status: 'cancelled' }, []])
+  expect((await made.find('a')).steps).toMatchObject([{ status: 'cancelled', attempts: 0 }])
 })

@@ -159,12 +159,22 @@ test('the last input wins although the store fails for the first', async ({
   expect([inputs, failures]).toEqual([['second'], 2])
 })
 
-test("a begin wins over the same process's earlier beginIn", async ({ node, begin, pass }) => {
+test("a begin wins over the same process's earlier beginIn", async ({
+  node,
+  database,
+  begin,
+  pass,
+}) => {
   const { indexing, inputs } = await consuming(node)
   begin(indexing, 'first')
+  database.exec('BEGIN')
+  indexing.beginIn(database, 'rolled back', { debounce })
+  database.exec('ROLLBACK')
   await indexing.beginAll(['second', 'third'].map((input) => ({ input, debounce })))
-  await pass(60_000)
+  await pass(61_000)
   expect(inputs).toEqual(['third'])
+  replace(await node.port('database'), 'run', ({ text }) => text.includes('SUBSTR'), down)
+  expect(await indexing.begin('without the database', { debounce })).toMatchObject({ isNew: true })
 })
 
 test('a redelivery recognizes its job after a reschedule, and another job with its id is refused', async ({

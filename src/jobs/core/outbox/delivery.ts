@@ -20,7 +20,8 @@ import { findPendingRows, outboxName, outboxPath } from './pending-rows.ts'
 /** Longer than the lease of a relay, so that a call outlasts a takeover. */
 const deliveryTimeoutMs = 15_000
 const pollBackoff = { baseMs: 2, capMs: 500 }
-const debounceKeysMax = 10_000
+/** What a process remembers of its debounced jobs. After `forMs`, a `begin` no longer depends on the outbox's database. */
+const debounced = { forMs: 60_000, keysMax: 10_000, idsMax: 16 } as const
 
 export interface DeliveryContext {
   readonly node: HoldfastNode
@@ -109,27 +110,38 @@ export async function getAfterDelivery(
 export interface DebounceOrder {
   /** Records a debounced job that this process has written to the outbox. */
   remember(key: string, id: string): void
-  /** @throws {UnavailableError} the last job with this key is, or may be, still in the outbox. */
+  /** @throws {UnavailableError} a recent job with this key is, or may be, still in the outbox. */
   waitForRelay(key: string): Promise<void> | undefined
 }
 
 /** Keeps a debounced `begin` behind this process's `beginIn` with the same key, whose older input would otherwise replace it. */
 export function createDebounceOrder(context: DeliveryContext): DebounceOrder {
-  const sent = new Map<string, { readonly id: string; waiting?: Promise<void> | undefined }>()
+  const { clock } = context.node.runtime
+  const sent = new Map<
+    string,
+    { ids: string[]; atMs: number; waiting?: Promise<void> | undefined }
+  >()
+
+  async function waitForAll(ids: readonly string[]): Promise<void> {
+    const deliveries = await Promise.all(ids.map((id) => waitForDelivery(context, id, 'read')))
+    for (const { error } of deliveries.flatMap((delivery) => delivery ?? []))
+      if (error !== undefined && !isInOutbox(error, 'dead')) throw error
+  }
+
   return {
     remember(key, id) {
+      // The latest transactions may roll back, or commit in another order.
+      const ids = [...(sent.get(key)?.ids ?? []), id].slice(-debounced.idsMax)
       sent.delete(key)
-      if (sent.size >= debounceKeysMax) sent.delete(sent.keys().next().value as string)
-      sent.set(key, { id })
+      if (sent.size >= debounced.keysMax) sent.delete(sent.keys().next().value as string)
+      sent.set(key, { ids, atMs: clock.monotonicMs() })
     },
     waitForRelay(key) {
       const last = sent.get(key)
-      if (last === undefined) return undefined
+      if (last === undefined || clock.monotonicMs() - last.atMs > debounced.forMs) return undefined
       // Concurrent calls share one wait, which keeps them in order.
-      last.waiting ??= waitForDelivery(context, last.id, 'read').then((delivery) => {
+      last.waiting ??= waitForAll(last.ids).finally(() => {
         last.waiting = undefined
-        if (delivery?.error !== undefined && !isInOutbox(delivery.error, 'dead'))
-          throw delivery.error
       })
       return last.waiting
     },

@@ -264,7 +264,8 @@ export class History {
     record.signalAt = entry.signal
     record.isEmptySignal = entry.empty === true
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
-    if (record.kind === 'step' || record.isUndo) record.attempts += 1
+    const isAttempt = record.kind === 'step' && entry.status !== 'cancelled'
+    if (isAttempt || record.isUndo) record.attempts += 1
     this.#complete(record, at, entry.status, entry.atMs, entry.error)
     if (entry.clean) record.hasUnknownOutcome = false
   }
