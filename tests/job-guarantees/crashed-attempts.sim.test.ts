@@ -40,7 +40,7 @@ describe('a crash', () => {
       await pass(10)
       const { attempt, attempts } = await work.find('x')
       expect([attempt, attempts]).toEqual([1, [{ attempt: 1, process, error: crash }]])
-      const event = { id: 'x', input: 'input', attempt: 1, error: { code: crash.code, message } }
+      const event = { id: 'x', input: 'input', attempt: 1, error: crash }
       expect(heard).toMatchObject([
         ['attemptFailed', event],
         ['failed', { ...event, outcome: 'unknown' }],

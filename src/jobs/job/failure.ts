@@ -28,7 +28,9 @@ export interface Failure {
 
 export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
 
-export const lostAttemptError = (): Error => new LeaseLostError(crashError.message)
+/** Unlike a write under a lost lease, the attempt may have taken effect. */
+export const lostAttemptError = (): Error =>
+  Object.assign(new LeaseLostError(crashError.message), { outcome: crashError.outcome })
 
 export async function storeFailure(
   config: ConsumerConfig,
