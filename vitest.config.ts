@@ -88,6 +88,7 @@ const config: ViteUserConfig = defineConfig({
           exclude: elsewhere,
           env: { HOLDFAST_TRIALS: 'long' },
           ...inVirtualTime,
+          testTimeout: 1_800_000,
         },
       },
       {

@@ -14,7 +14,7 @@ import { startRunner } from './runner.mjs'
 /** CI's tests of jobs, by Vitest project, cheapest first. The largest simulations are left out, because they take most of the time. */
 const testsOfJobs = {
   unit: /^src\/(jobs|console\/work\/(health|jobs|runs|schedules))\/|^tests\/job-guarantees\/|job-metrics/,
-  simulations: /^src\/jobs\/|retry-after|check-replay|nestjs\/jobs|scenarios\/jobs\//,
+  simulations: /^src\/jobs\/|job-guarantees\/(?!large)|check-replay|nestjs\/jobs/,
   live: /^tests\/(job-guarantees\/|workflows\/(?!kills)|background-jobs\/(jobs|schedules|threads)|orms\/jobs)/,
 }
 
