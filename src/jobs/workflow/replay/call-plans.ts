@@ -121,6 +121,8 @@ function resolveBackoff(node: HoldfastNode, subject: string, options?: Partial<B
   if (options === undefined) return defaultBackoff
   requireOptions(subject, options)
   checkOptionNames(node, subject, options, backoffNames)
+  if (options.capMs !== undefined)
+    requireInteger(`capMs in ${subject}`, options.capMs, 1, 86_400_000)
   const { baseMs = Math.min(defaultBackoff.baseMs, options.capMs ?? Number.POSITIVE_INFINITY) } =
     options
   const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = options
