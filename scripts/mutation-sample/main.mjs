@@ -108,7 +108,7 @@ async function score() {
     runner.filesOf(project).filter((file) => testsOfJobs[project].test(file))
   for (const file of [...filesOf('unit').reverse(), ...filesOf('simulations')])
     await once(`screen ${file}`, () => screen({ file }))
-  for (const file of ['unit', 'live'].flatMap(filesOf)) {
+  for (const file of ['unit', 'simulations', 'live'].flatMap(filesOf)) {
     await once(file, () => search({ file }, surviving(state.mutants)))
   }
 }
