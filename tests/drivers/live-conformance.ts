@@ -6,7 +6,7 @@ import { Redis } from 'ioredis'
 import pg from 'pg'
 import postgres from 'postgres'
 import { createClient } from 'redis'
-import { afterAll, beforeAll, describe, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, it } from 'vitest'
 import type { PostgresClient } from '../../src/drivers/postgres/client.ts'
 import type { RedisClient } from '../../src/drivers/redis/client.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
@@ -149,8 +149,11 @@ export function conformsLive<Store, Client>(
         await stores.prepare?.(client, runtime)
         await end()
       })
+      // Stores that stayed open would use up the server's connections.
+      afterEach(async () => {
+        await Promise.all(ends.splice(0).map((end) => end()))
+      })
       afterAll(async () => {
-        await Promise.all(ends.map((end) => end()))
         await network.close()
         await server.stop()
         await runtime.close()
