@@ -131,11 +131,12 @@ export const deliveryCases: readonly QueueCase[] = [
     name: 'work of several leases keeps its message',
     shows: ['QU-2'],
     run: onQueue(async ({ publish, consume, store }, { another, passMs }) => {
+      const otherStore = await another()
       await publish(message('slow'))
       const ttlMs = shortTtlMs(store)
       const consumer = consume({ ttlMs })
       const delivery = await consumer.wait(1)
-      const other = consume({ ttlMs, store: await another() })
+      const other = consume({ ttlMs, store: otherStore })
       await passMs(ttlMs * 3)
       checkEqual(idsOf(other.got), [], 'what another consumer got')
       checkEqual(consumer.lost, [], 'what was lost')

@@ -44,12 +44,13 @@ const delayCases: readonly QueueCase[] = [
     shows: ['QD-2'],
     skip: needs('delay'),
     run: onQueue(async ({ publish, consume, store }, { another, runtime, passMs }) => {
+      const other = await another()
       const first = consume()
       await passMs(100)
       const beganMs = runtime.clock.monotonicMs()
       await publish(message('later', { delayMs: 1_500 }))
       await passMs(200)
-      const second = consume({ store: await another() })
+      const second = consume({ store: other })
       await passMs(200)
       await first.inflow.stop()
       await second.wait(1)

@@ -57,9 +57,10 @@ export const watchCases: readonly RegistryCase[] = [
       const { store, another, network, unique } = bench
       const prefix = `${unique('service')}/`
       const ttlMs = shortMs(store)
+      const other = await another()
       const session = await openSession(store, ttlMs)
       await session.register(`${prefix}a`, '1')
-      const watch = follow(bench, await another(), prefix)
+      const watch = follow(bench, other, prefix)
       await watch.untilShows('a=1', 5_000)
       if (network === undefined) return watch.stop()
       network.cut()
