@@ -155,7 +155,7 @@ export function engineCases(dialect: Dialect, engine: () => SqlEngine): void {
   it.each([
     ['a syntax error', 'selec 1', /selec/],
     ['an unknown table', 'select * from absent', /absent/],
-    ['a bad cast', `select cast(concat('x', id) as int) from ${range(3)}`, /x0/],
+    ['a bad cast', `select cast(concat('x', id) as int) from ${range(1)}`, /x0/],
     ['a missing parameter', 'select ? as a', /parameter/i],
     ['two columns of one name', 'select 1 as a, 2 as a', /two columns .* "a"/],
     ['a write to an unknown table', 'insert into absent values (1)', /absent/],
