@@ -101,8 +101,9 @@ async function startMember(
   )
   writeFileSync(join(folder, 'log4j.properties'), logging)
   const jar = enginePath('zookeeper')
-  // TLS needs a part of Netty that Debian's jar does not name.
-  const classPath = [folder, jar, join(dirname(jar), 'netty-codec.jar')].join(':')
+  // Debian's jar names neither a logger nor the part of Netty that TLS needs.
+  const extraJars = ['slf4j-log4j12.jar', 'log4j-1.2.jar', 'netty-codec.jar']
+  const classPath = [folder, jar, ...extraJars.map((name) => join(dirname(jar), name))].join(':')
   return startServer({
     name: 'zookeeper',
     url: `zookeeper://127.0.0.1:${port}`,
