@@ -20,6 +20,7 @@ import { verifiedQueueProcedures } from '../../mysql-family/queue/verified.ts'
 import { mysqlQueues } from '../../mysql-family/queues.ts'
 import { createPostgresConnection } from '../../postgres/client.ts'
 import { postgresQueues } from '../../postgres/queues.ts'
+import { sqlStateOf } from '../../postgres/server/errors.ts'
 import { postgresStoreSchema } from '../../postgres/server/schema.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -27,10 +28,18 @@ const runtime = nodeRuntime()
 const patiently = { timeout: 30_000 }
 const namesOf = (prefix: string, length: number) => Array.from({ length }, (_, at) => prefix + at)
 
-function recording<Connection extends { urgent: object }>(connection: Connection, sent: string[]) {
+function recording<Connection extends { urgent: object }>(
+  connection: Connection,
+  sent: string[],
+  errors: unknown[] = [],
+) {
+  const rethrow = (error: unknown) => {
+    errors.push(error)
+    throw error
+  }
   const wrap = (target) => ({
     ...target,
-    query: (text, values) => sent.push(text) && target.query(text, values),
+    query: (text, values) => sent.push(text) && target.query(text, values).catch(rethrow),
     call: (name, values) => sent.push(name) && target.call(name, values),
   })
   return { ...wrap(connection), urgent: wrap(connection.urgent) } as Connection
@@ -44,14 +53,16 @@ async function open(url: string, { createsTables = false } = {}) {
     const connection = createPostgresConnection(pool, { timers: runtime.timers })
     if (createsTables)
       await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
-    const store = postgresQueues(recording(connection, sent), options)
+    const errors: unknown[] = []
+    const store = postgresQueues(recording(connection, sent, errors), options)
     const close = () =>
       store
         .close()
         .then(connection.close)
         .then(() => pool.end())
     if (!createsTables) onTestFinished(close)
-    return { store, sent, close, query: async (text: string) => (await pool.query(text)).rows }
+    const query = async (text: string) => (await pool.query(text)).rows
+    return { store, sent, errors, close, query }
   }
   const pool = mysql2.createPool(url)
   const tables = createsTables
@@ -165,7 +176,7 @@ for (const [engine, start] of [
     const codeOf = (call: Promise<unknown>) => call.catch(({ code }) => code)
 
     test('50 busy queues share their statements, and each gets its own messages in order', async () => {
-      const { store, sent } = await open(server.url)
+      const { store, sent, errors } = await open(server.url)
       const names = namesOf('busy', 50)
       const consumers = names.map((name) => consume(store, name))
       await Promise.all(names.map((name) => store.declare(name, {})))
@@ -184,7 +195,9 @@ for (const [engine, start] of [
         .poll(() => consumers.map(({ ids }) => ids()), patiently)
         .toEqual(names.map((name) => namesOf(`${name}-`, 20)))
       expect(consumers[7]?.deliveries[0]?.message.body).toBe('"\\{é')
-      expect(sent.length).toBeLessThan(500)
+      // On a slow server a shared statement can time out on a lock, and each queue then resends alone.
+      const lockTimeouts = errors.filter((error) => sqlStateOf(error) === '55P03').length
+      expect(sent.length).toBeLessThan(500 + lockTimeouts * names.length)
     }, 60_000)
 
     test('one busy queue sends no shared statement', async () => {
