@@ -54,6 +54,18 @@ export function startProgram(
   return { child, ended }
 }
 
+/** The signal is repeated, because a shell's background command ignores SIGINT until it has set its own handler. */
+const supervisorScript = `exec 3<&0; "$@" & server=$!
+(read -r line <&3; while kill -INT $server; do sleep 1; done) >/dev/null 2>&1 & watcher=$!
+wait $server; status=$?; kill $watcher 2>/dev/null; exit $status`
+
+/** Starts a program that gets SIGINT when its stdin closes, so it never outlives this process. */
+export const startServer = (
+  file: string,
+  args: readonly string[],
+  options: ProgramOptions,
+): Program => startProgram('sh', ['-c', supervisorScript, 'sh', file, ...args], options)
+
 /** @returns the program's standard output. */
 export async function runProgram(
   file: string,

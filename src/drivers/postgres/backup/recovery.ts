@@ -19,6 +19,7 @@ import {
   type ProgramOptions,
   runProgram,
   startProgram,
+  startServer,
 } from './programs.ts'
 import { findRecoveryTarget } from './recovery-target.ts'
 import type { WalHeader } from './wal-reader.ts'
@@ -32,11 +33,6 @@ export interface RecoveredServer {
 }
 
 type Owner = Pick<ProgramOptions, 'uid' | 'gid'>
-
-/** The server shuts down when stdin closes, so it never outlives this process. */
-const supervisorScript = `exec 3<&0; "$@" & server=$!
-(read -r line <&3; kill -INT $server) >/dev/null 2>&1 & watcher=$!
-wait $server; status=$?; kill $watcher 2>/dev/null; exit $status`
 
 /**
  * Leaves a cleanly shut down data folder at `folder/data`.
@@ -86,8 +82,7 @@ export async function recover(
       recovery_target_action: 'promote',
     }).flatMap(([name, value]) => ['-c', `${name}=${value}`])
     signal.throwIfAborted()
-    const command = [join(programs, 'postgres'), '-D', data, ...settings]
-    const server = startProgram('sh', ['-c', supervisorScript, 'sh', ...command], owner)
+    const server = startServer(join(programs, 'postgres'), ['-D', data, ...settings], owner)
     const shutDown = (): void => void server.child.stdin.end()
     signal.addEventListener('abort', shutDown)
     try {
