@@ -58,8 +58,9 @@ suiteOn(['postgres', 'mariadb'], 'holdfast move', () => {
   }) => {
     const [from, to] = [await newStore('sqlite'), await newStore('postgres')]
     await send(from, 'eu:returns')
-    // Without `records` on the server, nothing tells the owner.
-    await send(to, 'orders', { ...eu, records: (await addressIn(await newStore('sqlite'))).driver })
+    await send(to, 'orders', eu)
+    // An older release may have recorded no owner on this server.
+    await runSql(to, 'delete from holdfast_record')
     await expect(move(from, to, { replace: true })).rejects.toThrow(
       '(eu:orders) of "shop" cannot be told',
     )
