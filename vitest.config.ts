@@ -11,17 +11,17 @@ const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, 
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 
-/** Simulated scenarios, and searches over all orders, inputs or mutants: minutes that `npm test` does not have. */
+const withRealTime = '**/*.{live,long}.test.ts'
+
+/** Simulated scenarios, exhaustive searches, and the less used features: minutes that `npm test` does not have. */
 const simulations = [
   '{src,examples}/**/*.sim.test.ts',
   'tests/{deploys,job-guarantees}/*.sim.test.ts',
   'src/drivers/{cluster/cluster,sqlite/leases/leases}.test.ts',
-  'src/verification/{containers/conflict,isolation/malformed-input,linearizability/checker}.test.ts',
-  'src/protocols/paxos/{multi-paxos,single-decree}.test.ts',
-  'src/protocols/raft/{small-scope,mutants}.test.ts',
+  'src/{compute,coordination,lab,protocols,verification}/**/*.test.ts',
   'src/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
   'src/testing/engine-models/*.test.ts',
-  'tests/{failures/*-callbacks,workloads/curves}.test.ts',
+  'tests/{failures/*-callbacks,package/loaded-modules,workloads/curves}.test.ts',
 ]
 
 /**
@@ -72,20 +72,25 @@ const config: ViteUserConfig = defineConfig({
         test: {
           name: 'unit',
           include: ['{src,tests,examples}/**/*.test.ts'],
-          exclude: ['**/*.{live,long}.test.ts', ...simulations, ...elsewhere],
+          exclude: [withRealTime, ...simulations, ...elsewhere],
           ...inVirtualTime,
         },
       },
       {
         extends: true,
-        test: { name: 'simulations', include: simulations, exclude: elsewhere, ...inVirtualTime },
+        test: {
+          name: 'simulations',
+          include: simulations,
+          exclude: [withRealTime, ...elsewhere],
+          ...inVirtualTime,
+        },
       },
       {
         extends: true,
         test: {
           name: 'trials',
           include: simulations,
-          exclude: elsewhere,
+          exclude: [withRealTime, ...elsewhere],
           env: { HOLDFAST_TRIALS: 'long' },
           ...inVirtualTime,
           testTimeout: 1_800_000,
