@@ -1,0 +1,81 @@
+/**
+ * The parts of `shards().pool()`. A session gives a statement access to the databases, routing finds its keys and physical
+ * tables, and the merger combines the rows of several shards.
+ */
+import type { Send, SqlClient, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import type { Edit, Expression, TableReference } from '../../sql/syntax/tree.ts'
+import type { Router, ShardView } from '../router.ts'
+import type { CanonicalKey } from '../shard-key.ts'
+
+export interface ReadTarget {
+  readonly view: ShardView
+  /**
+   * Lends a connection, which may lead to a replica. Rejects if the view turns out to be stale.
+   * @param isSnapshot whether the work has several statements that must see one state.
+   */
+  use<Result>(work: (connection: unknown) => Promise<Result>, isSnapshot?: boolean): Promise<Result>
+}
+
+/** `any` is one database that answers, for broadcast tables. */
+export type ReadScope = readonly CanonicalKey[] | 'all' | 'any'
+
+/** Gives the work at least one database, and runs it again if a bucket moved meanwhile. */
+export type ReadShards = <Result>(
+  scope: ReadScope,
+  work: (targets: readonly ReadTarget[]) => Promise<Result>,
+) => Promise<Result>
+
+export interface WriteTarget {
+  readonly keys: readonly CanonicalKey[]
+  readonly send: Send
+}
+
+/** The databases as one statement sees them, inside or outside a transaction. */
+export interface ShardAccess {
+  readonly router: Router
+  readonly client: SqlClient
+  /** The keys that the open transaction has written or locked. */
+  readonly keys: readonly CanonicalKey[]
+  /** Whether `write` takes several keys. */
+  readonly isAtomic: boolean
+  /** Sees the open transaction's own writes. */
+  readonly read: ReadShards
+  /** For finding the keys of a write: never a replica, and the newest rows where a write would see them. */
+  readonly readPrimary: ReadShards
+  /** Fences the keys, and runs the work once, with a target for each database. Its statements apply together or not at all. */
+  write<Result>(
+    keys: readonly CanonicalKey[],
+    work: (targets: readonly WriteTarget[]) => Promise<Result>,
+  ): Promise<Result>
+  /** `write` for one key and one statement, in fewer round trips. */
+  writeOne(key: CanonicalKey, request: SqlRequest): Promise<SqlResult>
+  /** Writes to broadcast tables, or locks their rows. */
+  readonly broadcast: Send
+  /** Runs in the database of the tables that are not sharded. */
+  unsharded(request: SqlRequest, isWrite: boolean): Promise<SqlResult>
+  /** Runs a query that names no table. */
+  readonly tableless: Send
+}
+
+/** What routing has proved about a query of several keys, for the values of one call. */
+export interface ReadRoute {
+  readonly scope: ReadScope
+  /** Each reference to a sharded table. */
+  readonly tables: ReadonlyMap<TableReference, RoutedTable>
+  /** Returns the position in the shard key if the expression is a key column, also through derived tables. */
+  keyPosition(expression: Expression): number | undefined
+  /**
+   * Edits that name the physical tables, and hide the rows of buckets that the view does not hold.
+   * @param chosen one physical table for some references. The others read a union of theirs.
+   */
+  edits(view: ShardView, chosen?: ReadonlyMap<TableReference, string>): readonly Edit[]
+}
+
+export interface RoutedTable {
+  /** The physical tables that can have rows of the result. */
+  readonly names: readonly string[]
+  /** References with the same number only combine rows of one shard key. */
+  readonly keyGroup: number
+  /** References with the same number only combine rows of physical tables with one index. */
+  readonly tableGroup: number
+}
