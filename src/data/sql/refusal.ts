@@ -1,0 +1,8 @@
+import { InvalidArgumentError } from '../../errors.ts'
+
+const sentence = (text: string) => (text.endsWith('.') ? text : `${text}.`)
+
+/** The error for a statement that was not sent. Both parts are in the message, because some ORMs keep nothing else. */
+export function unsupportedSql(reason: string, remedy: string): InvalidArgumentError {
+  return new InvalidArgumentError(`${sentence(reason)} ${sentence(remedy)}`)
+}
