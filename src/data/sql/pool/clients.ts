@@ -1,0 +1,112 @@
+/**
+ * Sends requests through pg and mysql2, and builds results in their formats.
+ */
+import type { SqlClient } from './types.ts'
+
+interface PgResult {
+  readonly rows: readonly unknown[]
+  readonly rowCount: number | null
+}
+
+export interface MysqlHeader {
+  readonly affectedRows: number
+  readonly changedRows: number
+  readonly warningStatus: number
+  readonly insertId: number | string
+  readonly info: string
+}
+
+export type MysqlResult = readonly [rows: unknown[] | MysqlHeader, fields: unknown]
+
+type Connection = Record<'query' | 'execute', (statement: object) => Promise<object>>
+
+/** Keeps the class, because Sequelize checks its name. */
+const copyWith = (source: object, changes: object): object =>
+  Object.assign(Object.create(Object.getPrototypeOf(source)), source, changes)
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, one) => total + one, 0)
+
+/** Further texts run unnamed, which bounds the memory of each server connection. */
+const statementNamesMax = 1_000
+const statementNames = new Map<string, string>()
+
+/** One named statement becomes several texts, and pg allows only one text for a name. */
+function statementName(text: string): string | undefined {
+  if (!statementNames.has(text) && statementNames.size < statementNamesMax)
+    statementNames.set(text, `holdfast_pool_${statementNames.size}`)
+  return statementNames.get(text)
+}
+
+const postgres: SqlClient = {
+  send(connection, { text, values, options }) {
+    const name = options?.name ? statementName(text) : undefined
+    return (connection as Connection).query({ ...options, name, text, values })
+  },
+  rowsOf: (result) => (result as PgResult).rows,
+  withRows: (result, rows) => copyWith(result, { rows, rowCount: rows.length }),
+  combine(results) {
+    const parts = results as readonly PgResult[]
+    const [first = postgres.empty('SELECT')] = parts
+    if (parts.length <= 1) return first
+    const counts = parts.flatMap((part) => part.rowCount ?? [])
+    const rowCount = counts.length > 0 ? sum(counts) : null
+    return copyWith(first, { rows: parts.flatMap((part) => part.rows), rowCount })
+  },
+  empty: (command) => ({ command, rowCount: null, oid: null, rows: [], fields: [] }),
+  multiple: (results) => results,
+}
+
+/** Named as in mysql2. */
+class ResultSetHeader implements MysqlHeader {
+  fieldCount = 0
+  affectedRows = 0
+  insertId = 0
+  info = ''
+  serverStatus = 2
+  warningStatus = 0
+  changedRows = 0
+}
+
+/** Adds the numbers of texts such as "Rows matched: 1  Changed: 1  Warnings: 0". An INSERT of one row has no text. */
+function combineInfo(headers: readonly MysqlHeader[]): string {
+  const numbers = headers.map(
+    ({ info, affectedRows, warningStatus }) =>
+      info.match(/\d+/g)?.map(Number) ?? [1, affectedRows === 1 ? 0 : 1, warningStatus],
+  )
+  let position = -1
+  return (headers.find(({ info }) => info)?.info ?? '').replace(/\d+/g, () => {
+    position += 1
+    return String(sum(numbers.map((part) => part[position] ?? 0)))
+  })
+}
+
+const mysql: SqlClient = {
+  send(connection, { text, values, options, isPrepared }) {
+    const method = isPrepared ? 'execute' : 'query'
+    return (connection as Connection)[method]({ ...options, sql: text, values })
+  },
+  rowsOf(result) {
+    const [rows] = result as MysqlResult
+    return Array.isArray(rows) ? rows : []
+  },
+  withRows: (result, rows) => [rows, (result as MysqlResult)[1]],
+  combine(results) {
+    const [first = mysql.empty('')] = results
+    if (results.length <= 1) return first
+    const [header] = first as MysqlResult
+    if (Array.isArray(header)) return mysql.withRows(first, results.flatMap(mysql.rowsOf))
+    const headers = results.map((result) => (result as MysqlResult)[0] as MysqlHeader)
+    const total = copyWith(header, {
+      affectedRows: sum(headers.map((part) => part.affectedRows)),
+      changedRows: sum(headers.map((part) => part.changedRows)),
+      warningStatus: sum(headers.map((part) => part.warningStatus)),
+      insertId: headers.find((part) => part.insertId)?.insertId ?? 0,
+      info: combineInfo(headers),
+    })
+    return [total, undefined]
+  },
+  empty: () => [new ResultSetHeader(), undefined],
+  multiple: (results) => [0, 1].map((at) => results.map((result) => (result as MysqlResult)[at])),
+}
+
+export const sqlClients: Record<'postgres' | 'mysql', SqlClient> = { postgres, mysql }
