@@ -23,6 +23,7 @@ import { requireServer, reserveConnection } from '../replication/reserved-connec
 import {
   formatPosition,
   mariadbPositions,
+  type Position,
   parsePosition,
   parsePositionRow,
   postgresPositions,
@@ -30,6 +31,7 @@ import {
 } from './position.ts'
 import { createReadRouter } from './reads.ts'
 import { type PoolSettings, probeTimeoutMs, ReplicaPool } from './replica-pool.ts'
+import { createReplicaReads, replicaReadsOf } from './replica-reads.ts'
 
 export interface ReadWriteSplitOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
@@ -126,7 +128,11 @@ function createSplitPart<Tx>(
   const { runtime, observer } = node
   const { name, primary, queries } = settings
   const pool = new ReplicaPool(node, settings)
-  const route = createReadRouter(node, pool, settings, primaryReadsMax)
+  const fallbacks = trackInFlight(
+    `no replica of "${name}" can answer, and primaryReadsMax`,
+    primaryReadsMax,
+  )
+  const route = createReadRouter(node, pool, settings, fallbacks)
   const subject = `the read-write split "${name}"`
   const callSubject = `a call of ${subject}`
   const calls = trackInFlight(subject)
@@ -140,16 +146,21 @@ function createSplitPart<Tx>(
   })
 
   /** Never fails: a write that has committed must not look as if it had not. */
-  async function position(): Promise<string> {
+  function readPosition(): Promise<Position> {
     // Use a new connection, because that of the health checks may still lead to the primary from before a failover.
     const connection = reserveConnection(runtime, primary)
     const pending = connection.use(probeTimeoutMs, (query) =>
       query(queries.written).then(parsePositionRow),
     )
-    return formatPosition(await pending.catch(() => primaryOnly).finally(connection.close))
+    return pending.catch(() => primaryOnly).finally(connection.close)
   }
+  const position = (): Promise<string> => readPosition().then(formatPosition)
+  const reads = createReplicaReads(node, pool, settings, {
+    fallbacks,
+    readPosition: () => calls.run(undefined, readPosition).catch(() => primaryOnly),
+  })
 
-  return {
+  const split: ReadWriteSplit<Tx> & Part = {
     start: () => pool.open(),
     position: () => calls.run(undefined, position),
     async write(work, options) {
@@ -173,4 +184,6 @@ function createSplitPart<Tx>(
       pool.close()
     }),
   }
+  replicaReadsOf.set(split, reads)
+  return split
 }

@@ -4,7 +4,7 @@
  */
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { trackInFlight } from '../replication/in-flight.ts'
+import type { InFlight } from '../replication/in-flight.ts'
 import { includes, type Position, parsePositionRow } from './position.ts'
 import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
 
@@ -14,7 +14,7 @@ export interface Read<Tx, Result> {
   readonly signal: AbortSignal
 }
 
-const replicasTriedMax = 2
+export const replicasTriedMax = 2
 /** At a higher level the snapshot would be older than the check of the position. */
 const readOptions = { readOnly: true, isolation: 'read committed' } as const
 
@@ -22,13 +22,8 @@ export function createReadRouter<Tx>(
   { observer }: HoldfastNode,
   pool: ReplicaPool<Tx>,
   { name, primary, queries }: PoolSettings<Tx>,
-  primaryReadsMax: number,
+  onPrimary: InFlight,
 ): <Result>(read: Read<Tx, Result>) => Promise<Result> {
-  const onPrimary = trackInFlight(
-    `no replica of "${name}" can answer, and primaryReadsMax`,
-    primaryReadsMax,
-  )
-
   /** Returns `undefined` if the replica is behind or has failed. */
   async function readOnReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
     const { work, atLeast } = read

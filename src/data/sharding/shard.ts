@@ -8,12 +8,15 @@ import {
   CancelledError,
   InvalidArgumentError,
   isHoldfastError,
+  outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
 import { type Dialect, dialects, type QueryResult, type Statement } from './dialects.ts'
 
 export type Steps<Result> = Generator<Statement, Result, QueryResult>
@@ -23,14 +26,26 @@ export interface Shard {
   readonly scope: string
   readonly name: string
   readonly database: Database<unknown>
+  /** If the database is the primary of a read-write split. */
+  readonly replicas?: ReplicaReads | undefined
   readonly dialect: Dialect
   /** A statement with `?` for each value. */
   sql(text: string, ...values: readonly unknown[]): Statement
   run(statement: Statement, signal?: AbortSignal): Promise<QueryResult>
+  /** Lends a connection. */
+  use<Result>(work: (tx: unknown) => Promise<Result>, options: UseOptions): Promise<Result>
   /** Reads from one snapshot. */
   read<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
   /** Runs one transaction at READ COMMITTED. It may have committed despite an error, so read the state before continuing. */
   write<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
+}
+
+interface UseOptions {
+  readonly signal?: AbortSignal | undefined
+  /** Throws the client's own errors, and has no time limit. */
+  readonly isForPool?: boolean | undefined
+  /** Whether the work opens no transaction, so that a rejected statement leaves the connection usable. */
+  readonly isAutocommit: boolean
 }
 
 /** The server ends our transactions after this idle time, so that a paused process keeps no locks. */
@@ -57,7 +72,7 @@ const envelopes = {
 }
 
 export function createShard(
-  identity: Pick<Shard, 'scope' | 'name' | 'database'>,
+  identity: Pick<Shard, 'scope' | 'name' | 'database' | 'replicas'>,
   timers: Timers,
   timeoutMs: number,
 ): Shard {
@@ -113,11 +128,7 @@ export function createShard(
       withConnection(async (tx) => {
         if (dialect.name === 'sqlite')
           return database.transaction((inner) => runSteps(dialect, inner, steps))
-        const { before, after } = envelopes[dialect.name](isolation)
-        for (const text of before) await dialect.run(tx, sql(text))
-        const result = await runSteps(dialect, tx, steps)
-        for (const text of after) await dialect.run(tx, sql(text))
-        return result
+        return inEnvelope({ dialect, sql }, tx, isolation, () => runSteps(dialect, tx, steps))
       }, signal)
 
   return {
@@ -125,8 +136,41 @@ export function createShard(
     dialect,
     sql,
     run: (statement, signal) => withConnection((tx) => dialect.run(tx, statement), signal),
+    use: (work, options) =>
+      options.isForPool ? lend(database, work, options) : withConnection(work, options.signal),
     read: transaction('REPEATABLE READ'),
     write: transaction('READ COMMITTED'),
+  }
+}
+
+/** Runs the work in a transaction on a server. After a failure, close the connection. */
+export async function inEnvelope<Result>(
+  { dialect, sql }: Pick<Shard, 'dialect' | 'sql'>,
+  tx: unknown,
+  isolation: string,
+  work: () => Result | Promise<Result>,
+): Promise<Result> {
+  const { before, after } = envelopes[dialect.name as keyof typeof envelopes](isolation)
+  for (const text of before) await dialect.run(tx, sql(text))
+  const result = await work()
+  for (const text of after) await dialect.run(tx, sql(text))
+  return result
+}
+
+async function lend<Result>(
+  database: Database<unknown>,
+  work: (tx: unknown) => Promise<Result>,
+  { signal, isAutocommit }: UseOptions,
+): Promise<Result> {
+  const { tx, release } = await database.session()
+  let isClean = true
+  try {
+    return await untilAborted(work(tx), signal)
+  } catch (error) {
+    isClean = isAutocommit && outcomeOf(shardError('', error)) === 'invalid'
+    throw error
+  } finally {
+    release(isClean)
   }
 }
 

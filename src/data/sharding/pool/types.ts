@@ -5,6 +5,7 @@
 import type { Send, SqlClient, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import type { Edit, Expression, TableReference } from '../../sql/syntax/tree.ts'
 import type { Router, ShardView } from '../router.ts'
+import type { Steps } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 
 export interface ReadTarget {
@@ -14,6 +15,8 @@ export interface ReadTarget {
    * @param isSnapshot whether the work has several statements that must see one state.
    */
   use<Result>(work: (connection: unknown) => Promise<Result>, isSnapshot?: boolean): Promise<Result>
+  /** Only on SQLite, where a snapshot must be synchronous and `use` gives none. */
+  read?<Result>(steps: Steps<Result>): Promise<Result>
 }
 
 /** `any` is one database that answers, for broadcast tables. */
