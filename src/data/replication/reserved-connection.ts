@@ -99,5 +99,14 @@ export function requireServer(
       `${subject} is ${shownValue(database)}; expected a database, such as postgres(pool)`,
     )
   }
+  if ('runAlone' in database || 'tables' in database) {
+    const remedy =
+      'tables' in database
+        ? 'To give shards replicas, list a readWriteSplit in their databases'
+        : 'Give the ORM the pool() of the shards or of the read-write split'
+    throw new InvalidArgumentError(
+      `${subject} lends no connections; expected a database, such as postgres(pool). ${remedy}`,
+    )
+  }
   requireOneOf(`dialect of ${subject}`, database.dialect, dialects)
 }

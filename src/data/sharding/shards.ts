@@ -10,7 +10,6 @@ import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
   requireInteger,
-  requireList,
   requireNode,
   requireObject,
   requireOneOf,
@@ -23,15 +22,16 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import type { ReadWriteSplit } from '../read-write-split/read-write-split.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
 import { createBroadcastPart } from './broadcast/broadcast.ts'
 import { adoptBroadcast } from './broadcast/membership.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
-import { dialects } from './dialects.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
 import { requirePlacement, type ShardPlacement } from './placement.ts'
 import { loadBuilder } from './query/builder.ts'
 import { createScatterGather, type Query } from './query/scatter-gather.ts'
+import { requireDatabases, requireMoverDatabases, serversOf } from './reads/databases.ts'
 import { createRouter, type Router } from './router.ts'
 import { createShard, type Shard } from './shard.ts'
 import { canonicalKey, type ShardKey } from './shard-key.ts'
@@ -41,9 +41,9 @@ import { tableName } from './table-shards.ts'
 export interface ShardsOptions<Tx> {
   /**
    * 1 to 64 databases of one engine. The first start spreads the buckets over all. One that is added later stays empty
-   * until a resharding.
+   * until a resharding. The replicas of a `readWriteSplit` answer the reads outside transactions.
    */
-  readonly databases: Readonly<Record<string, Database<Tx>>>
+  readonly databases: Readonly<Record<string, Database<Tx> | ReadWriteSplit<Tx>>>
   /**
    * The same databases under the same names, through a role that sees all rows and may skip triggers. Only resharding
    * uses them, and only processes that have them continue a resharding that began with them.
@@ -175,7 +175,7 @@ export function shards<Tx>(
       new Map(
         Object.entries(byName).map(([name, database]) => [
           name,
-          createShard({ scope, name, database }, node.runtime.timers, timeoutMs),
+          createShard({ scope, name, ...serversOf(database) }, node.runtime.timers, timeoutMs),
         ]),
       )
     const shards = createShards(databases)
@@ -291,33 +291,4 @@ function physicalTables(
   throw new InvalidArgumentError(
     `table key of ${table} is ${shownValue(tableKey)}; expected none, because the shard key has ${shards.keys}`,
   )
-}
-
-function requireDatabases(subject: string, databases: ShardsOptions<unknown>['databases']): void {
-  requireObject(`databases ${subject}`, databases)
-  requireList(`databases ${subject}`, Object.keys(databases), 64)
-  let allowed = Object.keys(dialects)
-  for (const [name, database] of Object.entries(databases)) {
-    requireName(`name of a database ${subject}`, name, /^[\w.-]+(\/[\w.-]+)*$/, 40)
-    if (typeof database?.session !== 'function') {
-      throw new InvalidArgumentError(
-        `database "${name}" ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
-      )
-    }
-    requireOneOf(`dialect of the database "${name}" ${subject}`, database.dialect, allowed)
-    allowed = [database.dialect]
-  }
-}
-
-function requireMoverDatabases(
-  subject: string,
-  databases: ShardsOptions<unknown>['databases'],
-  moverDatabases: ShardsOptions<unknown>['databases'],
-): void {
-  requireDatabases(`for the mover ${subject}`, moverDatabases)
-  for (const [name, { dialect }] of Object.entries(moverDatabases)) {
-    requireOneOf(`a name in moverDatabases ${subject}`, name, Object.keys(databases))
-    const allowed = [databases[name]?.dialect ?? dialect]
-    requireOneOf(`dialect of "${name}" in moverDatabases ${subject}`, dialect, allowed)
-  }
 }
