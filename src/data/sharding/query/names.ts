@@ -3,7 +3,7 @@
  * equal expressions have equal trees.
  */
 import type { OrderByItemNode, SelectionNode } from 'kysely'
-import type { Catalog } from '../catalog.ts'
+import type { QueryCatalog } from './logical-catalog.ts'
 import type { Route } from './route.ts'
 import { columnOf, is, type Node, raw, reference, rewrite, unsupported } from './tree.ts'
 
@@ -19,13 +19,7 @@ export interface ResolvedQuery extends ResolvedClauses {
   typeOf(node: Node): string | undefined
 }
 
-export interface QueryCatalog {
-  readonly tables: Catalog
-  /** `table.column` of MySQL's INVISIBLE columns, which `*` leaves out. */
-  readonly invisible: ReadonlySet<string>
-  /** The primary keys of the broadcast tables. */
-  readonly primaryKeys: ReadonlyMap<string, readonly string[]>
-}
+export type { QueryCatalog }
 
 export function resolveNames({ query, sources }: Route, catalog: QueryCatalog): ResolvedQuery {
   const columns = sources.flatMap(({ alias, table }) =>

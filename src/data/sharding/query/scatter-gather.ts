@@ -8,13 +8,13 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import type { QueryResult, Row, Statement } from '../dialects.ts'
 import { selectHead } from '../ownership.ts'
 import type { Router, ShardView } from '../router.ts'
-import type { Shard, Steps } from '../shard.ts'
+import type { Steps } from '../shard.ts'
 import { canonicalKey } from '../shard-key.ts'
 import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
 import { type QueryCatalog, resolveNames } from './names.ts'
 import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physical.ts'
-import { hasSameColumns, readCommonCatalog, readQueryCatalog } from './query-catalog.ts'
+import { catalogOf } from './query-catalog.ts'
 import { type Route, routeQuery } from './route.ts'
 import { type Split, splitQuery } from './split.ts'
 import { type Node, raw } from './tree.ts'
@@ -34,28 +34,16 @@ interface Attempt {
   catalog?: QueryCatalog
 }
 
-/** A new column appears in `selectAll()` within this time. */
-const catalogFreshMs = 1_000
-
 export function createScatterGather(router: Router, builder: Builder): Query {
   const { name, logicalTables, broadcast, shards, rowsMax, timeoutMs, node } = router.set
   const tables = new Map([...logicalTables, ...broadcast.map((table) => [table, []] as const)])
   const isPostgres = [...shards.values()][0]?.dialect.name === 'postgres'
   const { clock } = node.runtime
   const bucketOf = (key: unknown): number => router.bucketOf(canonicalKey(key, router.kinds))
-  let cached: { readonly catalog: QueryCatalog; readonly untilMs: number } | undefined
 
-  async function getCatalog(shard: Shard, attempt: Attempt): Promise<QueryCatalog> {
-    attempt.catalog ??=
-      cached !== undefined && clock.monotonicMs() < cached.untilMs
-        ? cached.catalog
-        : remember(await shard.read(readQueryCatalog(shard, router.set), attempt.signal))
+  async function getCatalog(attempt: Attempt): Promise<QueryCatalog> {
+    attempt.catalog ??= await catalogOf(router).get()
     return attempt.catalog
-  }
-
-  function remember(catalog: QueryCatalog): QueryCatalog {
-    cached = { catalog, untilMs: clock.monotonicMs() + catalogFreshMs }
-    return catalog
   }
 
   /** Runs the queries in one snapshot. Returns `undefined` if the view was stale. */
@@ -101,7 +89,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
       Math.floor(node.runtime.random.fraction('shards') * views.length)
     ] as ShardView
     const { dialect } = shard
-    const catalog = await getCatalog(shard, attempt)
+    const catalog = await getCatalog(attempt)
     const outer = route.keys?.length || views.length === 1 ? undefined : outerAnchor(route)
     const split = splitQuery(
       { ...route, query: (branches[0] as Rewrite)(route.query) },
@@ -143,7 +131,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
       if (!isBeyondMerge(error)) throw error
     }
     const view = views[0] as ShardView
-    const union = plan.union(plan.hasUnion ? await getCatalog(view.shard, attempt) : undefined)
+    const union = plan.union(plan.hasUnion ? await getCatalog(attempt) : undefined)
     if (views.length > 1) return gather(views, [union], attempt)
     return (await queryShard(view, [union(restrictToHeld(view, route))], attempt))?.[0]?.rows
   }
@@ -156,11 +144,14 @@ export function createScatterGather(router: Router, builder: Builder): Query {
     try {
       return await execute(views, attempt)
     } catch (error) {
-      const { route, signal, catalog: assumed } = attempt
+      const { catalog: assumed } = attempt
       if (!assumed || !isHoldfastError(error) || error.code !== 'invalid-argument') throw error
-      const queried = views.map(({ shard }) => shard)
-      const catalog = remember(await readCommonCatalog(queried, router.set, route, signal))
-      if (hasSameColumns(assumed, catalog)) throw error
+      const queried = views.map((view) => ({
+        view,
+        use: <Result>(work: (tx: unknown) => Promise<Result>) => view.shard.use(work, {}),
+      }))
+      const catalog = await catalogOf(router).current(queried, 0)
+      if (assumed === catalog) throw error
       return executeWithCurrentColumns(views, { ...attempt, catalog })
     }
   }

@@ -1,0 +1,88 @@
+/**
+ * What routing and merging need to know of one database, in one statement. Each row is a JSON array, so that the parts of the
+ * union need no common types or collations.
+ */
+import { textOf } from '../../../primitives/join/runner.ts'
+import type { Row, Statement } from '../dialects.ts'
+import type { Shard } from '../shard.ts'
+
+/** The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. */
+export type Fact = readonly [
+  kind: 'column' | 'key' | 'schema' | 'view' | 'aggregate' | 'set' | 'function',
+  name: string,
+  column: string,
+  position: number,
+  ...details: (string | number | boolean | null)[],
+]
+
+function postgresFacts(names: string): string[] {
+  const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`
+  // Lower numbers are built in.
+  const isUsers = (catalog: string) => `t.oid >= 16384 AND NOT EXISTS (
+    SELECT FROM pg_depend WHERE classid = '${catalog}'::regclass AND objid = t.oid AND deptype = 'e')`
+  const fact = (items: string) => `SELECT json_build_array(${items})::text AS fact`
+  return [
+    `${fact(`'column', relname, attname, attnum, format_type(atttypid, atttypmod), collname, NOT attnotnull, attgenerated <> '', false`)}
+     FROM pg_class t JOIN pg_attribute ON attrelid = t.oid LEFT JOIN pg_collation c ON c.oid = attcollation
+     WHERE ${isOurs} AND attnum > 0 AND NOT attisdropped`,
+    `${fact(`'key', relname, attname, place, CASE WHEN indisprimary THEN 'PRIMARY' ELSE indexrelid::text END`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid, unnest(indkey) WITH ORDINALITY AS k (own, place), pg_attribute
+     WHERE ${isOurs} AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND place <= indnkeyatts
+       AND attrelid = t.oid AND attnum = own`,
+    `${fact(`'key', t.relname, a.attname, place, conname, p.relname, b.attname`)}
+     FROM pg_class t JOIN pg_constraint ON conrelid = t.oid JOIN pg_class p ON p.oid = confrelid,
+       unnest(conkey, confkey) WITH ORDINALITY AS k (own, other, place), pg_attribute a, pg_attribute b
+     WHERE ${isOurs} AND convalidated AND pg_table_is_visible(p.oid)
+       AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
+    `${fact(`'schema', nspname`)} FROM pg_namespace WHERE oid IN (SELECT relnamespace FROM pg_class t WHERE ${isOurs})`,
+    `${fact(`'view', relname`)} FROM pg_class t WHERE relkind IN ('v', 'm') AND ${isUsers('pg_class')}`,
+    `${fact(`CASE WHEN proretset THEN 'set' ELSE 'aggregate' END, lower(proname)`)}
+     FROM pg_proc WHERE prokind = 'a' OR proretset GROUP BY proretset, proname`,
+    `${fact(`'function', lower(proname)`)} FROM pg_proc t WHERE provolatile <> 'i' AND ${isUsers('pg_proc')}`,
+  ]
+}
+
+function mysqlFacts(names: string): string[] {
+  const isOurs = `table_schema = DATABASE() AND table_name IN (${names})`
+  const fact = (items: string) =>
+    `SELECT CONVERT(JSON_ARRAY(${items}) USING utf8mb4) COLLATE utf8mb4_bin AS fact`
+  return [
+    `${fact(`'column', table_name, column_name, ordinal_position, column_type, collation_name, is_nullable = 'YES', generation_expression <> '', extra LIKE '%INVISIBLE%'`)}
+     FROM information_schema.columns WHERE ${isOurs}`,
+    `${fact(`'key', table_name, column_name, seq_in_index, index_name`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
+    `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
+     FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
+    fact(`'schema', DATABASE()`),
+    `${fact(`'view', table_name`)} FROM information_schema.views WHERE table_schema = DATABASE()`,
+    `${fact(`'function', lower(routine_name)`)} FROM information_schema.routines
+     WHERE routine_schema = DATABASE() AND routine_type = 'FUNCTION'`,
+  ]
+}
+
+function sqliteFacts(names: string): string[] {
+  const from = (pragma: string) => `FROM json_each(json_array(${names})) t, ${pragma}(t.value) c`
+  return [
+    `SELECT json_array('column', t.value, c.name, cid, c.type, '', NOT "notnull", hidden, 0) AS fact ${from('pragma_table_xinfo')}`,
+    `SELECT json_array('key', t.value, c.name, pk, 'PRIMARY') ${from('pragma_table_info')} WHERE pk > 0`,
+    `SELECT json_array('key', t.value, "from", seq, c.id, "table",
+       coalesce("to", (SELECT name FROM pragma_table_info(c."table") WHERE pk = c.seq + 1)))
+     ${from('pragma_foreign_key_list')} WHERE (SELECT foreign_keys FROM pragma_foreign_keys)`,
+    `SELECT DISTINCT json_array('aggregate', lower(name)) FROM pragma_function_list WHERE type <> 's'`,
+  ]
+}
+
+/** No catalog of MySQL or MariaDB lists them. */
+export const mysqlAggregates: readonly string[] =
+  `avg bit_and bit_or bit_xor count group_concat grouping json_arrayagg json_objectagg max min st_collect
+   std stddev stddev_pop stddev_samp sum var_pop var_samp variance`.split(/\s+/)
+
+/** @param tables their names have only word characters. */
+export function selectFacts({ dialect }: Shard, tables: readonly string[]): Statement {
+  const parts = { postgres: postgresFacts, mysql: mysqlFacts, sqlite: sqliteFacts }[dialect.name]
+  return { text: parts(tables.map((name) => `'${name}'`).join()).join(' UNION ALL '), values: [] }
+}
+
+/** A JSON array of facts, which is equal for equal catalogs. */
+export const factsText = (rows: readonly Row[]): string =>
+  `[${rows.map(({ fact }) => textOf(fact)).sort()}]`
