@@ -278,6 +278,7 @@ export const packagesOf = {
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
   'src/data/cache/': /^lru-cache$/,
+  'src/data/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
   'src/data/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md
   'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
   'src/services/access/': /^jose$/,

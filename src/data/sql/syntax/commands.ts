@@ -1,0 +1,98 @@
+/** Statements other than queries and writes. A form that the tree cannot describe is `other`. */
+import { keywords, type TokenCursor } from './tokens.ts'
+import type { Command, Setting, Span, TransactionControl } from './tree.ts'
+
+type Control = Omit<TransactionControl, 'kind' | keyof Span>
+
+const ddl = keywords('create alter drop truncate rename comment grant revoke')
+const queries = keywords('select insert replace update delete with')
+const levels = ['serializable', 'repeatable read', 'read committed', 'read uncommitted']
+
+function readModes(sql: TokenCursor): Omit<Control, 'action'> {
+  const modes: { isolation?: string; readOnly?: boolean } = {}
+  for (;;) {
+    if (sql.take('isolation', 'level'))
+      modes.isolation = levels.find((level) => sql.take(...level.split(' '))) ?? sql.fail()
+    else if (sql.take('read', 'only')) modes.readOnly = true
+    else if (sql.take('read', 'write')) modes.readOnly = false
+    else if (!sql.takeAny(',', 'not', 'deferrable') && !sql.take('with', 'consistent', 'snapshot'))
+      return modes
+  }
+}
+
+function readControl(sql: TokenCursor): Control | undefined {
+  if (sql.take('set', 'transaction')) return { action: 'set', ...readModes(sql) }
+  if (
+    sql.isPostgres &&
+    (sql.take('set', 'local', 'transaction') || sql.take('set', 'session', 'transaction'))
+  )
+    return { action: 'set', ...readModes(sql) }
+  if (sql.take('savepoint')) return { action: 'savepoint', savepoint: sql.name().name }
+  if (sql.take('release', 'savepoint') || sql.take('release'))
+    return { action: 'release', savepoint: sql.name().name }
+  const keyword = sql.take('start', 'transaction')
+    ? 'begin'
+    : sql.takeAny('begin', 'commit', 'rollback', ...(sql.isPostgres ? ['end', 'abort'] : []))
+  if (!keyword) return undefined
+  sql.takeAny('work', 'transaction')
+  if (keyword === 'begin') return { action: keyword, ...readModes(sql) }
+  if (keyword === 'rollback' && (sql.take('to', 'savepoint') || sql.take('to')))
+    return { action: 'rollback to', savepoint: sql.name().name }
+  sql.take('and', 'no', 'chain')
+  return { action: keyword === 'commit' || keyword === 'end' ? 'commit' : 'rollback' }
+}
+
+function modeNames(sql: TokenCursor, prefix: string): string[] {
+  return Object.keys(readModes(sql)).map(
+    (mode) => `${prefix}transaction_${mode === 'readOnly' ? 'read_only' : mode}`,
+  )
+}
+
+function postgresNames(sql: TokenCursor): string[] {
+  sql.skipAny('session', 'local')
+  if (sql.take('characteristics', 'as', 'transaction')) return modeNames(sql, 'default_')
+  if (sql.take('time', 'zone')) return ['timezone']
+  if (sql.take('authorization')) return ['session_authorization']
+  if (sql.take('all')) return ['all']
+  const name = sql
+    .path()
+    .map(({ name }) => name.toLowerCase())
+    .join('.')
+  return [name === 'schema' ? 'search_path' : name === 'names' ? 'client_encoding' : name]
+}
+
+function mysqlNames(sql: TokenCursor): string[] | undefined {
+  if (sql.take('session', 'transaction')) return modeNames(sql, '')
+  const names = sql.list(() => {
+    sql.takeAny('session', 'local')
+    const name = sql
+      .next()
+      .value.toLowerCase()
+      .replace(/^@@(session\.|local\.)?/, '')
+    while (!sql.isDone && !sql.at(',')) sql.skip()
+    return name
+  })
+  const isBeyondSession = /^(global|persist|persist_only|password|statement|default|resource)\b/
+  return names.some((name) => isBeyondSession.test(name)) ? undefined : names
+}
+
+function commandKind(sql: TokenCursor, keyword: string): Command['kind'] {
+  // Migration files wrap DDL in DO blocks.
+  if (ddl.has(keyword) || (sql.isPostgres && keyword === 'do')) return 'ddl'
+  const isShow = keyword === 'show' || keyword === 'describe' || keyword === 'desc'
+  return isShow && !sql.tokens.some(({ key }) => queries.has(key)) ? 'show' : 'other'
+}
+
+export function readCommand(sql: TokenCursor): TransactionControl | Setting | Command {
+  const span = { start: sql.start, end: sql.text.length }
+  const keyword = sql.peek().key
+  const control = readControl(sql)
+  if (control && sql.isDone) return { kind: 'transaction', ...span, ...control }
+  if (!control && (sql.take('set') || (sql.isPostgres && sql.take('reset')))) {
+    const isLocal = sql.isPostgres && sql.atAny('local', 'constraints')
+    const names = sql.isPostgres ? postgresNames(sql) : mysqlNames(sql)
+    if (names && !sql.tokens.some(({ key }) => key === 'from' || key === 'table'))
+      return { kind: 'setting', ...span, names, isLocal }
+  }
+  return { kind: commandKind(sql, keyword), ...span, keyword }
+}

@@ -1,0 +1,134 @@
+/** Postgres's own grammar and scanner check a text, and divide it into statements and tokens. */
+import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
+import { unsupportedSql } from '../refusal.ts'
+import { notUnderstood, splitStatements, type Token, type Tokenize } from './tokens.ts'
+
+type Library = typeof import('libpg-query')
+
+/** The import is inside `try`, so that bundlers treat the package as optional. */
+async function loadLibrary(): Promise<Library> {
+  try {
+    const library = await import('libpg-query')
+    await library.loadModule()
+    // Older versions have no scanner.
+    library.scanSync('select')
+    return library
+  } catch (cause) {
+    throw new ConfigurationError(
+      'pool() and migrate() on Postgres need libpg-query 18.3 or later, left out of any bundle: npm install libpg-query@18',
+      { cause },
+    )
+  }
+}
+
+const utf8Length = (point: number) =>
+  point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4
+
+/** Converts ascending byte offsets to string offsets, rounding down to a whole character. */
+export function stringOffsets(text: string): (byteOffset: number) => number {
+  let [offset, bytes] = [0, 0]
+  return (byteOffset) => {
+    while (offset < text.length) {
+      const length = utf8Length(text.codePointAt(offset) as number)
+      if (bytes + length > byteOffset) break
+      bytes += length
+      offset += length === 4 ? 2 : 1
+    }
+    return offset
+  }
+}
+
+const truncated = (name: string) => name.slice(0, stringOffsets(name)(63))
+const escapes: Record<string, string> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
+
+/** `undefined` for numeric escapes, and for a string that continues on another line. */
+function decodeString(source: string): string | undefined {
+  if (source[0] === '$') {
+    const tagLength = source.indexOf('$', 1) + 1
+    return source.slice(tagLength, -tagLength)
+  }
+  if (!/^e?'/i.test(source)) return undefined
+  let isDecoded = true
+  const value = source
+    .slice(source.indexOf("'") + 1, -1)
+    .replace(source[0] === "'" ? /''?/g : /''?|\\./gs, (match) => {
+      if (/^'$|[0-7xuUv]/.test(match)) isDecoded = false
+      return escapes[match.slice(1)] ?? match.slice(1)
+    })
+  return isDecoded ? value : undefined
+}
+
+function toToken(text: string, start: number, end: number, keywordName: string): Token {
+  const source = text.slice(start, end)
+  const token = (type: Token['type'], value: string, key = '') => ({ type, value, key, start, end })
+  if (/^\$\d/.test(source)) return token('parameter', String(Number(source.slice(1)) - 1))
+  if (source[0] === '"')
+    return token('quoted', truncated(source.slice(1, -1).replaceAll('""', '"')))
+  if (/^u&"/i.test(source)) throw notUnderstood(text, start)
+  if (source[0] === '$' || source.endsWith("'")) {
+    const value = decodeString(source)
+    return token(value === undefined ? 'constant' : 'string', value ?? source)
+  }
+  if (/^\.?\d/.test(source)) return token(/[xob_]/i.test(source) ? 'constant' : 'number', source)
+  if (/^([()[\],;.:]|=>$)/.test(source)) return token('symbol', source, source)
+  if (!/^[\w\x80-\uffff]/.test(source)) return token('operator', source, source)
+  const word = truncated(source.replace(/[A-Z]+/g, (letters) => letters.toLowerCase()))
+  return token(/^(RESERVED|TYPE_FUNC)/.test(keywordName) ? 'reserved' : 'word', word, word)
+}
+
+/** Applications and ORMs recognize a syntax error by the fields that pg gives it. */
+function parseError(library: Library, error: unknown): Error {
+  if (!library.hasSqlDetails(error))
+    return Object.assign(
+      unsupportedSql(
+        'The SQL could not be parsed',
+        'Remove NUL characters, and reduce its size and nesting',
+      ),
+      { cause: error },
+    )
+  const position = String(error.sqlDetails.cursorPosition + 1)
+  return Object.assign(new InvalidArgumentError(error.message), {
+    code: '42601',
+    severity: 'ERROR',
+    position,
+  })
+}
+
+export async function loadPostgresLexer(): Promise<{
+  tokenize: Tokenize
+  scan(text: string): Token[]
+}> {
+  const library = await loadLibrary()
+  const checked = <Result>(call: () => Result) => {
+    try {
+      return call()
+    } catch (error) {
+      throw parseError(library, error)
+    }
+  }
+  const scan = (text: string) => {
+    const offsetOf = stringOffsets(text)
+    return checked(() => library.scanSync(text))
+      .tokens.filter(({ tokenName }) => !tokenName.endsWith('_COMMENT'))
+      .map(({ start, end, keywordName }) =>
+        toToken(text, offsetOf(start), offsetOf(end), keywordName),
+      )
+  }
+  const tokenize: Tokenize = (text) => {
+    if (text === '') return []
+    const offsetOf = stringOffsets(text)
+    // The body of a rule or function can contain semicolons.
+    const spans = (checked(() => library.parseSync(text)).stmts ?? []).map(
+      ({ stmt_location = 0, stmt_len }) => ({
+        start: offsetOf(stmt_location),
+        end: stmt_len ? offsetOf(stmt_location + stmt_len) : text.length,
+      }),
+    )
+    let index = 0
+    return splitStatements(text, scan(text), ({ key, start }) => {
+      if (start >= (spans[index]?.end ?? Infinity)) index++
+      return key === ';' && start < (spans[index]?.start ?? Infinity)
+    })
+  }
+  return { tokenize, scan }
+}

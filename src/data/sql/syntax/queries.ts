@@ -1,0 +1,179 @@
+import { readWindow } from './calls.ts'
+import { readAlias, readFrom } from './from.ts'
+import { operation, type Reader, readClause, readItem, readOrder, readQuery } from './reader.ts'
+import type { Item, Output, Query, Select, Span, Values } from './tree.ts'
+
+type Extras = Query['extras'][number][]
+
+const flag = (name: string) => ({ name, operands: [] })
+
+export function readOutputs(sql: Reader): Output[] {
+  return sql.list(() => ({ ...readItem(sql), alias: readAlias(sql) }))
+}
+
+function readGroup(sql: Reader, extras: Extras): Item {
+  const { start } = sql
+  const name =
+    sql.take('grouping', 'sets') || sql.at('(', ')')
+      ? 'grouping sets'
+      : sql.peek(1).key === '(' && sql.takeAny('rollup', 'cube')
+  if (!name) return readItem(sql)
+  extras.push(flag(name))
+  const operands = sql.group(() => readGroup(sql, extras).expression)
+  return { start, end: sql.end, expression: operation('other', operands) }
+}
+
+function readDistinct(sql: Reader, extras: Extras): Select['distinct'] {
+  if (sql.take('distinct', 'on')) return sql.group(() => readItem(sql))
+  if (sql.isPostgres) return sql.takeAny('distinct', 'all') === 'distinct'
+  const hints =
+    'high_priority straight_join sql_small_result sql_big_result sql_buffer_result sql_cache sql_no_cache'
+  const options = sql.skipAny(
+    'all',
+    'distinct',
+    'distinctrow',
+    'sql_calc_found_rows',
+    ...hints.split(' '),
+  )
+  if (options.includes('sql_calc_found_rows')) extras.push(flag('sql_calc_found_rows'))
+  return options.some((option) => option.startsWith('distinct'))
+}
+
+/** Only into variables: a table or file would be created wherever the query runs. */
+function readInto(sql: Reader, extras: Extras): void {
+  if (sql.peek(1).type === 'variable' && sql.take('into'))
+    extras.push({ name: 'into', operands: sql.list(() => sql.expression()) })
+}
+
+function readSelect(sql: Reader): Select {
+  const { start } = sql
+  const extras: Extras = []
+  sql.expect('select')
+  const distinct = readDistinct(sql, extras)
+  const outputs = sql.isPostgres && sql.atAny('from', 'where', ')', ';') ? [] : readOutputs(sql)
+  readInto(sql, extras)
+  if (!sql.isPostgres) sql.take('from', 'dual')
+  const from = sql.take('from') ? readFrom(sql) : undefined
+  const where = readClause(sql, 'where')
+  const groups = sql.take('group', 'by') ? sql.list(() => readGroup(sql, extras)) : []
+  if (sql.take('with', 'rollup')) extras.push(flag('rollup'))
+  const having = readClause(sql, 'having')
+  if (sql.take('window'))
+    sql.list(() => {
+      sql.name()
+      sql.expect('as')
+      extras.push({ name: 'window', operands: readWindow(sql) })
+    })
+  return {
+    kind: 'select',
+    start,
+    end: sql.end,
+    distinct,
+    outputs,
+    from,
+    where,
+    groups,
+    having,
+    order: [],
+    extras,
+  }
+}
+
+function readValues(sql: Reader): Values {
+  const { start } = sql.next()
+  const rows = sql.list(() => {
+    const { start } = sql
+    sql.take('row')
+    return { start, cells: sql.group(() => readItem(sql)), end: sql.end }
+  })
+  return { kind: 'values', start, end: sql.end, rows, order: [], extras: [] }
+}
+
+function readTerm(sql: Reader): Query {
+  if (sql.at('(')) return sql.parenthesized(() => readQuery(sql))
+  return sql.atAny('values', 'value') ? readValues(sql) : readSelect(sql)
+}
+
+function readSetOperations(
+  sql: Reader,
+  operators: ('union' | 'intersect' | 'except')[],
+  read: () => Query,
+): Query {
+  const { start } = sql
+  let left = read()
+  for (let depth = 1; ; depth++) {
+    const operator = sql.takeAny(...operators)
+    if (!operator) return left
+    sql.checkDepth(depth)
+    const isAll = sql.takeAny('all', 'distinct') === 'all'
+    left = {
+      kind: 'set operation',
+      operator,
+      isAll,
+      left,
+      right: read(),
+      start,
+      end: sql.end,
+      order: [],
+      extras: [],
+    }
+  }
+}
+
+function readLocking(sql: Reader): Span | undefined {
+  const { start } = sql
+  while (sql.take('lock', 'in', 'share', 'mode') || sql.take('for')) {
+    sql.skipAny('no', 'key', 'update', 'share')
+    if (sql.take('of')) sql.list(() => sql.name())
+    if (sql.take('wait') && sql.next().type !== 'number') sql.fail()
+    sql.skipAny('nowait', 'skip', 'locked')
+  }
+  return sql.start === start ? undefined : { start, end: sql.end }
+}
+
+function readFetch(sql: Reader, extras: Extras): Item {
+  sql.takeAny('first', 'next')
+  const one: Item = {
+    start: sql.start,
+    end: sql.start,
+    expression: { kind: 'literal', type: 'number', value: '1' },
+  }
+  const count = sql.atAny('row', 'rows') ? one : readItem(sql)
+  sql.takeAny('row', 'rows')
+  if (sql.take('with', 'ties')) extras.push(flag('with ties'))
+  else sql.expect('only')
+  return count
+}
+
+function readLimits(sql: Reader, extras: Extras): { limit?: Item; offset?: Item } {
+  const limits: { limit?: Item; offset?: Item } = {}
+  for (;;) {
+    if (sql.isPostgres && sql.take('limit', 'all')) continue
+    if (!limits.limit && sql.take('limit')) {
+      limits.limit = readItem(sql)
+      if (sql.take(',')) return { offset: limits.limit, limit: readItem(sql) }
+    } else if (!limits.limit && sql.take('fetch')) limits.limit = readFetch(sql, extras)
+    else if (!limits.offset && sql.take('offset')) {
+      limits.offset = readItem(sql)
+      sql.takeAny('row', 'rows')
+    } else return limits
+  }
+}
+
+/** A query after any WITH clause. */
+export function readQueryBody(sql: Reader): Query {
+  const { start } = sql
+  const query = readSetOperations(sql, ['union', 'except'], () =>
+    readSetOperations(sql, ['intersect'], () => readTerm(sql)),
+  )
+  if (!sql.atAny('order', 'limit', 'offset', 'fetch', 'for', 'lock', 'into')) return query
+  // The tree has no place for clauses both inside and after parentheses.
+  if (query.limit || query.offset || query.locking || query.order.length > 0) sql.fail()
+  const extras = [...query.extras]
+  const order = readOrder(sql)
+  const earlyLocking = readLocking(sql)
+  const limits = readLimits(sql, extras)
+  const locking = earlyLocking ?? readLocking(sql)
+  readInto(sql, extras)
+  return { ...query, ...limits, start, end: sql.end, order, locking, extras }
+}
