@@ -6,7 +6,6 @@ import { chromium } from 'playwright-core'
 
 /** `presses`: of the tour's button. `backMs`: then back so far, to a moment with messages on their way. */
 const pictures = [
-  { name: 'shelf', address: '#all', height: 730 },
   { name: 'raft-light', address: '#raft', presses: 12, backMs: 30 },
   { name: 'cap', address: '#cap', presses: 12, height: 570 },
 ]
