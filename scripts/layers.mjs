@@ -115,8 +115,8 @@ export const areas = {
           ...features.slice(0, index),
           // docs/internals/design/data.md, "Replicated sessions and caches"
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
-          // Spark's executors start a program of the package.
-          ...(name === 'compute' ? ['runtime/nodejs/package-files'] : []),
+          // Spark's executors start a program of the package, and `pool()` loads its client synchronously.
+          ...(name === 'compute' || name === 'data' ? ['runtime/nodejs/package-files'] : []),
           ...(name === 'jobs' ? ['drivers/shared/batcher', 'compat/workflows'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' || name === 'jobs' ? ['codecs'] : []),
@@ -240,6 +240,7 @@ export const machineFolders = [
   'src/cli/',
   'src/adapters/',
   'src/console/server/',
+  'src/data/sql/pool/facades/',
   'src/compute/duckdb/',
   'src/compute/spark/',
 ]
@@ -277,6 +278,7 @@ export const packagesOf = {
   'src/services/api-endpoints/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
+  'src/data/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
   'src/data/cache/': /^lru-cache$/,
   'src/data/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
   'src/data/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md

@@ -113,6 +113,8 @@ export interface Database<Tx> {
   ): Promise<Result>
   /** For tools: one connection, until it is released. */
   session(): Promise<DatabaseSession<Tx>>
+  /** For tools: the pool that the connections come from. */
+  readonly underlyingClient?: (() => unknown) | undefined
 }
 
 export interface DatabaseTransactionOptions {

@@ -56,6 +56,7 @@ export function mysqlTransactions(pool: Mysql2Pool, product: Product): Database<
   return pooledDatabase({
     dialect: 'mysql',
     session: () => mysqlSession(pool),
+    underlyingClient: () => pool,
     error: (cause) =>
       errnoOf(cause) === noSavepoint
         ? new InvalidArgumentError(

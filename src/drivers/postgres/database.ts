@@ -75,6 +75,7 @@ export function postgresTransactions(client: PostgresClient): Database<PgTransac
   return pooledDatabase({
     dialect: 'postgres',
     session: () => postgresSession(client),
+    underlyingClient: () => client,
     error: (cause) =>
       codeOf(cause) === '25P02'
         ? new InvalidArgumentError(

@@ -9,7 +9,8 @@ interface PgResult {
 }
 
 export interface MysqlHeader {
-  readonly affectedRows: number
+  affectedRows: number
+  serverStatus: number
   readonly changedRows: number
   readonly warningStatus: number
   readonly insertId: number | string

@@ -33,7 +33,8 @@ export type CommitCheck = () => Promise<boolean | undefined>
 /** Ends the transaction from another connection, even in the middle of a statement. */
 export type Interrupt = () => Promise<unknown>
 
-export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 'session'> {
+export interface TransactionEngine<Tx>
+  extends Pick<Database<Tx>, 'dialect' | 'session' | 'underlyingClient'> {
   error(cause: unknown): HoldfastError
   begin(query: RunSql, isolation: Isolation | undefined, readOnly: boolean): Promise<unknown>
   /** As `begin`, for a transaction that may be aborted: a server does not notice a closed connection while it runs a statement. */
@@ -56,6 +57,7 @@ export function pooledDatabase<Tx extends object>(engine: TransactionEngine<Tx>)
   return {
     dialect: engine.dialect,
     session: engine.session,
+    underlyingClient: engine.underlyingClient,
     async transaction(work, options = {}) {
       requireFunction('work', work)
       requireOptions('options', options)
