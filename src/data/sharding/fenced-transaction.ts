@@ -2,13 +2,17 @@
  * A fenced transaction on the shard of one key. Its first statement locks the bucket's row for sharing, so the bucket
  * cannot move before the commit, and a database that has given the bucket away refuses. No clock is involved.
  */
+
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { guardError } from './guard/errors.ts'
+import { guardSettings } from './guard/settings.ts'
+import { runGuarded } from './guard/transaction.ts'
 import { type Bucket, logWrite, unfreeze } from './ownership.ts'
 import type { Router } from './router.ts'
-import { isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
+import { andThen, isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
 import { getShard } from './shard-map.ts'
 
@@ -18,9 +22,9 @@ const polling = { baseMs: 2, capMs: 20 }
 /** Postgres lets new shared locks on a row overtake a waiting mover indefinitely. Advisory locks have a fair queue. */
 export const advisoryKey = "'holdfast_shard_bucket'::regclass::int"
 const fences = {
-  postgres: (bucket: number) =>
-    `SELECT state FROM pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), ${bucketRow} FOR SHARE OF b`,
-  mysql: () => `SELECT state FROM ${bucketRow} LOCK IN SHARE MODE`,
+  postgres: (columns: string, bucket: number) =>
+    `SELECT ${columns} FROM pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), ${bucketRow} FOR SHARE OF b`,
+  mysql: (columns: string) => `SELECT ${columns} FROM ${bucketRow} LOCK IN SHARE MODE`,
   sqlite: () => `SELECT state FROM ${bucketRow}`,
 }
 
@@ -34,13 +38,20 @@ class Refused extends Error {}
 function* readFence(shard: Shard, bucket: number): Steps<void> {
   const isPostgres = shard.dialect.name === 'postgres'
   if (isPostgres) yield shard.sql(`SELECT pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket})`)
-  const text = isPostgres ? `SELECT state FROM ${bucketRow}` : fences.mysql()
+  const text = isPostgres ? `SELECT state FROM ${bucketRow}` : fences.mysql('state')
   const { rows } = yield shard.sql(text, shard.scope, bucket)
   if (!['owned', 'leaving'].includes(String(rows[0]?.state))) throw new Refused()
 }
 
-function* fence(shard: Shard, bucket: number, key: CanonicalKey, wallMs: number): Steps<void> {
-  const { rows } = yield shard.sql(fences[shard.dialect.name](bucket), shard.scope, bucket)
+function* fence(
+  { set }: Router,
+  shard: Shard,
+  bucket: number,
+  key: CanonicalKey,
+  wallMs: number,
+): Steps<void> {
+  const columns = ['state', ...guardSettings(set, shard.dialect, [key], false)].join()
+  const { rows } = yield shard.sql(fences[shard.dialect.name](columns, bucket), shard.scope, bucket)
   const state = rows[0]?.state as Bucket['state'] | undefined
   if (state === 'leaving') yield logWrite(shard, bucket, keyText(key), wallMs)
   else if (state !== 'owned') throw new Refused()
@@ -96,16 +107,18 @@ export async function fencedTransaction<Result>(
           const isReadOnly = options?.readOnly === true && shard.dialect.name !== 'sqlite'
           const steps = isReadOnly
             ? readFence(shard, bucket)
-            : fence(shard, bucket, key, clock.wallMs())
+            : fence(router, shard, bucket, key, clock.wallMs())
           const passed = runSteps(shard.dialect, tx, steps)
-          return passed instanceof Promise ? passed.then(() => begin(tx)) : begin(tx)
+          return andThen(passed, () =>
+            isReadOnly ? begin(tx) : runGuarded(router, shard, key, tx, begin),
+          )
         }, options)
       } catch (error) {
         if (hasBegun || !(error instanceof Refused)) throw error
         await waitWhileFrozen(shard)
       }
     } catch (error) {
-      if (hasBegun) throw error
+      if (hasBegun) throw guardError(error)
       if (isContention(isHoldfastError(error) ? error.cause : error)) await wait()
       else if (signal?.aborted || !(await router.reload(error))) throw shardError(name, error)
     }

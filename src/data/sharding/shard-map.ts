@@ -23,6 +23,8 @@ export interface ShardSet extends Definition {
   readonly placement: Placement
   readonly timeoutMs: number
   readonly rowsMax: number
+  /** `false`: this process neither installs nor uses the triggers that refuse misplaced writes. */
+  readonly guard?: boolean
 }
 
 export interface ShardMap {

@@ -201,6 +201,15 @@ export function runSteps<Result>(
   return step.value
 }
 
+/** Like `then`, but stays synchronous if the value is not a promise. */
+export function andThen<Value, Next>(
+  value: Value | Promise<Value>,
+  next: (value: Value) => Next | Promise<Next>,
+): Next | Promise<Next> {
+  const isPending = typeof (value as Partial<Promise<Value>> | undefined)?.then === 'function'
+  return isPending ? Promise.resolve(value).then(next) : next(value as Value)
+}
+
 interface ClientError {
   readonly code?: string
   readonly sqlState?: string

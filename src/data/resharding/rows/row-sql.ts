@@ -83,7 +83,7 @@ export function sizeSql({ name, quote }: Dialect, fields: readonly Field[]): str
 export const escapeForCondition = ({ name }: Dialect, literal: string): string =>
   name === 'sqlite' ? literal.replace(/(\sr)(eturning\s)/gi, "$1' || '$2") : literal
 
-function textLiteral(dialect: Dialect, text: string): string {
+export function textLiteral(dialect: Dialect, text: string): string {
   if (dialect.name === 'mysql') {
     const bytes = Array.from(new TextEncoder().encode(text), (byte) =>
       byte.toString(16).padStart(2, '0'),

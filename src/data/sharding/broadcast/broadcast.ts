@@ -10,7 +10,7 @@ import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { query } from '../../resharding/schema/engine.ts'
 import { notAShardError } from '../ownership.ts'
-import { runSteps, type Shard, type Steps, shardError } from '../shard.ts'
+import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
 import {
   applySnapshot,
@@ -108,15 +108,6 @@ async function commitAtSource<Result>(
     }
   }
   throw unstableSourceError(set)
-}
-
-/** Like `then`, but stays synchronous if the value is not a promise. */
-function andThen<Value, Next>(
-  value: Value | Promise<Value>,
-  next: (value: Value) => Next | Promise<Next>,
-): Next | Promise<Next> {
-  const isPending = typeof (value as Partial<Promise<Value>> | undefined)?.then === 'function'
-  return isPending ? Promise.resolve(value).then(next) : next(value as Value)
 }
 
 function runAtSource<Result>(

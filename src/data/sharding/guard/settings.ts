@@ -1,0 +1,78 @@
+/**
+ * The variables with which a fence tells the guard's triggers what a transaction may write.
+ *
+ *   keys     the tag of the shards, then the keys. Without it the triggers do nothing.
+ *   tables   the table shards that the keys imply, or `*` if the caller has checked the table keys.
+ *   recent   table keys whose table only JavaScript can compute. The triggers append to it, and move it to `earlier` when it
+ *            grows long, so that a bulk insert does not copy the whole list for each row.
+ */
+import { textHash } from '../../../services/hashing/half-sip-hash.ts'
+import { textLiteral } from '../../resharding/rows/row-sql.ts'
+import type { Dialect } from '../dialects.ts'
+import { type CanonicalKey, keySeparator, keyText } from '../shard-key.ts'
+import type { ShardSet } from '../shard-map.ts'
+import { tableIndex } from '../table-shards.ts'
+
+export type Variable = 'keys' | 'tables' | 'recent' | 'earlier'
+
+/** No key contains this, because its parts are not empty. */
+export const listSeparator = keySeparator.repeat(2)
+
+/** An assignment for `SET` on MySQL, where variables outlast the transaction. The driver's own transactions end with it. */
+export const clearGuardOnMysql = '@holdfast_guard_keys = NULL'
+
+/** SQLite has no variables, so the connection keeps them in a temporary table. */
+export const createSqliteVariables =
+  'CREATE TEMP TABLE IF NOT EXISTS holdfast_guard (name TEXT, value TEXT, PRIMARY KEY (name, value)) WITHOUT ROWID'
+
+const hash = textHash()
+
+export const digestOf = (text: string): string => hash(text).high.toString(16).padStart(8, '0')
+
+/** Tells apart sets of shards in one database. */
+export const guardTag = ({ name }: ShardSet): string => digestOf(name)
+
+export function readVariable({ name: dialect }: Dialect, name: Variable): string {
+  if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`
+  if (dialect === 'mysql') return `CAST(@holdfast_guard_${name} AS BINARY)`
+  return `(SELECT group_concat(value, '') FROM holdfast_guard WHERE name = '${name}')`
+}
+
+function impliedTables({ tableShards }: ShardSet, key: CanonicalKey): string[] {
+  return [...tableShards.values()].flatMap((shards) => {
+    const tableKey = shards.inShardKey?.map((at) => key[at] ?? '')
+    try {
+      return tableKey ? (shards.names[tableIndex(shards, tableKey)] ?? []) : []
+    } catch {
+      return [] // a key that the rule rejects may still write other tables
+    }
+  })
+}
+
+/**
+ * Returns expressions for the select list of a fence, or none if the guard is off. They contain no `?`. A later fence of the
+ * transaction replaces the keys, so pass all of them. On SQLite they are rows for the table of variables.
+ * @param areTablesChecked whether the caller puts each row into its physical table, as the pool does.
+ */
+export function guardSettings(
+  set: ShardSet,
+  dialect: Dialect,
+  keys: readonly CanonicalKey[],
+  areTablesChecked: boolean,
+): string[] {
+  if (set.guard === false) return []
+  const values: [Variable, string][] = [
+    ['keys', [guardTag(set), ...keys.map(keyText), ''].join(listSeparator)],
+  ]
+  if (set.tableShards.size > 0 && areTablesChecked) values.push(['tables', '*'])
+  else if (set.tableShards.size > 0) {
+    const tables = keys.flatMap((key) => impliedTables(set, key))
+    values.push(['tables', `,${tables},`], ['recent', ''], ['earlier', ''])
+  }
+  return values.map(([name, value]) => {
+    const literal = textLiteral(dialect, value)
+    if (dialect.name === 'sqlite') return `('${name}', ${literal})`
+    if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
+    return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
+  })
+}
