@@ -1,0 +1,15 @@
+/** Runs each function whose name ends in `Cases` in the files `*-cases.ts` of this folder. Each starts with the first rows. */
+import { beforeAll, describe } from 'vitest'
+import type { PoolFixture } from './fixture.ts'
+
+const files = import.meta.glob('./*-cases.ts', { eager: true })
+
+export function allCases(fixture: PoolFixture): void {
+  for (const [name, cases] of Object.values(files).flatMap(Object.entries)) {
+    if (!name.endsWith('Cases')) continue
+    describe(name, () => {
+      beforeAll(() => fixture.reset())
+      cases(fixture)
+    })
+  }
+}
