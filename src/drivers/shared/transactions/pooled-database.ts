@@ -33,12 +33,8 @@ export type CommitCheck = () => Promise<boolean | undefined>
 /** Ends the transaction from another connection, even in the middle of a statement. */
 export type Interrupt = () => Promise<unknown>
 
-<<<<<<< Updated upstream
 export interface TransactionEngine<Tx>
   extends Pick<Database<Tx>, 'dialect' | 'session' | 'underlyingClient'> {
-=======
-export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 'session' | 'underlyingClient'> {
->>>>>>> Stashed changes
   error(cause: unknown): HoldfastError
   begin(query: RunSql, isolation: Isolation | undefined, readOnly: boolean): Promise<unknown>
   /** As `begin`, for a transaction that may be aborted: a server does not notice a closed connection while it runs a statement. */

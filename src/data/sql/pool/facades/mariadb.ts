@@ -19,7 +19,6 @@ interface Pool extends Queryable {
 }
 
 /** The names of the protocol's column types from 0, and from 245. */
-<<<<<<< Updated upstream
 const lowTypes =
   'DECIMAL TINY SHORT INT FLOAT DOUBLE NULL TIMESTAMP BIGINT INT24 DATE TIME DATETIME YEAR NEWDATE VARCHAR BIT'.split(
     ' ',
@@ -35,12 +34,6 @@ const exactValues = {
   decimalNumbers: false,
   nestTables: false,
 }
-=======
-const lowTypes = 'DECIMAL TINY SHORT INT FLOAT DOUBLE NULL TIMESTAMP BIGINT INT24 DATE TIME DATETIME YEAR NEWDATE VARCHAR BIT'.split(' ')
-const highTypes = 'JSON NEWDECIMAL ENUM SET TINY_BLOB MEDIUM_BLOB LONG_BLOB BLOB VAR_STRING STRING GEOMETRY'.split(' ')
-
-const exactValues = { supportBigNumbers: true, bigNumberStrings: true, decimalNumbers: false, nestTables: false }
->>>>>>> Stashed changes
 
 const toColumn = ({ name, columnType, characterSet, flags, extendedFormat }: Field) => ({
   name: () => name,

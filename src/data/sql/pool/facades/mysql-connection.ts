@@ -128,7 +128,6 @@ export class SessionConnection extends Queryable {
       await this.context.ready()
       if (command.isRefused) throw streamRefusal()
       const statement = { ...command.statement, sql: command.sql }
-<<<<<<< Updated upstream
       const request = toRequest(
         this.context.mysql2,
         this.config,
@@ -136,9 +135,6 @@ export class SessionConnection extends Queryable {
         statement,
         command.isPrepared,
       )
-=======
-      const request = toRequest(this.context.mysql2, this.config, this.#defaults, statement, command.isPrepared)
->>>>>>> Stashed changes
       const result = (await session.execute(request)) as MysqlResult
       if (!Array.isArray(result[0])) this.#correctHeader(result[0], session)
       command.emitRows(result)
@@ -148,12 +144,8 @@ export class SessionConnection extends Queryable {
 
   /** The header describes the real connection, whose transaction and flags can differ from those of the session. */
   #correctHeader(header: MysqlHeader, { status }: PoolSession): void {
-<<<<<<< Updated upstream
     header.serverStatus =
       (header.serverStatus & ~inTransaction) | (status === 'idle' ? 0 : inTransaction)
-=======
-    header.serverStatus = (header.serverStatus & ~inTransaction) | (status === 'idle' ? 0 : inTransaction)
->>>>>>> Stashed changes
     if (this.#defaults.foundRows === false && header.info.startsWith('Rows matched'))
       header.affectedRows = header.changedRows
   }
@@ -187,16 +179,12 @@ export class SessionConnection extends Queryable {
   unprepare(): void {}
 
   changeUser(_: unknown, callback: Callback): void {
-<<<<<<< Updated upstream
     callback(
       unsupportedSql(
         'The connections of this pool cannot change their user',
         'Set the user on the pool or URL of each database',
       ),
     )
-=======
-    callback(unsupportedSql('The connections of this pool cannot change their user', 'Set the user on the pool or URL of each database'))
->>>>>>> Stashed changes
   }
 
   reset(callback?: Callback): void {
@@ -211,14 +199,10 @@ export class SessionConnection extends Queryable {
   }
 
   end(callback?: Callback): void {
-<<<<<<< Updated upstream
     promiseOrCallback(
       this.#closeWhenIdle().then(() => this.destroy()),
       callback,
     )
-=======
-    promiseOrCallback(this.#closeWhenIdle().then(() => this.destroy()), callback)
->>>>>>> Stashed changes
   }
 
   destroy(): void {

@@ -14,7 +14,6 @@ export interface Formatter {
 }
 
 /** The options of a connection that mysql2 also takes for one statement. */
-<<<<<<< Updated upstream
 export const rowOptions: readonly string[] = [
   'rowsAsArray',
   'nestTables',
@@ -26,9 +25,6 @@ export const rowOptions: readonly string[] = [
   'jsonStrings',
   'timezone',
 ]
-=======
-export const rowOptions: readonly string[] = ['rowsAsArray', 'nestTables', 'typeCast', 'supportBigNumbers', 'bigNumberStrings', 'decimalNumbers', 'dateStrings', 'jsonStrings', 'timezone']
->>>>>>> Stashed changes
 const statementOptions = [...rowOptions, 'timeout']
 
 /** Matches quoted text and comments too, in order to skip them. */
@@ -52,7 +48,6 @@ const isRaw = (value: object): boolean => typeof Object(value).toSqlString === '
 const isCompound = (value: unknown): value is object =>
   typeof value === 'object' &&
   value !== null &&
-<<<<<<< Updated upstream
   (Array.isArray(value) ||
     isRaw(value) ||
     typeof value.toString !== 'function' ||
@@ -65,12 +60,6 @@ function expand(
   given: readonly unknown[],
   stringifyObjects: unknown,
 ): [string, unknown[]] {
-=======
-  (Array.isArray(value) || isRaw(value) || typeof value.toString !== 'function' || value.toString === Object.prototype.toString)
-
-/** Lets mysql2 write names, lists and assignments, with a new `?` in the place of each scalar. */
-function expand(formatter: Formatter, sql: string, given: readonly unknown[], stringifyObjects: unknown): [string, unknown[]] {
->>>>>>> Stashed changes
   const values: unknown[] = []
   function mark(value: unknown): unknown {
     if (!isCompound(value)) {
@@ -93,7 +82,6 @@ function expand(formatter: Formatter, sql: string, given: readonly unknown[], st
 }
 
 /** @param config of the connection. @param defaults its row options that the real pools do not have. */
-<<<<<<< Updated upstream
 export function toRequest(
   formatter: Formatter,
   config: Options,
@@ -101,9 +89,6 @@ export function toRequest(
   statement: Options,
   isPrepared: boolean,
 ): SqlRequest {
-=======
-export function toRequest(formatter: Formatter, config: Options, defaults: Options, statement: Options, isPrepared: boolean): SqlRequest {
->>>>>>> Stashed changes
   const { sql, namedPlaceholders = config.namedPlaceholders } = statement
   if (typeof sql !== 'string')
     throw new InvalidArgumentError(`sql of the query is ${shownValue(sql)}; expected SQL`)
@@ -116,13 +101,9 @@ export function toRequest(formatter: Formatter, config: Options, defaults: Optio
   // mysql2 would write a date in the time zone of the real connection.
   if (timezone !== undefined) {
     values = values.map((value) =>
-<<<<<<< Updated upstream
       value instanceof Date && !Number.isNaN(value.getTime())
         ? formatter.escape(value, false, timezone).slice(1, -1)
         : value,
-=======
-      value instanceof Date && !Number.isNaN(value.getTime()) ? formatter.escape(value, false, timezone).slice(1, -1) : value,
->>>>>>> Stashed changes
     )
   }
   const options = { ...defaults, ...pick(statement, statementOptions) }

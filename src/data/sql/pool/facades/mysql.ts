@@ -4,9 +4,6 @@
 import { ClosedError } from '../../../../errors.ts'
 import type { MysqlResult } from '../clients.ts'
 import { mariadbPool } from './mariadb.ts'
-
-<<<<<<< Updated upstream
-
 import {
   type Command,
   type Mysql2,
@@ -23,19 +20,11 @@ import {
   promiseOrCallback,
 } from './shared.ts'
 
-=======
-
-import { type Command, type Mysql2, type MysqlContext, Queryable, SessionConnection } from './mysql-connection.ts'
-import { type Callback, type FacadeContext, loadClient, type Options, pick, promiseOrCallback } from './shared.ts'
-
->>>>>>> Stashed changes
-
 interface Waiter {
   resolve(connection: SessionConnection): void
   reject(error: Error): void
 }
 
-<<<<<<< Updated upstream
 const inheritedOptions = [
   'namedPlaceholders',
   'stringifyObjects',
@@ -43,9 +32,6 @@ const inheritedOptions = [
   'multipleStatements',
   'noBackslashEscapes',
 ]
-=======
-const inheritedOptions = ['namedPlaceholders', 'stringifyObjects', 'timezone', 'multipleStatements', 'noBackslashEscapes']
->>>>>>> Stashed changes
 
 const poolClosed = () => new ClosedError('the pool is closed')
 
@@ -135,14 +121,10 @@ export function createMysqlPool({ client, max, open }: FacadeContext): object {
   const mysql2 = loadClient<Mysql2>('mysql2/promise')
   const inherited = {}
   const inherit = (real: unknown) =>
-<<<<<<< Updated upstream
     Object.assign(
       inherited,
       pick(Object(real).pool?.config?.connectionConfig ?? {}, inheritedOptions),
     )
-=======
-    Object.assign(inherited, pick(Object(real).pool?.config?.connectionConfig ?? {}, inheritedOptions))
->>>>>>> Stashed changes
   inherit(client)
   let loaded: Promise<unknown> | undefined
   // The pool of a URL is created at its first use.

@@ -7,9 +7,6 @@ import { InvalidArgumentError } from '../../../../errors.ts'
 import { shownValue } from '../../../../ports/arguments.ts'
 import { unsupportedSql } from '../../refusal.ts'
 import type { SessionQueue } from '../sessions.ts'
-
-<<<<<<< Updated upstream
-
 import {
   type Callback,
   type FacadeContext,
@@ -19,12 +16,6 @@ import {
   promiseOrCallback,
   streamRefusal,
 } from './shared.ts'
-
-=======
-
-import { type Callback, type FacadeContext, loadClient, type Options, pick, promiseOrCallback, streamRefusal } from './shared.ts'
-
->>>>>>> Stashed changes
 
 type PoolClass = new (options: object) => object
 type Parser = (value: never) => unknown
@@ -93,7 +84,6 @@ class SessionClient extends EventEmitter {
       if (typeof text !== 'string')
         throw new InvalidArgumentError(`text of the query is ${shownValue(text)}; expected SQL`)
       if (!Array.isArray(values))
-<<<<<<< Updated upstream
         throw new InvalidArgumentError(
           `values of the query are a ${typeof values}; expected an array`,
         )
@@ -103,24 +93,14 @@ class SessionClient extends EventEmitter {
       result.finally(() => this._queryQueue.shift()),
       callback,
     )
-=======
-        throw new InvalidArgumentError(`values of the query are a ${typeof values}; expected an array`)
-      return session.execute({ text, values, options })
-    })
-    return promiseOrCallback(result.finally(() => this._queryQueue.shift()), callback)
->>>>>>> Stashed changes
   }
 
   end(callback?: Callback): unknown {
     this._ending = true
-<<<<<<< Updated upstream
     return promiseOrCallback(
       this.#queue.close().then(() => void this.emit('end')),
       callback,
     )
-=======
-    return promiseOrCallback(this.#queue.close().then(() => void this.emit('end')), callback)
->>>>>>> Stashed changes
   }
 
   getTransactionStatus(): string {
@@ -138,14 +118,10 @@ class SessionClient extends EventEmitter {
   setTypeParser(...values: [oid: number, parse: Parser]): void {
     const { TypeOverrides } = loadPg()
     const types = this.#types()
-<<<<<<< Updated upstream
     const overrides =
       types instanceof TypeOverrides && types !== this.#realTypes && types !== this.#config.types
         ? types
         : new TypeOverrides(types as never)
-=======
-    const overrides = types instanceof TypeOverrides && types !== this.#realTypes && types !== this.#config.types ? types : new TypeOverrides(types as never)
->>>>>>> Stashed changes
     Reflect.apply(overrides.setTypeParser, overrides, values)
     this.#defaults.types = overrides
   }
@@ -165,15 +141,11 @@ class SessionClient extends EventEmitter {
 /** Prefers the user's copy of pg, which is the one that the ORM knows. `pg.Pool` extends pg-pool, which extends EventEmitter. */
 function poolClassOf(client: unknown): PoolClass {
   const classes: PoolClass[] = []
-<<<<<<< Updated upstream
   for (
     let at = Object(client).constructor;
     at?.prototype instanceof EventEmitter;
     at = Object.getPrototypeOf(at)
   )
-=======
-  for (let at = Object(client).constructor; at?.prototype instanceof EventEmitter; at = Object.getPrototypeOf(at))
->>>>>>> Stashed changes
     classes.unshift(at)
   return (typeof Object(client).Client === 'function' && classes[1]) || loadPg().Pool
 }
