@@ -1,0 +1,78 @@
+/**
+ * Routes one query or write of the pool. It gives what one database would give, or is refused before it changes anything.
+ */
+import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
+import { loadParser } from '../../sql/syntax/parser.ts'
+import type { ShardAccess } from '../pool/types.ts'
+import { catalogOf } from '../query/query-catalog.ts'
+import type { RoutedCall } from './call.ts'
+import { checkDefinitions } from './definitions.ts'
+import { rewritten } from './physical.ts'
+import { type Plan, planOf } from './plan.ts'
+import { executeRead } from './read.ts'
+import { executeCompound } from './writes/compound.ts'
+import { executeInsert } from './writes/insert.ts'
+import { executeLocking } from './writes/locking.ts'
+import { executeUpdateOrDelete } from './writes/update.ts'
+
+export async function executeStatement(
+  access: ShardAccess,
+  statement: Plan['statement'],
+  request: SqlRequest,
+): Promise<SqlResult> {
+  const { router } = access
+  const plan = planOf(router, await catalogOf(router).get(), statement)
+  async function run(part: SqlRequest): Promise<SqlResult> {
+    const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
+    const onPrimaries = Object.create(access, { read: { value: access.readPrimary } })
+    return executeStatement(onPrimaries, parsed as Plan['statement'], part)
+  }
+  const call = { access, plan, request, run }
+  const hidden = plan.views[0] || plan.functions[0] ? await checkDefinitions(call) : 'none'
+  if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
+  const changes = plan.targets.size > 0 || plan.locking.length > 0
+  if (plan.sharded.length > 0) return changes ? executeFenced(call) : executeRead(call)
+  if (plan.sources.some(({ kind }) => kind === 'broadcast'))
+    return changes ? access.broadcast(asWritten(call)) : executeRead(call)
+  return changes ? executeUnsharded(call, true) : access.tableless(request)
+}
+
+const asWritten = ({ plan, request }: RoutedCall): SqlRequest =>
+  rewritten(plan, request, { names: new Map(), values: request.values })
+
+const separately = 'Use a statement for each, and pass the values from one to the other'
+
+async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<SqlResult> {
+  const { access, plan } = call
+  const { unsharded, statement } = plan
+  const other =
+    plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
+  if (other === undefined)
+    return access.unsharded(
+      asWritten(call),
+      isWrite || plan.targets.size > 0 || plan.locking.length > 0,
+    )
+  const name = unsharded && statement.text.slice(unsharded.reference.start, unsharded.reference.end)
+  // A misspelled table gets the database's own error.
+  if (name) await access.unsharded({ text: `SELECT 1 FROM ${name} WHERE 1 = 0`, values: [] }, false)
+  throw unsupportedSql(
+    `The statement combines the ${other.kind} table ${other.table} with ${name ?? `a table in ${plan.functions[0]}()`}, which is in only one database`,
+    `${separately}, or list that table in "tables" or "broadcast"`,
+  )
+}
+
+function executeFenced(call: RoutedCall): Promise<SqlResult> {
+  const { targets, sharded, statement } = call.plan
+  const { tree } = statement
+  for (const { kind, table } of targets.values()) {
+    if (kind !== 'sharded')
+      throw unsupportedSql(
+        `A write to the ${kind} table ${table} cannot use the sharded table ${sharded[0]?.table}`,
+        separately,
+      )
+  }
+  if (targets.size === 0) return executeLocking(call)
+  if (targets.size > 1 || !('table' in tree)) return executeCompound(call)
+  return tree.kind === 'insert' ? executeInsert(call, tree) : executeUpdateOrDelete(call, tree)
+}

@@ -1,0 +1,164 @@
+/**
+ * A union of physical tables has no primary key, cannot be locked, and on MySQL has no enums. These edits make up for that.
+ */
+import { unsupportedSql } from '../../sql/refusal.ts'
+import type { Edit, Expression, Query, Select, TableReference } from '../../sql/syntax/tree.ts'
+import { childrenOf, descendants, joinedItems, type SyntaxNode } from '../../sql/syntax/walk.ts'
+import type { QueryColumn } from '../query/logical-catalog.ts'
+import { baseOf } from './analysis/model.ts'
+import { isAggregate, outputMeant, projectionOf } from './analysis/shape.ts'
+import type { Plan } from './plan.ts'
+import { isSameLetters, literalSql } from './schema.ts'
+
+type Unions = ReadonlySet<TableReference>
+
+export const aliasOf = ({ alias, name }: TableReference): string => (alias ?? name).name
+
+const itemsOf = (query: Query) =>
+  (query.kind === 'select' && query.from?.items.flatMap(joinedItems)) || []
+
+/** A union matches columns by position, in which tables that were altered one by one can differ. So it names them. */
+export function unionColumns({ schema, columns: named }: Plan, table: string): QueryColumn[] {
+  const { catalog, fold } = schema
+  const keys = [
+    ...schema.shardKey(table),
+    ...schema.tableKey(table),
+    ...(catalog.primaryKeys.get(table) ?? []).map(fold),
+  ]
+  const columns = (catalog.tables.get(table) ?? []).filter(({ name }) =>
+    named
+      ? named.has(fold(name)) || keys.includes(fold(name))
+      : !catalog.invisible.has(`${table}.${name}`),
+  )
+  const changing = named ? undefined : catalog.renamed.get(table)
+  if (changing === undefined) return columns
+  throw unsupportedSql(
+    `The physical tables of ${table} differ in the columns ${changing.join(', ')}`,
+    'Finish the migration, or list the columns in place of *',
+  )
+}
+
+const lockForm =
+  /^(for\s+(?:no\s+key\s+|key\s+)?(?:update|share)|lock\s+in\s+share\s+mode)(?:\s+of\s+((?:["`]?[\w$>-]+["`]?\s*,\s*)*["`]?[\w$>-]+["`]?))?$/i
+
+/** Moves locking clauses into the branches of the unions, or drops them all. */
+export function moveLocks(
+  { locking, statement, schema }: Plan,
+  unions: Unions,
+  isDropped: boolean,
+) {
+  const locks = new Map<TableReference, string>()
+  const edits: Edit[] = []
+  for (const query of locking) {
+    const { start, end } = query.locking ?? query
+    const items = itemsOf(query)
+    if (isDropped) edits.push({ start, end, text: '' })
+    if (isDropped || !items.some((item) => item.kind === 'table' && unions.has(item))) continue
+    const clause = statement.text.slice(start, end)
+    const [, lock, list] = lockForm.exec(clause) ?? []
+    // The branches can lock more rows than the query returns, which would change what SKIP LOCKED and NOWAIT give.
+    if (lock === undefined)
+      throw unsupportedSql(
+        `${clause} cannot span several physical tables`,
+        'Select the table key first, and then lock the row by it',
+      )
+    const others: string[] = []
+    for (const item of items) {
+      const name = item.kind === 'table' ? aliasOf(item) : item.alias?.name
+      if (!name || list?.split(/["`\s,]+/).every((own) => !isSameLetters(own, name))) continue
+      if (item.kind === 'table' && unions.has(item)) locks.set(item, lock)
+      else others.push(schema.quote(name))
+    }
+    if (schema.isPostgres || list)
+      edits.push({ start, end, text: others[0] ? `${lock} OF ${others}` : '' })
+  }
+  return { locks, edits }
+}
+
+/** The columns of a table that a query uses without grouping by them, because it groups by a key. */
+function dependentColumns(plan: Plan, select: Select, reference: TableReference): QueryColumn[] {
+  const { schema, terms } = plan
+  const table = reference.name.name
+  const nameOf = (node: Expression) =>
+    terms.get(node)?.source?.reference === reference ? terms.get(node)?.name : undefined
+  const grouped = select.groups.map(
+    ({ expression }) => nameOf(expression) ?? nameOf(outputMeant(schema, select, expression)),
+  )
+  const key = schema.catalog.primaryKeys.get(table) ?? []
+  if (!key[0] || select.extras[0] || !key.every((name) => grouped.includes(schema.fold(name))))
+    return []
+  const outside = (node: SyntaxNode): SyntaxNode[] =>
+    isAggregate(schema, node)
+      ? []
+      : node.kind === 'subquery'
+        ? descendants(node)
+        : [node, ...childrenOf(node).flatMap(outside)]
+  const used = projectionOf(select)
+    .flatMap(outside)
+    .map((node) => node.kind === 'column' && nameOf(node))
+  const hasStar = select.outputs.some(
+    ({ expression: node }) =>
+      node.kind === 'star' && (!node.path[0] || plan.qualified.get(node)?.reference === reference),
+  )
+  return unionColumns(plan, table).filter(
+    ({ name }) =>
+      (hasStar || used.includes(schema.fold(name))) && !grouped.includes(schema.fold(name)),
+  )
+}
+
+export function groupingEdits(plan: Plan, unions: Unions, skipped: SyntaxNode | undefined): Edit[] {
+  const { quote } = plan.schema
+  return [...plan.results.keys()].flatMap((query) => {
+    const end = query.kind === 'select' && query !== skipped && query.groups.at(-1)?.end
+    if (!end) return []
+    return itemsOf(query).flatMap((item) => {
+      if (item.kind !== 'table' || !unions.has(item)) return []
+      const added = dependentColumns(plan, query, item).map(
+        ({ name }) => `, ${quote(aliasOf(item))}.${quote(name)}`,
+      )
+      return { start: end, end, text: added.join('') }
+    })
+  })
+}
+
+/** The type of a column that comes from a union. */
+function typeInUnion({ schema, terms }: Plan, unions: Unions, node: Expression): string {
+  const term = terms.get(node)
+  const { source, name } = term ? baseOf(term) : {}
+  const columns =
+    source && unions.has(source.reference) ? schema.catalog.tables.get(source.table) : []
+  return columns?.find((column) => schema.fold(column.name) === name)?.type ?? ''
+}
+
+/** MySQL sorts an enum by the positions of its labels, but a union turns it into text. */
+export function orderEdits(plan: Plan, unions: Unions, skipped: SyntaxNode | undefined): Edit[] {
+  const { schema, statement } = plan
+  const edits: Edit[] = []
+  const refusal = () =>
+    unsupportedSql(
+      'An ENUM or SET column loses its order and number over several physical tables',
+      'Cast it to CHAR, or name the table key',
+    )
+  const isEnum = (node: Expression) => /^(enum|set)\(/.test(typeInUnion(plan, unions, node))
+  for (const node of schema.isPostgres ? [] : descendants(statement.tree)) {
+    if (node.kind === 'call' && node.window?.some(isEnum)) throw refusal()
+    const isNumeric =
+      node.kind === 'operation' &&
+      node.operands.some((one) => one.kind === 'literal' && one.type === 'number')
+    if (isNumeric && node.operands.some(isEnum)) throw refusal()
+    for (const { start, end, expression } of 'order' in node ? node.order : []) {
+      const column = node.kind === 'select' ? outputMeant(schema, node, expression) : expression
+      if (column.kind !== 'column' || !isEnum(column)) continue
+      const [, labels] =
+        /^enum\('((?:[^'\\]|',')*)'\)$/.exec(typeInUnion(plan, unions, column)) ?? []
+      if (labels === undefined || node === skipped) throw refusal()
+      const name = column.path
+        .slice(-2)
+        .map((part) => schema.quote(part.name))
+        .join('.')
+      const list = labels.split("','").map((label) => literalSql(schema, label))
+      edits.push({ start, end, text: `FIELD(LOWER(${name}), ${list})` })
+    }
+  }
+  return edits
+}

@@ -1,0 +1,157 @@
+/**
+ * A unique index without the keys holds in one physical table only, so an upsert would miss a conflicting row elsewhere. The
+ * shards are asked for such rows first, and the upsert is refused if there is one.
+ */
+import { unsupportedSql } from '../../../sql/refusal.ts'
+import { render } from '../../../sql/syntax/render.ts'
+import type { Insert, Item } from '../../../sql/syntax/tree.ts'
+import { descendants } from '../../../sql/syntax/walk.ts'
+import { keyText } from '../../shard-key.ts'
+import { insertedColumns } from '../analysis/conditions.ts'
+import { type Parts, queryPrimaries, type RoutedCall, separated } from '../call.ts'
+import { heldSql } from '../physical.ts'
+import type { Plan } from '../plan.ts'
+import { amongSql } from '../schema.ts'
+import { constantOf, distinctKeys } from '../values.ts'
+import { targetOf } from './find-keys.ts'
+import { isDefault, type NewRow, type NewRows } from './new-rows.ts'
+
+/** Each physical table repeats the parameters of a row on MySQL. */
+const comparisonsPerQuery = 4_000
+
+const keysOf = ({ schema }: Plan, table: string) => [
+  ...schema.shardKey(table),
+  ...schema.tableKey(table),
+]
+
+export function conflictRefusal(plan: Plan, { table: { name } }: Insert, reason: string): Error {
+  return unsupportedSql(
+    `The upsert into ${name.name} ${reason}`,
+    `Select the row and then update or insert it, or add ${[...new Set(keysOf(plan, name.name))].join(' and ')} to the unique index`,
+  )
+}
+
+/** The unique keys on which the upsert can conflict with a row of other keys. */
+export function globalUniques(plan: Plan, insert: Insert): string[][] {
+  const { conflict } = insert
+  if (conflict === undefined) return []
+  const { catalog, fold } = plan.schema
+  const table = insert.table.name.name
+  const named = conflict.target.map(
+    (node) => (node.kind === 'column' && node.path.at(-1)?.name) || '',
+  )
+  const uniques = (named.length > 0 ? [named] : (catalog.uniqueKeys.get(table) ?? []))
+    .map((unique) => unique.map(fold))
+    .filter((unique) => !keysOf(plan, table).every((key) => unique.includes(key)))
+  const isComputed = (name: string) =>
+    !name || catalog.tables.get(table)?.some((one) => one.isGenerated && fold(one.name) === name)
+  if (uniques.flat().some(isComputed))
+    throw conflictRefusal(
+      plan,
+      insert,
+      'can conflict on an expression, which other shards cannot be asked for',
+    )
+  return uniques
+}
+
+interface Candidate extends NewRow {
+  readonly cells: readonly (readonly [column: string, cell: Item])[]
+}
+
+/** A column with its default is not compared, which can only find more rows. */
+function candidatesOf(
+  { plan, request }: RoutedCall,
+  insert: Insert,
+  rows: readonly NewRow[],
+  unique: readonly string[],
+): Candidate[] {
+  const columns = insertedColumns(plan.schema, insert)
+  const seen = new Map<string, string>()
+  return rows.flatMap((own) => {
+    if (!own.row)
+      throw conflictRefusal(
+        plan,
+        insert,
+        `selects its rows, which can conflict on ${unique} in other shards`,
+      )
+    const cells = unique
+      .map((name) => [name, own.row?.cells[columns.indexOf(name)] as Item] as const)
+      .filter(([, cell]) => !isDefault(cell))
+    const constants = cells.map(
+      ([, { expression }]) => constantOf(expression, request.values, 'text') ?? null,
+    )
+    if (cells.length === 0 || constants.includes(null)) return []
+    if (
+      cells.some(([, { expression }]) =>
+        descendants(expression).some(({ kind }) => kind === 'table'),
+      )
+    )
+      throw conflictRefusal(plan, insert, `takes ${unique} from a subquery`)
+    const texts = cells.map(([, cell], at) =>
+      /symbol|object/.test(typeof constants[at])
+        ? JSON.stringify(render(plan.statement, request.values, [], [cell]), (_, value) =>
+            typeof value === 'bigint' ? String(value) : value,
+          )
+        : String(constants[at]),
+    )
+    const value = plan.schema.isPostgres ? texts.join('\0') : texts.join('\0').toLowerCase()
+    const place = keyText([...own.key, ...own.tableKey])
+    if ((seen.get(value) ?? place) !== place)
+      throw conflictRefusal(plan, insert, `has rows with the same ${unique} and different keys`)
+    seen.set(value, place)
+    return { ...own, cells }
+  })
+}
+
+export async function requireLocalConflicts(
+  call: RoutedCall,
+  insert: Insert,
+  { rows, edits }: NewRows,
+): Promise<void> {
+  const { access, plan, request } = call
+  const { schema } = plan
+  const { table, shards } = targetOf(plan, insert)
+  const qualified = (name: string) => `holdfast_row.${schema.quote(name)}`
+  const matches = ({ cells, key, tableKey }: Candidate): Parts => [
+    ...cells.flatMap(([name, cell]) => [`${qualified(name)} = (`, cell, ') AND ']),
+    `NOT (${amongSql(schema, keysOf(plan, table).map(qualified), [[...key, ...tableKey]])})`,
+  ]
+  for (const unique of globalUniques(plan, insert)) {
+    const covers = (key: readonly string[]) => key.every((name) => unique.includes(name))
+    const comparisons = candidatesOf(call, insert, rows, unique).flatMap((candidate) =>
+      (covers(schema.tableKey(table)) ? [candidate.table] : (shards?.names ?? [])).map((name) => ({
+        name,
+        candidate,
+      })),
+    )
+    const scope = covers(schema.shardKey(table)) ? distinctKeys(rows.map(({ key }) => key)) : 'all'
+    while (comparisons.length > 0) {
+      const batch = comparisons.splice(0, comparisonsPerQuery)
+      const found = await queryPrimaries(access, scope, (view) => {
+        const held = view.isMoving
+          ? ` AND ${heldSql(plan, view, schema.shardKey(table).map(qualified))}`
+          : ''
+        const selects = [...new Set(batch.map(({ name }) => name))].map((name) => [
+          `SELECT 1 FROM ${schema.quote(name)} AS holdfast_row WHERE (`,
+          ...separated(
+            batch.filter((one) => one.name === name).map(({ candidate }) => matches(candidate)),
+            ' OR ',
+          ),
+          `)${held}`,
+        ])
+        const parts = [...separated(selects, ' UNION ALL '), ' LIMIT 1']
+        const replacements = edits.filter(({ start, end }) => start < end)
+        return {
+          ...render(plan.statement, request.values, replacements, parts),
+          isPrepared: request.isPrepared,
+        }
+      })
+      if (access.client.rowsOf(found).length > 0)
+        throw conflictRefusal(
+          plan,
+          insert,
+          `conflicts on ${unique} with a row that has another shard key or table key`,
+        )
+    }
+  }
+}

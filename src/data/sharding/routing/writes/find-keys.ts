@@ -1,0 +1,85 @@
+/**
+ * A write or locking read must fence its shard keys. If it does not name them, the shards are asked for the keys of its rows.
+ * The statement is then confined to these, so a row that begins to match meanwhile counts as written later.
+ */
+import { unsupportedSql } from '../../../sql/refusal.ts'
+import type { Edit, Select, UpdateOrDelete, Write } from '../../../sql/syntax/tree.ts'
+import { joinedItems } from '../../../sql/syntax/walk.ts'
+import { canonicalKey, keySeparator } from '../../shard-key.ts'
+import { compose, type Parts, queryPrimaries, type RoutedCall, textRows } from '../call.ts'
+import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } from '../physical.ts'
+import { followsKey, type Plan, type TableUse } from '../plan.ts'
+import { amongSql } from '../schema.ts'
+import { distinctKeys, type Keys, keysMax, shardKeysOf } from '../values.ts'
+
+type Filtered = Select | UpdateOrDelete
+
+export const targetOf = ({ sharded, targets }: Plan, write: Write): TableUse =>
+  sharded.find(({ source }) => source === targets.get(write)) as TableUse
+
+export const otherKeysRefusal = ({ schema }: Plan, { table }: TableUse): Error =>
+  unsupportedSql(
+    `The statement writes or locks rows, and its use of ${table} is not confined to their shard key`,
+    `Add a condition on ${table}.${schema.shardKey(table)}, or read those rows in a separate statement`,
+  )
+
+/** FROM and WHERE of a query for the statement's rows. */
+export function rowsOf(tree: Filtered): Parts {
+  const { from, where } = tree
+  const filter = where ? [' WHERE ', where] : []
+  if (tree.kind === 'select' || from?.items.flatMap(joinedItems).includes(tree.table))
+    return [' FROM ', from ?? '', ...filter]
+  return [' FROM ', wholeSpan(tree.table), ...(from ? [', ', from] : []), ...filter]
+}
+
+export async function findKeys(call: RoutedCall, tree: Filtered, leader: TableUse): Promise<Keys> {
+  const { access, plan } = call
+  const { values } = call.request
+  const stray = plan.sharded.find((use) => !followsKey(plan, use, leader))
+  if (stray) throw otherKeysRefusal(plan, stray)
+  const named = shardKeysOf(plan.schema, [leader], values)
+  if (named) return named
+  const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain' }
+  const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
+  // One more, for the null of an outer join.
+  const limit = (access.isAtomic ? keysMax : 1) + 2
+  const found = await queryPrimaries(access, 'all', (view) =>
+    compose(
+      call,
+      [
+        `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
+        ...rowsOf(tree),
+        ` LIMIT ${limit}`,
+      ],
+      tableEdits(plan, { ...naming, view }),
+    ),
+  )
+  const keys = textRows(access, found).flatMap(([text]) =>
+    text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],
+  )
+  if (keys.length <= keysMax) return distinctKeys(keys)
+  throw unsupportedSql(
+    `The statement matches rows of more than ${keysMax} shard keys`,
+    'Narrow it, or run it with each()',
+  )
+}
+
+export function andWhere(tree: Filtered, condition: string): Edit[] {
+  const { where, from } = tree
+  if (where) return [insertAt(where.start, ' ('), insertAt(where.end, `) AND ${condition} `)]
+  const before =
+    tree.kind === 'select' ? [] : [wholeSpan(tree.table), tree.assignments.at(-1)?.value]
+  return [
+    insertAt(Math.max(...[from, ...before].map((span) => span?.end ?? 0)), ` WHERE ${condition} `),
+  ]
+}
+
+export function confine(
+  plan: Plan,
+  tree: Filtered,
+  { reference, table }: TableUse,
+  naming: Naming,
+): Edit[] {
+  const columns = columnsSql(plan, reference, plan.schema.shardKey(table), naming)
+  return andWhere(tree, amongSql(plan.schema, columns, naming.keys ?? []))
+}
