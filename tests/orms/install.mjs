@@ -47,7 +47,7 @@ async function once(step, version, work) {
 
 const providers = { postgres: 'postgresql', mysql: 'mysql', sqlite: 'sqlite' }
 
-export const prismaClientPath = (dialect) => join(modules, '.prisma-clients', dialect)
+export const prismaClientPath = (name) => join(modules, '.prisma-clients', name)
 
 const installBase = () => once('install', lockDigestOf('.'), () => run('npm', cleanInstall))
 
@@ -63,21 +63,29 @@ export async function installOrms(dialect) {
   // A child under another Node uses only sqlite3 of this folder, whose binary suits every Node.
   if (dialect === 'sqlite' && !process.env.HOLDFAST_SQLITE_BUILT)
     await once('sqlite', process.versions.modules, buildSqlite)
-  const schema = `generator client {
-  provider = "prisma-client-js"
-  output   = ${JSON.stringify(prismaClientPath(dialect))}
+  await generatePrismaClient(dialect, dialect, itemModel)
 }
-datasource db {
-  provider = "${providers[dialect]}"
-}
-model Item {
+
+const itemModel = `model Item {
   id    String @id
   units Int
   @@map("items")
 }
 `
-  await once(`prisma-${dialect}`, schema, () => {
-    const path = join(folder, 'build', `${dialect}.prisma`)
+
+/** Writes the client to `prismaClientPath(name)`. */
+export async function generatePrismaClient(name, dialect, models) {
+  await installBase()
+  const schema = `generator client {
+  provider = "prisma-client-js"
+  output   = ${JSON.stringify(prismaClientPath(name))}
+}
+datasource db {
+  provider = "${providers[dialect]}"
+}
+${models}`
+  await once(`prisma-${name}`, schema, () => {
+    const path = join(folder, 'build', `${name}.prisma`)
     writeFileSync(path, schema)
     // `generate` does not run the schema engine, but would download it.
     const env = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }

@@ -1,7 +1,7 @@
 /**
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
-import type { SqlClient } from './types.ts'
+import type { SqlClient, SqlRequest, SqlResult } from './types.ts'
 
 interface PgResult {
   readonly rows: readonly unknown[]
@@ -81,8 +81,34 @@ function combineInfo(headers: readonly MysqlHeader[]): string {
   })
 }
 
+/** The end of an upsert as Sequelize writes it. */
+const upsertEnd = / ON DUPLICATE KEY UPDATE (?:,? ?(`\w+`)=VALUES\(`\w+`\))+(?=;?$)/
+let upserts = 0
+
+/**
+ * For a caller without the flag FOUND_ROWS. With it, the server counts 1 both for an inserted row and for an unchanged one, so the
+ * update leaves a mark.
+ */
+async function sendUpsert(connection: unknown, request: SqlRequest): Promise<SqlResult> {
+  const mark = ++upserts
+  const text = request.text.replace(upsertEnd, '$&, $1=IF(@holdfast_upsert := ?, $1, $1)')
+  const result = await mysql.send(connection, {
+    ...request,
+    text,
+    values: [...request.values, mark],
+  })
+  const [header] = result as [MysqlHeader]
+  if (header.affectedRows !== 1) return result
+  const check = { text: 'SELECT 1 FROM DUAL WHERE @holdfast_upsert = ?', values: [mark] }
+  if (mysql.rowsOf(await mysql.send(connection, check)).length > 0) header.affectedRows = 0
+  return result
+}
+
 const mysql: SqlClient = {
-  send(connection, { text, values, options, isPrepared }) {
+  send(connection, request) {
+    const { text, values, options, isPrepared } = request
+    if (isPrepared && options?.foundRows === false && upsertEnd.test(text))
+      return sendUpsert(connection, request)
     const method = isPrepared ? 'execute' : 'query'
     return (connection as Connection)[method]({ ...options, sql: text, values })
   },

@@ -11,6 +11,8 @@ export interface SqlRequest {
   readonly options?: Readonly<Record<string, unknown>> | undefined
   /** MySQL: it came through `execute()`, so it uses the binary protocol. */
   readonly isPrepared?: boolean | undefined
+  /** MySQL: the caller's connection does not allow several statements in one text. */
+  readonly isSingle?: boolean | undefined
 }
 
 /** As the client gives it: a `Result` of pg, or `[rows or header, fields]` of mysql2. */

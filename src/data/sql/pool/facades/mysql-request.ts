@@ -107,5 +107,5 @@ export function toRequest(
     )
   }
   const options = { ...defaults, ...pick(statement, statementOptions) }
-  return { text, values, options, isPrepared }
+  return { text, values, options, isPrepared, isSingle: isPrepared || !config.multipleStatements }
 }
