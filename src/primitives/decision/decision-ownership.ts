@@ -7,6 +7,7 @@
 import { ClosedError, LeaseLostError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import type { CommitDelay } from './commit-delay.ts'
 import {
   type DecisionContext,
   decisionSpace,
@@ -39,6 +40,7 @@ export interface OwnershipOptions {
   readonly sentAtMs: number
   /** Where a heartbeat that fails is reported. */
   readonly heartbeats?: Outage
+  readonly commitDelay?: CommitDelay | undefined
   /** Returns a unique id for a write. */
   stamp(): string
 }
@@ -59,6 +61,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   #document: DecisionDocument
   #version: bigint
   #validUntilMs: number
+  #lastWriteAtMs: number
   /** Set after a takeover, a decision by another caller, `settle` or `giveUp`. No further write is allowed. */
   #hasEnded = false
   #listener: (() => void) | undefined
@@ -77,6 +80,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     this.#document = document
     this.#version = version
     this.#validUntilMs = sentAtMs + ttlMs
+    this.#lastWriteAtMs = sentAtMs
   }
 
   get epoch(): number {
@@ -207,9 +211,13 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   /** @returns `false` if it was decided by another caller. */
   #write(change: Change, optionsFor: (next: DecisionDocument) => WriteOptions): Promise<boolean> {
     return this.#serializeWrite(async () => {
+      const { clock } = this.#context.runtime
+      const delay = this.#options.commitDelay?.(clock.monotonicMs() - this.#lastWriteAtMs)
+      if (delay !== undefined) await delay
       const stamp = this.#options.stamp()
       const next = change(this.#document, stamp)
-      const sentAtMs = this.#context.runtime.clock.monotonicMs()
+      const sentAtMs = clock.monotonicMs()
+      this.#lastWriteAtMs = sentAtMs
       const writeOptions = optionsFor(next)
       const written = await writeDocument(
         this.#context,

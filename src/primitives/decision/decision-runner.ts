@@ -10,6 +10,7 @@ import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { createCommitDelay } from './commit-delay.ts'
 import {
   type DecisionContext,
   decisionSpace,
@@ -22,6 +23,7 @@ import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.t
 import { createPoller, type Lane } from './poller.ts'
 import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
 import type { Decision, Ownership } from './types.ts'
+import { notifyUnclaimable, type UnclaimableListener } from './unclaimable.ts'
 
 /** One kind of decision, such as the sagas or the webhooks of one name. */
 export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome> {
@@ -33,6 +35,8 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
   readonly ttlMs: number
   /** How long its tombstones are kept. Default: as the runner says. */
   readonly retainMs?: number | undefined
+  /** Under load, a write may wait a few milliseconds to share its commit. Not for work that holds locks meanwhile. */
+  readonly groupsCommits?: boolean
   /** Returns `false` if this process cannot continue from this state, so that another process takes it. */
   accepts(
     state: State,
@@ -103,10 +107,6 @@ export interface DecisionRunner {
   close(reason: Error): Promise<void>
 }
 
-type UnclaimableListener = (
-  due: readonly { readonly key: string; readonly state: unknown }[],
-) => void
-
 type Slot = { lane: Lane; ownership: ManagedOwnership<unknown, unknown> | undefined }
 
 interface KindEntry {
@@ -126,6 +126,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const kinds = new Map<string, KindEntry>()
   /** Each slot is emptied on removal, because deleted Map entries can survive the next garbage collection. */
   const inFlight = new Map<string, Slot>()
+  const groupCommit = createCommitDelay(runtime, () => countGrouped(kinds.values()))
   const detached = new Set<string>()
   const unclaimableListeners = new Map<string, UnclaimableListener>()
   const idleWaiters: (() => void)[] = []
@@ -165,7 +166,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         entry.busy[lane] -= 1
         return false
       }
-      const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats }
+      const commitDelay = entry.kind.groupsCommits ? groupCommit : undefined
+      const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats, commitDelay }
       const ownership = new DecisionOwnership<unknown, unknown>(context, { ...start, ...written })
       heartbeats.recovered()
       inFlight.set(key, { lane, ownership })
@@ -369,6 +371,13 @@ function countFreeSlots(entries: Iterable<KindEntry>, lane: Lane): number {
   return free
 }
 
+function countGrouped(entries: Iterable<KindEntry>): number {
+  let count = 0
+  for (const { kind, busy } of entries)
+    if (kind.groupsCommits) count += busy.ordinary + busy.recovery
+  return count
+}
+
 function createOutages(context: DecisionRunnerOptions, signal: AbortSignal) {
   const takeover = 'takeover of sagas, transactions, webhooks and other due work'
   const heartbeat = 'heartbeat of running sagas, transactions and webhooks'
@@ -376,15 +385,6 @@ function createOutages(context: DecisionRunnerOptions, signal: AbortSignal) {
     polls: trackOutage(context, { task: takeover, failedEvent: 'dueDecisionsNotFound', signal }),
     heartbeats: trackOutage(context, { task: heartbeat, signal }),
   }
-}
-
-function notifyUnclaimable(
-  listeners: ReadonlyMap<string, UnclaimableListener>,
-  due: readonly StoredRecord[],
-): void {
-  const entries = due.map(({ key, value }) => ({ key, state: decodeDocument(key, value).state }))
-  for (const [prefix, listener] of listeners)
-    listener(entries.filter(({ key }) => key.startsWith(prefix)))
 }
 
 /** @throws {CapabilityMissingError} names the feature, what the engine lacks, and what to do. */

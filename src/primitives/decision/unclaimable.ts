@@ -3,6 +3,7 @@
  * once is ignored, because another process usually claims it.
  */
 import type { StoredRecord } from '../../ports/record-store.ts'
+import { decodeDocument } from './decision-document.ts'
 
 const trackedMax = 1_000
 /** A decision that has not been seen for this long is assumed to have an owner. */
@@ -35,4 +36,17 @@ export function trackUnclaimable(
       reportedCount = stuck.length
     },
   }
+}
+
+export type UnclaimableListener = (
+  due: readonly { readonly key: string; readonly state: unknown }[],
+) => void
+
+export function notifyUnclaimable(
+  listeners: ReadonlyMap<string, UnclaimableListener>,
+  due: readonly StoredRecord[],
+): void {
+  const entries = due.map(({ key, value }) => ({ key, state: decodeDocument(key, value).state }))
+  for (const [prefix, listener] of listeners)
+    listener(entries.filter(({ key }) => key.startsWith(prefix)))
 }

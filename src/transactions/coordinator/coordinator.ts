@@ -220,12 +220,15 @@ export class Coordinator {
     name,
     options,
     protocol,
+    protocolName,
+    steps,
   }: CommitPlan): DecisionKind<CommitState, CommitDecision> {
     return {
       prefix: commitKey(name, ''),
       concurrency: options.concurrency ?? 16,
       ttlMs: options.ttlMs ?? ttlMsDefault,
       retainMs: protocol.retainMs,
+      groupsCommits: protocolName === 'TCC' && steps.some(({ remote }) => remote),
       listingOf: commitListing,
       isRecovery: ({ xid }) => xid !== undefined,
       accepts: (state, { epoch, requests }, key) => {

@@ -233,6 +233,7 @@ export function createSagaEngine(
         accepts: (state, record) =>
           isClaimable(registry.matchPlan(state, record), state, record.epoch),
         isRecovery,
+        groupsCommits: newest.steps.some(({ remote }) => remote),
         work: runSaga,
         listingOf: sagaListing,
         left: waiters.left,
