@@ -25,7 +25,7 @@ const names = optionNames<RemoteSendOptions>({ id: true, key: true })
 /** `send` throws a refusal if the service refuses. Every other failure of the request may pass. */
 export function remoteDestination(
   node: HoldfastNode,
-  kind: 'outbox' | 'transactional-message',
+  kind: 'outbox' | 'transactional-message' | 'checked-message',
   name: string,
   remote: RemoteBranch<never>,
 ): RemoteDestination {
@@ -34,7 +34,9 @@ export function remoteDestination(
 
   async function request(input: unknown, id: string) {
     // A barrier outlives any deduplication window, so an id that is reused for another payload must not look like a repeat.
-    const gid = deriveGid(node.namespace, kind, name, id, canonicalJson('payload', input, Infinity))
+    // But a `checkBack` confirms every attempt with the id, also those whose work failed, so there they are all one message.
+    const payload = kind === 'checked-message' ? '' : canonicalJson('payload', input, Infinity)
+    const gid = deriveGid(node.namespace, kind, name, id, payload)
     const controller = new AbortController()
     // This also limits the user's `headers` function.
     const timer = node.runtime.timers.schedule(2 * timeoutMs, () => controller.abort())
@@ -75,7 +77,11 @@ export function remoteDestination(
     },
   }
   senders.set(destination, {
-    payloads: createPayloads(node, `${kind} "${name}"`, {}),
+    payloads: createPayloads(
+      node,
+      `${kind === 'outbox' ? kind : 'transactional message'} "${name}"`,
+      {},
+    ),
     optionNames: names,
     checkOptions(options) {
       for (const option of ['delayMs', 'urgent', 'coalesce', 'headers'] as const) {

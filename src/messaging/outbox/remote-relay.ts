@@ -26,8 +26,10 @@ interface Lane {
   timer?: Timer
 }
 
-/** Later rows wait in the table until some of these are sent. */
-const windowMax = 10_000
+/** Later rows wait in the table until some of these are sent. Rows that wait for a retry do not count. */
+const windowSize = 10_000
+/** Including those. A key is part of the stored message, so only the relay's memory can tell which rows to pass. */
+const trackedMax = 250_000
 /** For first attempts, and again for retries, so that bad messages cannot take every slot. */
 const slotsMax = 32
 /** A failed retry keeps its slot for this long, which limits the load on a service that is down. */
@@ -156,10 +158,21 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     lanes.delete(lane.name)
   }
 
+  /** Counts the rows that wait for a retry, and warns if they are many. */
+  function checkStuck(): number {
+    let count = 0
+    for (const { seqs } of failing) count += seqs.length
+    const message = `${count} messages wait for retries. They delay other keys, and ${trackedMax} block them`
+    if (count < windowSize) fullWindow.recovered()
+    else fullWindow.failed(new UnavailableError(message))
+    return count
+  }
+
   async function scan(): Promise<void> {
     while (isActive()) {
+      const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
       // One statement, so that no row is seen without the earlier ones of its key.
-      const { rows } = await database.run(selectSeqs(path, target, windowMax))
+      const { rows } = await database.run(selectSeqs(path, target, limit))
       const unseen = rows.map(({ seq }) => seq as SqlValue).filter((seq) => !known.has(String(seq)))
       while (unseen.length > 0 && isActive()) {
         for (const { seq, key } of await load(unseen.splice(0, batchMax))) {
@@ -170,16 +183,9 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
           if (lane.seqs.push(seq) === 1) track(drain(lane))
         }
       }
-      if (rows.length < windowMax) fullWindow.recovered()
-      else if (failing.size > 0 && failing.size === lanes.size)
-        fullWindow.failed(
-          new UnavailableError(
-            `the oldest ${windowMax} messages wait for retries, and block all keys`,
-          ),
-        )
       // A long backlog is listed less often.
       if (rows.length > batchMax) await sleep(timers, Math.ceil(rows.length / 10), { signal })
-      if (rows.length < windowMax) await wakes.wait({ signal })
+      if (rows.length < limit) await wakes.wait({ signal })
     }
   }
 

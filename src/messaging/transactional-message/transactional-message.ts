@@ -227,10 +227,12 @@ function createSender(
   const { runtime } = node
   const subject = `transactional message "${name}"`
   const isRemote = isRemoteBranch(given)
-  const remote = isRemote
-    ? remoteDestination(node, 'transactional-message', name, given)
-    : undefined
-  const to = remote ?? (given as Destination<unknown>)
+  // A message keeps the gid of its own kind if a deploy adds or removes `checkBack`.
+  const remotes = (['transactional-message', 'checked-message'] as const).flatMap((kind) =>
+    isRemote ? remoteDestination(node, kind, name, given) : [],
+  )
+  const [markedTo = given as Destination<unknown>, checkedTo = markedTo] = remotes
+  const to = settings ? checkedTo : markedTo
   const lifecycle = createLifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
@@ -244,11 +246,13 @@ function createSender(
     const halves = settings
       ? createFunctionSender(context, settings)
       : await createMarkerSender(context, lifecycle.signal)
+    const marked = { ...context, to: markedTo }
+    const checked = { ...context, to: checkedTo }
     runner.add(
-      checkBackKind(context, markerPrefix(name), settings ? undefined : halves, noMarkerReason),
+      checkBackKind(marked, markerPrefix(name), settings ? undefined : halves, noMarkerReason),
     )
     runner.add(
-      checkBackKind(context, functionPrefix(name), settings ? halves : undefined, noFunctionReason),
+      checkBackKind(checked, functionPrefix(name), settings ? halves : undefined, noFunctionReason),
     )
     for (const root of keyRoots) reportUndefinedNames(node, runner, 'transactional-message', root)
     return { context, halves }
@@ -260,7 +264,7 @@ function createSender(
     const sending = Promise.allSettled(running).then(() => Promise.allSettled(running))
     const ending = Promise.allSettled([sending, opened?.context.runner.drain()])
     await settledWithin(runtime.timers, drainMs, ending)
-    remote?.abort(reason)
+    for (const remote of remotes) remote.abort(reason)
   }
 
   return {

@@ -90,7 +90,9 @@ describe.each<Kind>(['outbox', 'commit marker', 'checkBack'])(
         await pass(1_000)
         await other.stop()
         expect(service.requests).toHaveLength(6)
-        expect(new Set(service.requests.map(({ gid }) => gid)).size).toBe(5)
+        expect(new Set(service.requests.map(({ gid }) => gid)).size).toBe(
+          kind === 'checkBack' ? 4 : 5,
+        )
         expect(service.requests[0]).toMatchObject({
           protocol: 'msg',
           operation: 'action',
@@ -224,6 +226,22 @@ it.each<Kind>(['commit marker', 'checkBack'])(
 
 describe('after a deploy', () => {
   it(
+    'a message keeps its gid although checkBack was removed',
+    withService(async ({ node, another, define, service, pass }) => {
+      const old = another()
+      service.behave = () => 'fails'
+      await define(old, 'checkBack').send('a', { id: 'x' })
+      await old.stop()
+      service.behave = () => 'done'
+      define(node, 'commit marker')
+      await node.start()
+      await pass(70_000)
+      expect(service.accepted).toEqual(['a'])
+      expect(new Set(service.requests.map(({ gid }) => gid)).size).toBe(1)
+    }),
+  )
+
+  it(
     'a message whose send resolved before its service responded needs no check',
     withService(async ({ node, another, to, service, pass }) => {
       const options = { to, checkBack: () => 'rollback' as const }
@@ -273,15 +291,17 @@ describe('an outbox with a service', () => {
   )
 
   it(
-    'warns when failing keys fill its window',
+    'passes the long backlog of a failing key, and warns of it',
     withService(async ({ node, to, database, service, events, pass }) => {
       const sender = outbox(node, 'rewards', { to })
       await node.start()
-      service.behave = () => 'fails'
+      service.behave = (input) => (input === 'a' ? 'fails' : 'done')
       database.transact((tx) => {
         for (let count = 0; count < 10_000; count += 1) sender.send(tx, to, 'a', { key: 'a' })
+        for (const key of 'ab') sender.send(tx, to, `last of ${key}`, { key })
       })
       await pass(3_000)
+      expect(service.accepted).toEqual(['last of b'])
       expect(events).toContain('outboxBlocked')
     }),
   )
