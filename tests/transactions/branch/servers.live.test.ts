@@ -96,6 +96,14 @@ function postgresCases(server: () => EngineServer): void {
     expect([await xa('commit', 'a'), await balance()]).toEqual(['done', 1])
   })
 
+  it.each(['local', 'session'])('XA: a handler may set its %s search path', async (scope) => {
+    const { xa, balance } = await replica(server(), `path_${scope}`, (tx) =>
+      tx.query(`SET ${scope} search_path = tenant`),
+    )
+    await xa('action', 'a', 1)
+    expect([await xa('commit', 'a'), await balance()]).toEqual(['done', 1])
+  })
+
   it('reports the commit of a branch whose marker is in another schema', async () => {
     const { node } = await replica(server(), 'schemata')
     const storeOf = (schema: string) =>

@@ -29,6 +29,8 @@ export function postgresBranches(
   }
   /** By connection. Only the role that prepares a transaction may end it, so a step's `SET ROLE` is undone first. */
   const roles = new WeakMap<RunSql, string>()
+  /** Without a `schema`, the marker table is found by the search path, which a step may change. */
+  let restorePath = ''
   return sqlBranches(runtime, {
     dialect: 'postgres',
     migrate,
@@ -43,7 +45,10 @@ export function postgresBranches(
       return () => postgresSession(copy)
     },
     error: toPostgresError,
-    check,
+    async check(query) {
+      await check(query)
+      if (schema === undefined) restorePath = await restorePathStatement(query)
+    },
     async begin(query, { key }) {
       const [row] = await query(`BEGIN; SET LOCAL application_name = '${key}'; SHOW role`)
       roles.set(query, String(row?.role).replaceAll('"', '""'))
@@ -52,7 +57,7 @@ export function postgresBranches(
     // Deferred triggers run before the role changes.
     prepare: (query, id, last) =>
       query(
-        `SAVEPOINT holdfast; RELEASE holdfast; SET CONSTRAINTS ALL IMMEDIATE; SET ROLE "${roles.get(query)}"; ${inSchema(last, schema)}; PREPARE TRANSACTION ${gid(id)}`,
+        `SAVEPOINT holdfast; RELEASE holdfast; SET CONSTRAINTS ALL IMMEDIATE; SET ROLE "${roles.get(query)}"; ${restorePath}${inSchema(last, schema)}; PREPARE TRANSACTION ${gid(id)}`,
       ),
     rollback: (query) => query('ROLLBACK'),
     finish: (query, id, outcome) =>
@@ -73,6 +78,11 @@ export function postgresBranches(
       })
     },
   })
+}
+
+async function restorePathStatement(query: RunSql): Promise<string> {
+  const [row] = await query(`SELECT quote_literal(current_setting('search_path')) AS path`)
+  return `SELECT set_config('search_path', ${row?.path}, false) WHERE current_setting('search_path') <> ${row?.path}; `
 }
 
 async function check(query: RunSql): Promise<void> {
