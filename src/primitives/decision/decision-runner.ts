@@ -11,12 +11,7 @@ import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlin
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { createCommitDelay } from './commit-delay.ts'
-import {
-  type DecisionContext,
-  decisionSpace,
-  withStoreRetries,
-  writeDocument,
-} from './conditional-write.ts'
+import { decisionSpace, withStoreRetries, writeDocument } from './conditional-write.ts'
 import { retainMsDefault, toDecision } from './decision.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.ts'
@@ -117,7 +112,6 @@ interface KindEntry {
 
 export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const { runtime, records, observer } = options
-  const context: DecisionContext = { runtime, records }
   const { clock, timers, identity } = runtime
   const timeouts = createDeadlines(clock, timers)
   const stopping = new AbortController()
@@ -141,8 +135,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     !draining && busy[lane] < kind.concurrency
 
   function notifyIfIdle(): void {
-    if (inFlight.size === 0 && pendingWrites === 0)
-      for (const resolve of idleWaiters.splice(0)) resolve()
+    if (inFlight.size + pendingWrites === 0) for (const resolve of idleWaiters.splice(0)) resolve()
   }
 
   /**
@@ -161,14 +154,14 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     entry.busy[lane] += 1
     pendingWrites += 1
     try {
-      const written = await writeDocument(context, key, document, expected, { dueInMs: ttlMs })
+      const written = await writeDocument(options, key, document, expected, { dueInMs: ttlMs })
       if (written === undefined) {
         entry.busy[lane] -= 1
         return false
       }
       const commitDelay = entry.kind.groupsCommits ? groupCommit : undefined
       const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats, commitDelay }
-      const ownership = new DecisionOwnership<unknown, unknown>(context, { ...start, ...written })
+      const ownership = new DecisionOwnership<unknown, unknown>(options, { ...start, ...written })
       heartbeats.recovered()
       inFlight.set(key, { lane, ownership })
       timeouts.add(ownership)
@@ -289,7 +282,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
           const document = { ...fresh, epoch: 0, state: stateOf(false) }
           // A runner that is merely full takes the decision when a slot frees up. One that has not started must wake others.
           const writeOptions = { dueInMs, wakes: dueInMs === 0 && !poller.isStarted() }
-          if ((await writeDocument(context, key, document, 'absent', writeOptions)) !== undefined) {
+          if ((await writeDocument(options, key, document, 'absent', writeOptions)) !== undefined) {
             index.record(entry.kind, key, document)
             if (dueInMs === 0) poller.markWorkAvailable()
             return { status: 'created' }

@@ -266,9 +266,7 @@ export class Coordinator {
     const span = childSpanOptions(ownership.state, 'consumer', { name, id: round.id, version })
     round.onDecided = () => {
       this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))
-      // Prepared branches hold locks, so their second phase keeps its slot.
-      const keepsSlot = plan.protocolName !== 'TCC'
-      return keepsSlot || this.#runner.beginFollowUp(ownership.key) ? 'continue' : 'no-slot'
+      return this.#runner.beginFollowUp(ownership.key) ? 'continue' : 'no-slot'
     }
     this.#rounds.add(round)
     try {

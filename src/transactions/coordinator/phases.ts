@@ -14,6 +14,7 @@ import type { CommitProtocol, Participants } from './protocol.ts'
 import { finishRemotely } from './remote-calls.ts'
 import type { Round } from './round.ts'
 import {
+  type BranchState,
   type CommitDecision,
   type CommitRequest,
   type CommitState,
@@ -27,6 +28,7 @@ import { forEachInDoubt } from './step-branches.ts'
 const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 /** The number of failed rounds before the transaction is parked, which takes about eight minutes. */
 const failuresMax = 30
+const shortAttemptMs = 1_000
 const coordinatorLost = 'its coordinator was lost before the decision'
 
 /** Builds a transaction id from the wall time, a random part, and the epoch of the owner that runs the vote. */
@@ -58,11 +60,14 @@ export async function coordinate(
       !(await ownership.resolve(verdict, round.copyState())).won
     )
       return
-    // The decision or the arbiter is stored, so no further branch can register.
+    // The end of the vote is stored, so no further branch can register.
     state.steps = withRegistrations(state, ownership.requests).steps
     if (verdict === undefined) return await postpone(round, handledRequestIds)
-    if (round.onDecided?.() === 'no-slot' && state.steps.some(({ doubt }) => doubt))
-      return await handOver(round, handledRequestIds)
+    if (round.onDecided?.() === 'no-slot' && state.steps.some(({ doubt }) => doubt)) {
+      if (state.way === 'TCC') return await handOver(round, handledRequestIds)
+      // Prepared branches hold locks, so they get a short attempt before they wait for a slot.
+      round.finishTimeoutMs = shortAttemptMs
+    }
     await runSecondPhase(round, participants, verdict.status)
     await (state.steps.some(({ doubt }) => doubt)
       ? postpone(round, handledRequestIds)
@@ -98,7 +103,8 @@ async function settleByForce(round: Round, protocol: CommitProtocol<never>): Pro
   const { ownership, state } = round
   if (ownership.outcome !== undefined) return settle(round, ownership.outcome)
   const isCommitted =
-    state.arbiter !== undefined && (await protocol.participants(round).hasCommitted?.())
+    state.arbiter !== undefined &&
+    (await checkCommitted(round, protocol.participants(round), false))
   return settle(round, isCommitted ? { status: 'committed' } : rollbackDecision('forced'))
 }
 
@@ -110,7 +116,7 @@ function reportParked(
   node.emit('transactionParked', { name, id, step })
 }
 
-/** @returns `undefined` if the arbiter holds the decision and is unavailable. */
+/** @returns `undefined` if the decision depends on a database that is unavailable. */
 async function decide(
   round: Round,
   participants: Participants,
@@ -125,22 +131,46 @@ async function decide(
   } else if (!isNew) {
     round.presumeCalled()
     await participants.resume?.()
-    if (await participants.hasCommitted?.()) return restoreCommit(round)
+    const isCommitted = await checkCommitted(round, participants, false)
+    if (isCommitted === undefined) return endRegistration(round)
+    if (isCommitted) return restoreCommit(round)
     return rollbackDecision(round.abortReason() ?? coordinatorLost)
   }
   await participants.vote()
   const abortReason = round.abortReason()
-  if (abortReason !== undefined && wasQueued && (await participants.hasCommitted?.())) {
+  const isCommitted =
+    abortReason !== undefined && wasQueued && (await checkCommitted(round, participants, true))
+  if (isCommitted !== false) {
     // The record was restored. This vote is dropped, and the branches of the original one are finished.
     participants.close?.()
     for (const step of state.steps) delete step.result
-    return restoreCommit(round)
+    return isCommitted ? restoreCommit(round) : endRegistration(round)
   }
   if (abortReason !== undefined) return rollbackDecision(abortReason)
   if (participants.arbiter === undefined) return { status: 'committed' }
   state.arbiter = await participants.arbiter.identify()
   await ownership.save(round.copyState())
   return arbitrate(round, participants, 'committed')
+}
+
+/** @returns `undefined` if a database that may have committed is unavailable. */
+async function checkCommitted(
+  round: Round,
+  participants: Participants,
+  hasVoted: boolean,
+): Promise<boolean | undefined> {
+  try {
+    return (await participants.hasCommitted?.(hasVoted)) ?? false
+  } catch (error) {
+    round.recordArbiterError(error)
+    return undefined
+  }
+}
+
+async function endRegistration({ state, ownership }: Round): Promise<undefined> {
+  if (state.isVoteOver) return
+  state.isVoteOver = true
+  await ownership.save({ ...ownership.state, isVoteOver: true })
 }
 
 /** A branch has committed, so all had prepared, including those that a restored record knows nothing of. */
@@ -179,7 +209,8 @@ async function runSecondPhase(
   participants: Participants,
   decided: BranchOutcome,
 ): Promise<void> {
-  await forEachInDoubt(round.state, async (step, index) => {
+  const { state } = round
+  async function finish(step: BranchState, index: number): Promise<void> {
     step.attempts += 1
     const ending = await round.call(index, 'finish', (context) =>
       step.joined || round.definitionOf(index)?.remote
@@ -190,8 +221,31 @@ async function runSecondPhase(
     step.doubt = undefined
     step.status = ending.result === 'committed' ? 'done' : 'undone'
     if (ending.result === decided) return
-    round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+    state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+  }
+  const first = decided === 'committed' ? branchesToCommitFirst(state) : []
+  if (first.length === 0) return forEachInDoubt(state, finish)
+  const attempts = first.map(async (step) => {
+    await finish(step, state.steps.indexOf(step))
+    return !step.doubt
   })
+  const all = Promise.all(attempts)
+  await Promise.race(attempts.map(async (attempt) => (await attempt) || all))
+  if (first.some(({ doubt }) => !doubt))
+    await forEachInDoubt(state, async (step, index) =>
+      first.includes(step) ? undefined : finish(step, index),
+    )
+  await all
+}
+
+/**
+ * One of these must commit before any remote branch does. A remote branch cannot be asked how it ended, so only a local
+ * marker can show the decision after the log has been restored from a backup.
+ */
+function branchesToCommitFirst({ way, arbiter, steps }: CommitState): readonly BranchState[] {
+  if (way === 'TCC' || arbiter !== undefined) return []
+  const local = steps.filter((step) => isDeclared(step) && step.address === undefined)
+  return local.length < steps.length && local.every(({ doubt }) => doubt) ? local : []
 }
 
 async function settle(round: Round, verdict: CommitDecision): Promise<void> {

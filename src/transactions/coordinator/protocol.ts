@@ -47,8 +47,12 @@ export interface Participants {
   vote(): Promise<void>
   /** Called in place of `vote` by a successor, before it stores the rollback. */
   resume?(): Promise<void>
-  /** Whether a participant has committed although the log has no decision, as after the restore of an older copy. */
-  hasCommitted?(): Promise<boolean>
+  /**
+   * Whether a participant has committed although the log has no decision, as after the restore of an older copy.
+   * @param hasVoted this round has run the vote, and it failed.
+   * @throws if that is not known yet.
+   */
+  hasCommitted?(hasVoted: boolean): Promise<boolean>
   /** Present if the databases make the decision, and the log only records it. */
   readonly arbiter?: Arbiter | undefined
   /** The second phase for one local branch. It is repeated until it returns how the step really ended. */

@@ -13,7 +13,7 @@ import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Joins } from '../joins/join-options.ts'
 import { type StepError, stepErrorFields, toStepError, withFailure } from '../saga/state.ts'
-import { type AttemptResult, attemptStep } from '../saga/step-attempt.ts'
+import { type AttemptResult, attemptStep, resultLengthMax } from '../saga/step-attempt.ts'
 import { checkedOutput } from '../steps/checked-input.ts'
 import type { StepContext } from '../steps/step.ts'
 import { undecided } from '../steps/step-context.ts'
@@ -89,9 +89,11 @@ export class Round {
   retryAfterMs = 0
   /** Whether any call of this round has failed. */
   hasFailed = false
+  /** A further time limit for each call of the second phase. */
+  finishTimeoutMs: number = Number.POSITIVE_INFINITY
   /** Called once the decision is stored, before the second phase. */
   onDecided: (() => 'continue' | 'no-slot') | undefined
-  /** The size of the state. Only transactions that store inputs or items measure it. */
+  /** The size of the state. Only transactions that store inputs, items or large results measure it. */
   #bytes: number | undefined
   #lastSave: Promise<void> | undefined
   /** The first vote against. */
@@ -220,13 +222,14 @@ export class Round {
     const isVote = phase !== 'finish'
     const remainingMs = isVote
       ? Math.ceil(this.#voteEndMs - clock.monotonicMs())
-      : Number.POSITIVE_INFINITY
+      : this.finishTimeoutMs
     const limits = {
       clock,
       deadlines: this.#deadlines,
       timeoutMs: Math.min(this.timeoutMsOf(index), remainingMs),
       ownership: this.#ownershipView(),
       values: isVote ? this.definitionOf(index)?.values : undefined,
+      isRemote: this.definitionOf(index)?.remote !== undefined,
       isCancelled: () => isVote && this.abortReason() !== undefined,
     }
     const attributes = { name: plan.name, id, step: step.name }
@@ -274,7 +277,13 @@ export class Round {
 
   #keepResult(index: number, result: unknown): void {
     const step = this.step(index)
-    if (result === null && this.definitionOf(index)?.remote) return
+    if (this.definitionOf(index)?.remote) {
+      if (result === null) return
+      const bytes = jsonBytes(result)
+      if (this.#bytes !== undefined || bytes > resultLengthMax) this.reserveBytes(bytes)
+      step.result = result
+      return
+    }
     // Set first, so that `cancel` gets even the result that exceeds the limit.
     step.result = result
     if (this.#bytes !== undefined) this.reserveBytes(jsonBytes(result))

@@ -35,6 +35,8 @@ export interface CommitState {
   xid?: string | undefined
   /** Set when all have voted yes. It identifies the databases that make the decision, so an abort is no longer presumed. */
   arbiter?: string
+  /** The vote has ended, but the decision waits for a database that may have committed. */
+  isVoteOver?: true
   /** The number of consecutive rounds that failed to finish the transaction. */
   failures?: number
   /** A branch has responded to the decision that it is in progress. That never parks, so `force` is allowed from then on. */

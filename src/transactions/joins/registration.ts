@@ -126,7 +126,7 @@ function withBranch(
   state: CommitState,
   branch: BranchState,
 ): DecisionDocument | undefined {
-  if (document.status !== 'open' || state.arbiter !== undefined)
+  if (document.status !== 'open' || state.arbiter !== undefined || state.isVoteOver)
     throw new Rejection(409, 'the transaction is already decided')
   const before = registrationsOf(document.requests)
   const existing = before.find(({ name }) => name === branch.name)

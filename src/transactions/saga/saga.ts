@@ -112,7 +112,7 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
    * for all of them. If one fails, calls in flight finish first, and then the steps are compensated one at a time.
    */
   parallel<Branches extends Readonly<Record<string, Branch<Seen, Results>>>>(
-    branches: Branches,
+    branches: Branches & NoInfer<RemoteInputs<Branches, Seen>>,
   ): Saga<
     Input,
     Results & { readonly [Name in keyof Branches]: ResultOf<Branches[Name], Chosen> },
@@ -137,6 +137,23 @@ export type Branch<Input, Results> =
       readonly remote: RemoteBranch<never>
     })
   | NestedSaga<Input, Results, unknown, unknown>
+
+/** Requires each remote branch to accept what its step sends. An inline one without types is inferred as `never`. */
+type RemoteInputs<Branches, Input> = {
+  readonly [Name in keyof Branches]: Branches[Name] extends {
+    readonly remote: RemoteBranch<infer Taken>
+  }
+    ? [Taken] extends [never]
+      ? unknown
+      : { readonly remote: RemoteBranch<SentBy<Branches[Name], Input>> }
+    : unknown
+}
+
+type SentBy<Step, Input> = Step extends { readonly input: (...values: never[]) => infer Sent }
+  ? Exclude<Awaited<Sent>, Refusal>
+  : 'input' extends keyof Step
+    ? never
+    : Input
 
 type ResultOf<Step, Chosen> = Step extends { readonly saga: Durable<never, End<infer Result>> }
   ? Result

@@ -18,7 +18,7 @@ import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { type SagaOwnership, type SagaState, toStepError } from './state.ts'
 import type { StepResult } from './transitions.ts'
 
-const resultLengthMax = 16_384
+export const resultLengthMax = 16_384
 /** Input and results together, in bytes of JSON. A record holds at least 1_000_000. */
 export const stateBytesMax = 786_432
 const itemRunBytes = 100
@@ -33,6 +33,8 @@ export interface AttemptOptions {
   readonly ownership: Pick<SagaOwnership, 'heed' | 'stopped'>
   /** Encodes the result. Absent: the result is one of our own, and is plain JSON. */
   readonly values?: Serializer | undefined
+  /** Another service chooses the size of its result, so only the room in the record limits it. The caller checks that. */
+  readonly isRemote?: boolean
   /** Whether the attempt should be interrupted. It is checked whenever the ownership reports a change. */
   isCancelled(): boolean
 }
@@ -50,7 +52,7 @@ export async function attemptStep(
   try {
     const returned = work(limit)
     const value = checkResponse(isPromise(returned) ? await limit.race(returned) : returned)
-    return isRefusal(value) ? refusalResult(value) : successResult(value, options.values)
+    return isRefusal(value) ? refusalResult(value) : successResult(value, options)
   } catch (error) {
     if (limit.isInterrupted) return { kind: 'cut' }
     if (isRefusal(error)) return refusalResult(error)
@@ -156,7 +158,7 @@ function isPromise(value: unknown): value is PromiseLike<unknown> {
 }
 
 /** Later steps see what a step would see after a restart: the result as JSON. */
-function successResult(value: unknown, values: Serializer | undefined): StepResult {
+function successResult(value: unknown, { values, isRemote }: AttemptOptions): StepResult {
   if (values === undefined || value === null || typeof value === 'boolean') {
     return { kind: 'done', result: value ?? null }
   }
@@ -166,7 +168,7 @@ function successResult(value: unknown, values: Serializer | undefined): StepResu
   } catch (error) {
     return unstorableResult(errorMessage(error))
   }
-  if (text.length <= resultLengthMax) return { kind: 'done', result: JSON.parse(text) }
+  if (isRemote || text.length <= resultLengthMax) return { kind: 'done', result: JSON.parse(text) }
   return unstorableResult(
     `its result is ${text.length} characters long; at most ${resultLengthMax} are kept`,
   )

@@ -103,6 +103,7 @@ export async function performStep(
       : step.timeoutMs,
     ownership,
     values: isRun ? step.resultValues : undefined,
+    isRemote: step.remote !== undefined,
     isCancelled: () => isCancellable && ownership.requests.some(isCancel),
   }
   const attributes = { saga: plan.name, id, step: progress.name, attempt: number }

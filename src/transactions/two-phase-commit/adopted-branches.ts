@@ -8,7 +8,7 @@ import type { CommitPlan, Participants, StepStore } from '../coordinator/protoco
 import type { Round } from '../coordinator/round.ts'
 import { type BranchState, isDeclared } from '../coordinator/state.ts'
 import { branchPrefix, branchSuffix, labelOf } from './resources.ts'
-import { agree, hasCommitted } from './termination.ts'
+import { agree, hasCommitted, probeBranch } from './termination.ts'
 
 export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]): Participants {
   const { state, node } = round
@@ -67,12 +67,26 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
     return 'committed'
   }
 
+  /** One branch never prepared, or all still are, so the database that is down belongs to other transactions. */
+  async function isCommitRuledOut(): Promise<boolean> {
+    const named = local.map((step) => probeBranch(storeOfSameName(step), keyOf(step)))
+    const anywhere = local.map((step) =>
+      Promise.all(stores.map((store) => probeBranch(store, keyOf(step)))),
+    )
+    const isPrepared = (await Promise.all(anywhere)).map((found) => found.includes('prepared'))
+    return (
+      isPrepared.every(Boolean) ||
+      (await Promise.all(named)).some((found, at) => found === 'absent' && !isPrepared[at])
+    )
+  }
+
   return {
     async vote() {}, // only a transaction whose vote has begun is adopted
     arbiter: { identify: async () => state.arbiter ?? '', propose },
     hasCommitted: () =>
       hasCommitted(
         stores.flatMap((store) => [key, ...local.map(keyOf)].map((id) => [store, id] as const)),
+        isCommitRuledOut,
       ),
     async finish(index, outcome) {
       const step = round.step(index)

@@ -7,7 +7,7 @@ import type { Participants } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
 import { voteStep } from '../coordinator/step-branches.ts'
 import { branchSuffix, type Resource, type Resources } from './resources.ts'
-import { hasCommitted } from './termination.ts'
+import { hasCommitted, probeBranch } from './termination.ts'
 
 interface OpenBranch {
   branch?: Branch<unknown>
@@ -77,17 +77,9 @@ export function branchParticipants(resources: Resources, round: Round): Particip
       for (const [index, { branch }] of open.entries())
         if (branch?.hasEnded?.()) round.markEndedByStep(index)
     },
-    hasCommitted() {
-      const key = resources.keyOf(round.state.xid)
-      return hasCommitted(
-        resources.stores().flatMap(
-          (store, at) =>
-            [
-              [store, key],
-              [store, key + branchSuffix(round.state, at)],
-            ] as const,
-        ),
-      )
+    hasCommitted(hasVoted) {
+      const own = [...open].filter(([, { mayBePrepared }]) => mayBePrepared)
+      return findCommit(resources, round, hasVoted ? own.map(([at]) => positionOf(at)) : undefined)
     },
     // The last resource has made the decision, or was never asked.
     finish: async (index, outcome) =>
@@ -97,4 +89,28 @@ export function branchParticipants(resources: Resources, round: Round): Particip
       open.clear()
     },
   }
+}
+
+/** @param ownPositions present if this round ran the vote: the branches that it may have prepared. */
+function findCommit(
+  resources: Resources,
+  { state }: Round,
+  ownPositions: readonly number[] | undefined,
+): Promise<boolean> {
+  const key = resources.keyOf(state.xid)
+  const branches = resources
+    .stores()
+    .map((store, at) => [store, key + branchSuffix(state, at)] as const)
+  return hasCommitted(
+    [...branches, ...branches.map(([store]) => [store, key] as const)],
+    async () => {
+      const found = await Promise.all(branches.map((branch) => probeBranch(...branch)))
+      if (found.includes('absent')) return true
+      // Votes fail in every outage, so they wait only if a branch shows that there was an earlier one.
+      return (
+        ownPositions !== undefined &&
+        found.every((one, at) => one !== 'prepared' || ownPositions.includes(at))
+      )
+    },
+  )
 }

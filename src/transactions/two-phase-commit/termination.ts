@@ -4,18 +4,44 @@
 import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { BranchNotes, BranchOutcome } from '../../ports/database-store.ts'
+import type { StepStore } from '../coordinator/protocol.ts'
 
 /**
- * Whether a database has committed its branch, or holds a decision to commit. One that is down counts as no, so that it
- * cannot keep the others locked. The second phase reports it, and the result is `mixed` if it had committed.
+ * Whether a database has committed its branch, or holds a decision to commit.
+ * @param isRuledOut called if a database does not respond: whether the others show that it cannot have committed.
+ * @throws {OutcomeUnknownError} only a database that does not respond can tell.
  */
 export async function hasCommitted(
   places: readonly (readonly [store: BranchNotes, key: string])[],
+  isRuledOut: () => Promise<boolean>,
 ): Promise<boolean> {
+  const failures: unknown[] = []
   const notes = await Promise.all(
-    places.map(([store, key]) => store.read?.(key).catch(() => undefined)),
+    places.map(([store, key]) => store.read?.(key).catch((error) => void failures.push(error))),
   )
-  return notes.some((note) => note !== undefined && note !== 'rolled-back' && note !== 'aborted')
+  const found = notes.filter((note) => note !== undefined)
+  if (found.some((note) => note !== 'rolled-back' && note !== 'aborted')) return true
+  if (failures.length === 0 || found.length > 0 || (await isRuledOut())) return false
+  const [cause] = failures
+  throw new OutcomeUnknownError(
+    `the log has no decision, and a database that may have committed does not respond: ${errorText(cause)}`,
+    { cause },
+  )
+}
+
+/** `absent`: the branch has never prepared in this database. */
+export async function probeBranch(
+  store: StepStore | undefined,
+  key: string,
+): Promise<'prepared' | 'absent' | 'unknown'> {
+  if (!store?.prepares) return 'unknown'
+  try {
+    // In this order, because a branch that ends meanwhile leaves its marker.
+    if ((await store.prepared()).some((id) => id.key === key)) return 'prepared'
+    return (await store.read?.(key)) === undefined ? 'absent' : 'unknown'
+  } catch {
+    return 'unknown' // `hasCommitted` reports the outage
+  }
 }
 
 /**

@@ -18,6 +18,12 @@ export async function place(order: Order): Promise<readonly unknown[]> {
     .parallel({ fee: { remote: account, input: ({ cents }) => cents }, log: { run: () => 1 } })
     .step('audit', { remote: remoteBranch('http://127.0.0.1/audit') })
     .step('pay', { input: ({ cents }) => cents, remote: account, pivot: true })
+  const log = { run: () => 1 }
+  placeOrder.parallel({ log, any: { remote: remoteBranch('http://127.0.0.1/audit') } })
+  // @ts-expect-error the branch takes a number
+  placeOrder.parallel({ log, whole: { remote: account } })
+  // @ts-expect-error the branch takes a number
+  placeOrder.parallel({ log, part: { remote: account, input: ({ lines }) => lines } })
   // @ts-expect-error the branch takes a number
   placeOrder.step('whole', { remote: account })
   // @ts-expect-error the branch takes a number

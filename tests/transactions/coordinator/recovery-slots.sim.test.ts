@@ -3,7 +3,8 @@ import { expect, expectTypeOf, it } from 'vitest'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
-import { saga, tcc } from '../../../src/transactions/index.ts'
+import { remoteBranch, saga, tcc, twoPhaseCommit } from '../../../src/transactions/index.ts'
+import { fakeServices } from './fake-services.ts'
 
 const never = () => new Promise<void>(() => {})
 const options = { version: 1, concurrency: 2 }
@@ -95,4 +96,22 @@ it.each(['tcc', 'saga'])(
       await sleep(node.runtime.timers, 90_000)
       expect(seen).toMatchObject({ most: 2, finished: 8 })
     })(),
+)
+
+it(
+  'a two-phase commit is decided, and frees its locks, although earlier ones hang after their decision',
+  withNode(async (fixture) => {
+    const { timers } = fixture.node.runtime
+    const { node } = await fakeServices(fixture, ({ query, body }) =>
+      sleep(timers, query.op === 'commit' && body === '"slow"' ? 20_000 : 10),
+    )
+    const remote = remoteBranch('http://127.0.0.1/stock')
+    const place = twoPhaseCommit(node, 'place', options).step('a', { remote })
+    await node.start()
+    for (const id of 'abcdef') await place.run('slow', { id, until: 'decided' })
+    expect(await place.run('fast')).toMatchObject({ status: 'committed' })
+    expect((await place.find('a'))?.status).not.toBe('ended')
+    for (const id of 'abcdef') expect(await place.wait(id)).toMatchObject({ status: 'committed' })
+    await node.stop()
+  }),
 )

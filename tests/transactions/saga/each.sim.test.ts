@@ -107,6 +107,22 @@ describe('each', () => {
     }),
   )
 
+  it.each(['run', 'compensate'])('parks at the next failure of %s after a skip', (phase) =>
+    withNode(async ({ node }) => {
+      const order = define(node)
+        .step('first', { run() {}, pivot: phase === 'run' })
+        .each('line', { items: range, run() {}, [phase]: fail })
+        .step('pay', { run: () => phase === 'run' || refuse('no cover') })
+      await order.begin(3, { id: '1' })
+      await pass(node, 900_000)
+      for (const _ of range(3)) {
+        expect(await order.skip('1')).toBe(true)
+        await pass(node, 6_000)
+      }
+      expect(await order.find('1')).toMatchObject({ status: 'ended' })
+    })(),
+  )
+
   it.each([
     ['no array', () => 'abc', 'expected an array'],
     ['too many items', () => range(5_000), 'with the items of this step'],

@@ -187,3 +187,66 @@ it(
     await node.stop()
   }),
 )
+
+it.each(['its own', 'another'])(
+  'with a copy of the log, %s version waits for a database that may have committed',
+  (version) =>
+    withNode(async (context) => {
+      const { banks, pass, prepared, view } = await interrupted(
+        context,
+        'two-phase',
+        'before source finish',
+        'before source prepare',
+      )
+      banks[1].model.crash(5_000)
+      if (version === 'its own') transfers(context.node, 'two-phase', banks)
+      else
+        release(context.node, 'two-phase')
+          .step('source', stepOn(banks[0]))
+          .step('target', stepOn(banks[1]))
+      await context.node.start()
+      await pass(4_000)
+      expect(prepared()).toBe(1)
+      await pass(15_000)
+      expect(await view()).toMatchObject({ end: { status: 'committed' } })
+      expect(faultInBooks(banks, id, 'committed')).toBeUndefined()
+    })(),
+)
+
+it(
+  'does not wait for a database if another shows that the vote failed',
+  withNode(async (context) => {
+    const { banks } = await interrupted(context, 'two-phase', 'before target prepare')
+    banks[0].model.crash(1e9)
+    const transfer = transfers(context.node, 'two-phase', banks)
+    await context.node.start()
+    expect(await transfer.wait(id, { until: 'decided' })).toMatchObject({ status: 'rolled-back' })
+  }),
+)
+
+it(
+  'a copy of the log does not roll back a local branch beside a committed remote one',
+  withNode(async (context) => {
+    const [{ model }] = banksOf(context.world)
+    const [first, second] = [await fakeServices(context), await fakeServices(context)]
+    const define = (node: HoldfastNode) =>
+      release(node, 'place')
+        .step('a', {
+          database: model.database(async (at) => {
+            if (node === first.node && at === 'before source finish') throw new Error('down')
+          }),
+          run() {},
+        })
+        .step('b', { remote: remoteBranch('http://127.0.0.1/stock') })
+    await define(first.node).begin(1, { id })
+    await sleep(context.node.runtime.timers, 1_000)
+    await first.crash()
+    const records = await context.node.port('records')
+    const [key, value] = [`commit/place/${id}`, first.writes[0] ?? '']
+    const expected = (await records.get('decision', key))?.version ?? 0n
+    await records.put({ space: 'decision', key, expected, value, dueInMs: 0 })
+    expect(await define(second.node).run(1, { id })).toMatchObject({ status: 'rolled-back' })
+    expect([...first.calls, ...second.calls]).toEqual(['action 020000 1', 'rollback 020000 1'])
+    await second.node.stop()
+  }),
+)

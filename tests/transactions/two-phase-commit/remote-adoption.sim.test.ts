@@ -48,3 +48,22 @@ it(
     expect(await deploy(fixture, 3, 'ab')).toEqual(['ended', 'bb'])
   }),
 )
+
+it(
+  'reports a renamed transaction, and finishes it once its name is defined again',
+  withNode(async (fixture) => {
+    await leaveDecided(fixture, 'a')
+    const reports: unknown[] = []
+    const event = (name: string, fields: unknown) =>
+      name === 'transactionUnclaimable' && reports.push(fields)
+    const node = fixture.another({ observe: [{ event }] })
+    twoPhaseCommit(node, 'renamed', { version: 1 }).step('a', {
+      remote: remoteBranch('http://127.0.0.1/stock'),
+    })
+    await node.start()
+    await sleep(node.runtime.timers, 60_000)
+    await node.stop()
+    expect(reports).toMatchObject([{ definition: 'place@1', waiting: 1 }])
+    expect(await deploy(fixture, 2, 'a')).toEqual(['ended', 'aa'])
+  }),
+)

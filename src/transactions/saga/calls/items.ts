@@ -48,7 +48,12 @@ async function performBatch(
   const progress = call.state.steps[stepIndex] as StepState
   // The transitions see the items as the steps of a saga.
   let state: SagaState = { ...call.state, steps: progress.items ?? [] }
-  const steps = state.steps.map(({ name }) => ({ ...step, name }))
+  // Items share their target. Once an operator has skipped one that ran out of attempts, the others park at their first failure.
+  const isDown = state.steps.some(
+    ({ status, failures = 0 }) => status === 'skipped' && failures >= step.retry.parkAfter,
+  )
+  const retry = isDown ? { ...step.retry, parkAfter: 1 } : step.retry
+  const steps = state.steps.map(({ name }) => ({ ...step, name, retry }))
   const ofItems = { ...execution, plan: { ...plan, steps } }
   const shared = shareOwner(ownership)
   const remaining = nextBatch(progress).values()
