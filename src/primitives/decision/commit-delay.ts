@@ -8,7 +8,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 
 /** With fewer decisions in flight, no write waits. */
 const siblingsMin = 12
-const delayMaxMs = 20
+const delayMaxMs = 50
 /** The longest delay, as a share of the time that the work before the write took. */
 const delayShare = 1 / 4
 /** A group is complete with this share of the decisions in flight, so that the others keep the services busy. */

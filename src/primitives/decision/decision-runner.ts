@@ -30,7 +30,7 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
   readonly ttlMs: number
   /** How long its tombstones are kept. Default: as the runner says. */
   readonly retainMs?: number | undefined
-  /** Under load, a write may wait a few milliseconds to share its commit. Not for work that holds locks meanwhile. */
+  /** Under load, a write may wait briefly to share its commit. Not for work that holds locks meanwhile. */
   readonly groupsCommits?: boolean
   /** Returns `false` if this process cannot continue from this state, so that another process takes it. */
   accepts(
