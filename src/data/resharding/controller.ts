@@ -47,6 +47,12 @@ export interface ReshardingState {
 
 export const committed: End = { status: 'committed', results: undefined }
 
+/**
+ * Fake entries among the required tables, which stop older releases from taking over. Release 0.2 deletes rows without verifying
+ * them, and releases up to 0.4 delete misplaced ones.
+ */
+export const moverAbilities: readonly string[] = ['a mover that verifies', 'a mover that counts']
+
 type Owned = Ownership<ReshardingState, End>
 
 const groupSizeMax = 16
@@ -78,7 +84,7 @@ export async function controlResharding(
     for (const name of names) await requireSameDatabase(set, name)
     const shards = await fenceShards(
       await Promise.all([...names].map((name) => openMoverShard(set, name))),
-      () => ownership.save({ ...ownership.state, attempts: ownership.state.attempts + 1 }),
+      () => ownership.save(nextAttempt(ownership.state)),
       signal,
     )
     const { split, pauseMaxMs } = ownership.state
@@ -132,7 +138,7 @@ export async function controlResharding(
   while (!signal.aborted) {
     try {
       if (ownership.outcome === undefined) {
-        await move(await claimMap(set, ownership), goalOf(ownership.state))
+        await move(await claimMap(set, ownership, signal), goalOf(ownership.state))
         await ownership.resolve(committed, ownership.state)
       }
       await conclude(set, ownership, move)
@@ -145,6 +151,12 @@ export async function controlResharding(
   }
   if (ownership.stopped === undefined)
     await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
+}
+
+/** An older mover that continued its own resharding after this one would leave the row counts outdated. */
+function nextAttempt(state: ReshardingState): ReshardingState {
+  const tables = [...new Set([...state.needs.tables, ...moverAbilities])]
+  return { ...state, needs: { ...state.needs, tables }, attempts: state.attempts + 1 }
 }
 
 const goalOf = ({ goal, databases }: ReshardingState): string[] =>
@@ -179,14 +191,14 @@ async function broadcastTo(
   })
 }
 
-async function claimMap(set: ShardSet, ownership: Owned): Promise<ShardMap> {
+async function claimMap(set: ShardSet, ownership: Owned, signal: AbortSignal): Promise<ShardMap> {
   const { map, version } = await openMap(set)
   if (map.resharding === ownership.key) return map
   if (map.resharding !== undefined) throw new ConfigurationError(`${map.resharding} is under way`)
   const { goal, split } = ownership.state
   if (goal.length - (split?.parents.length ?? 0) !== map.owners.length)
     throw new ConfigurationError('another resharding has split ranges since this one began')
-  await preflight(set, map, goalOf(ownership.state))
+  await preflight(set, map, goalOf(ownership.state), split, signal)
   const claimed = { ...map, resharding: ownership.key }
   await replaceMap(set, ownership, claimed, version)
   return claimed

@@ -1,15 +1,20 @@
 /**
  * Preflight of a resharding: finds what would lose or damage rows, before any row moves.
  */
+
 import { ConfigurationError } from '../../errors.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { requireSameShapes, requireSuccessor } from '../sharding/broadcast/membership.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../sharding/catalog.ts'
+import { installGuard } from '../sharding/guard/install.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../sharding/ownership.ts'
 import type { Shard } from '../sharding/shard.ts'
 import { type CanonicalKey, keyText } from '../sharding/shard-key.ts'
 import { getShard, misplacedError, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
+import { bucketFinder, isRetired, type SplitPlan } from '../sharding/split-ranges.ts'
+import { type MovePlan, requireNoCollisions } from './collisions.ts'
 import { openMoverShard, requireSameDatabase } from './mover-shards.ts'
-import { read } from './rows/copy.ts'
+import { read, withAllRowsVisible } from './rows/copy.ts'
 import { findLooseKeys, requireSameKey } from './rows/references.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { readSide, requireMovable, type Side } from './schema/schema.ts'
@@ -22,6 +27,8 @@ export async function preflight(
   set: ShardSet,
   map: ShardMap,
   goal: readonly string[],
+  split: SplitPlan | undefined,
+  signal: AbortSignal,
 ): Promise<void> {
   const shards = [...new Set([...map.owners, ...goal])].map((name) => getShard(set, name))
   const sides: Side[] = []
@@ -49,6 +56,40 @@ export async function preflight(
     await readHoldings(shard)
   }
   for (const { name } of shards) await requireSameDatabase(set, name)
+  const splits = split ?? map.splits
+  const bucketOf = bucketFinder(set.placement, splits)
+  const owners = [...map.owners, ...(split?.parents ?? []).map((parent) => map.owners[parent])]
+  const routes = goal.map((to, bucket) => ({ from: owners[bucket] ?? '', to }))
+  const plan: MovePlan = {
+    ...set,
+    kinds: map.kinds,
+    sides,
+    routes: routes.filter((_, bucket) => !isRetired(splits, bucket)),
+    routeOf: (key) => routes[bucketOf(key)],
+    pause: () => sleep(set.node.runtime.timers, 1, { signal }),
+  }
+  for (const side of sides) await requireNoMisplacedRows(plan, withAllRowsVisible(side))
+  await requireNoCollisions(plan)
+  await installGuard(set)
+}
+
+async function requireNoMisplacedRows(plan: MovePlan, shard: Shard): Promise<void> {
+  // Copies that a mover has left would look misplaced. The next one tells them apart.
+  if ((await readHoldings(shard)).isMoving) return
+  for (const table of plan.tables) {
+    for (let keys: readonly CanonicalKey[] = []; ; await plan.pause()) {
+      keys = await readKeys(shard, table, plan.kinds, keys.at(-1))
+      const stray = keys.find((key) => plan.routeOf(key)?.from !== shard.name)
+      if (stray !== undefined)
+        throw misplacedError(
+          shard,
+          table[0],
+          stray,
+          `move or delete them first: the key is in "${plan.routeOf(stray)?.from}"`,
+        )
+      if (keys.length < keysPerPage) break
+    }
+  }
 }
 
 /** A table that has been dropped need not be named any more. */
@@ -75,7 +116,7 @@ async function requireNoCrossKeyLinks(side: Side, layout: Layout): Promise<void>
     do {
       keys = await readKeys(side.shard, table, layout.kinds, keys.at(-1))
       if (keys.length > 0)
-        await read(side, requireSameKey(side, layout, key, 'referring', keys.map(keyText)))
+        await read(side, requireSameKey(side, layout, [key], 'referring', keys.map(keyText)))
     } while (keys.length === keysPerPage)
   }
 }

@@ -24,7 +24,7 @@ import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, requirePlacement, type ShardPlacement } from '../sharding/placement.ts'
 import { getShard, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../sharding/split-ranges.ts'
-import { controlResharding, type ReshardingState, toEnd } from './controller.ts'
+import { controlResharding, moverAbilities, type ReshardingState, toEnd } from './controller.ts'
 
 export interface ReshardingInput {
   /** The databases that hold buckets afterwards. One that is left out ends up empty. */
@@ -50,9 +50,6 @@ const inputNames = optionNames<ReshardingInput>({
   placement: true,
   pauseMaxMs: true,
 })
-
-/** A fake entry among the required tables. It stops release 0.2, which deletes rows without verifying them, from taking over. */
-const verifyingMover = 'a mover that verifies'
 
 /** A started process takes a resharding sooner than this. */
 const unclaimedMs = 10_000
@@ -82,7 +79,7 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
       (needs.moverDatabases ?? []).every((database) => set.moverShards?.has(database)) &&
       needs.tables.every(
         (table) =>
-          table === verifyingMover || set.tables.has(table) || set.broadcast.includes(table),
+          moverAbilities.includes(table) || set.tables.has(table) || set.broadcast.includes(table),
       ),
     work: (ownership) => controlResharding(set, ownership, lifecycle.signal),
     left: ({ key }) => waiters.onFinished(key, undefined),
@@ -209,7 +206,7 @@ async function initialState(set: ShardSet, input: ReshardingInput): Promise<Resh
     goal: goal.map((name) => databases.indexOf(name)),
     needs: {
       databases: needed,
-      tables: [...set.tables.keys(), ...set.broadcast, verifyingMover],
+      tables: [...set.tables.keys(), ...set.broadcast, ...moverAbilities],
       moverDatabases: needed.filter((name) => set.moverShards?.has(name)),
     },
     ...(placement.placement !== set.placement.placement && { placement: placement.placement }),

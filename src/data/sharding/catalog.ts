@@ -1,8 +1,10 @@
 /**
  * The catalog of a shard: the columns of the user's tables, the types of their keys, and the keys that they hold.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
+import type { Row } from './dialects.ts'
 import type { Shard, Steps } from './shard.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind } from './shard-key.ts'
 
@@ -21,11 +23,11 @@ export interface Column {
 }
 
 const columnsSql = {
-  postgres: `SELECT attname AS name, format_type(atttypid, atttypmod) AS type, attgenerated <> '' AS made,
+  postgres: `SELECT attnum AS at, attname AS name, format_type(atttypid, atttypmod) AS type, attgenerated <> '' AS made,
       NOT collisdeterministic AS loose, collname::text AS collated
     FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation
     WHERE attrelid = to_regclass(quote_ident(?)) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`,
-  mysql: `SELECT column_name AS name, column_type AS type, generation_expression <> '' AS made,
+  mysql: `SELECT ordinal_position AS at, column_name AS name, column_type AS type, generation_expression <> '' AS made,
       collation_name NOT LIKE '%bin' AS loose, collation_name AS collated
     FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? ORDER BY ordinal_position`,
   sqlite: 'SELECT name, type, hidden AS made, 0 AS loose FROM pragma_table_xinfo(?)',
@@ -34,6 +36,10 @@ const columnsSql = {
 /** Returns no columns if the table does not exist. */
 export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
   const { rows } = yield shard.sql(columnsSql[shard.dialect.name], table)
+  return toColumns(rows)
+}
+
+function toColumns(rows: readonly Row[]): Column[] {
   return rows.map(({ name, type, made, loose, collated }) => ({
     name: String(name),
     type: String(type).toLowerCase(),
@@ -50,10 +56,21 @@ export function* readCommonColumns(shard: Shard, tables: readonly string[]): Ste
   return (yield shard.sql(text, ...tables)).rows.map(({ name }) => String(name))
 }
 
+/** Takes one round trip, because a resharding calls it while writes pause. */
 export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
   const catalog = new Map<string, Column[]>()
-  for (const table of tables.keys()) {
-    const columns = yield* findColumns(shard, table)
+  const names = [...tables.keys()]
+  const isBatched = names.length > 1 && shard.dialect.name !== 'sqlite'
+  const each = names.map(
+    (_, at) => `SELECT ${at} AS branch, own.* FROM (${columnsSql[shard.dialect.name]}) AS own`,
+  )
+  const all = isBatched
+    ? yield shard.sql(`${each.join(' UNION ALL ')} ORDER BY at`, ...names)
+    : undefined
+  for (const [at, table] of names.entries()) {
+    const columns = all
+      ? toColumns(all.rows.filter(({ branch }) => Number(branch) === at))
+      : yield* findColumns(shard, table)
     if (columns.length === 0) {
       throw new ConfigurationError(
         `shard "${shard.name}" has no table ${table}; create it in every database first`,

@@ -18,7 +18,7 @@ import type { Row, Statement } from './dialects.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
-import type { Shard, Steps } from './shard.ts'
+import { resetAdvice, type Shard, type Steps } from './shard.ts'
 
 export interface Bucket {
   readonly state: 'owned' | 'leaving' | 'frozen' | 'left' | 'arriving'
@@ -74,7 +74,9 @@ export async function findHoldings(shard: Shard): Promise<Holdings | undefined> 
   const text = `SELECT name, placement, version, moving, bucket, state, peer, move_id
     FROM holdfast_shard LEFT JOIN holdfast_shard_bucket USING (scope) WHERE scope = ? ORDER BY bucket`
   const { rows } = await shard.run(shard.sql(text, shard.scope)).catch((cause: unknown) => {
-    throw outcomeOf(cause) === 'invalid' ? notAShardError(shard, cause) : cause
+    throw outcomeOf(cause) === 'invalid' && !(cause instanceof ConfigurationError)
+      ? notAShardError(shard, cause)
+      : cause
   })
   const [head] = rows
   if (head === undefined) return undefined
@@ -101,7 +103,7 @@ export async function readHoldings(shard: Shard): Promise<Holdings> {
 
 export function notAShardError({ name, scope }: Shard, cause?: unknown): ConfigurationError {
   return new ConfigurationError(
-    `the database given as "${name}" has no bucket assignments for ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}`,
+    `the database given as "${name}" has no bucket assignments for ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}. ${resetAdvice}`,
     { cause },
   )
 }

@@ -2,10 +2,12 @@
  * The shard map: one record with the definition that all processes share, and the database of each bucket after the last
  * resharding. The first process makes it. If it is lost, it is made again from what the databases hold.
  */
+
 import { ConfigurationError, FormatTooNewError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from './catalog.ts'
 import type { Definition } from './definition.ts'
+import { describeRivals, readUniqueness, rivalCounters } from './guard/uniqueness.ts'
 import { enrol, ensureShardTables, findHoldings, isHeld, readHoldings } from './ownership.ts'
 import type { Placement } from './placement.ts'
 import type { Shard } from './shard.ts'
@@ -215,6 +217,7 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
   if (!isEnrolled) {
     const owners = set.placement.assign([...set.shards.keys()], [])
     await requirePlacedRows(set, kinds, owners)
+    if (set.guard !== false) await requireDistinctCounters(set, ownerShards(set, { owners }))
     return { ...map, owners }
   }
   if (await findMap(set)) return undefined
@@ -233,6 +236,17 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
   const live = owners.find((_, at) => !isRetired(splits, at)) ?? ''
   const current = owners.map((name, at) => (isRetired(splits, at) ? live : name))
   return { ...map, format: 2, splits, owners: current }
+}
+
+/** Only the first start refuses, and only if the very next ids are equal. Shards that are in use get a warning. */
+async function requireDistinctCounters(set: ShardSet, shards: readonly Shard[]): Promise<void> {
+  const all = await Promise.all(
+    shards.map((shard) => shard.read(readUniqueness(shard, set.tables))),
+  )
+  for (const pair of rivalCounters(set, all)) {
+    if (pair[0].next === pair[1].next)
+      throw new ConfigurationError(`${describeRivals(pair)}. With guard: false this is a warning`)
+  }
 }
 
 /**

@@ -6,6 +6,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
+  ConfigurationError,
   InvalidArgumentError,
   isHoldfastError,
   outcomeOf,
@@ -222,12 +223,23 @@ const permanentStates = /^(0A|21|22|23|42|44|45|54|P0)...$/
 const permanentNumbers = [1111, 1153, 1265, 1267, 1271, 1364]
 const transientOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
 
+const noShardTable = /holdfast_shard\w*["'] does(?:n't| not) exist|no such table: holdfast_shard/
+
+export const resetAdvice =
+  'If all databases were reset on purpose, give the shards a new name, or also reset the engine of "records", which has their map'
+
 /** Translates the error of a statement that changed none of the user's data. */
 export function shardError(shard: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   const { code = '', sqlState = code, errno = 0 } = (cause ?? {}) as ClientError
   const message = errorMessage(cause)
   const options = { cause, details: { shard } }
+  if (noShardTable.test(message)) {
+    return new ConfigurationError(
+      `the database given as "${shard}" has no bucket assignments (${message}); expected the one that had this name before. ${resetAdvice}`,
+      options,
+    )
+  }
   const isPermanent = /SQLITE|^ERR_INVALID_ARG/.test(code)
     ? !transientOnSqlite.test(message)
     : permanentStates.test(sqlState) || permanentNumbers.includes(errno)

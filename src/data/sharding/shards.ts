@@ -1,13 +1,14 @@
 /**
  * Sharding spreads the rows of some tables over several databases by a key, and reads them as one database.
  *
- * Snapshots, transactions and unique indexes do not span shards. The SQL inside `shard(key).transaction()` is not checked, and
- * must touch only rows of that key.
+ * Snapshots, transactions and unique indexes do not span shards. The SQL inside `shard(key).transaction()` must touch only
+ * rows of that key. The guard refuses other writes.
  */
 
 import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireNode,
@@ -25,9 +26,9 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { ReadWriteSplit } from '../read-write-split/read-write-split.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
 import { createBroadcastPart } from './broadcast/broadcast.ts'
-import { adoptBroadcast } from './broadcast/membership.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
+import { openShards } from './guard/start.ts'
 import { requirePlacement, type ShardPlacement } from './placement.ts'
 import { loadBuilder } from './query/builder.ts'
 import { createScatterGather, type Query } from './query/scatter-gather.ts'
@@ -59,6 +60,12 @@ export interface ShardsOptions<Tx> {
    * Write to them only through `broadcast()`.
    */
   readonly broadcast?: readonly string[]
+  /**
+   * Whether the start installs row triggers that refuse a misplaced write in `shard(key).transaction()`. With `false` this
+   * process does not use them either, and the first start only warns of generated ids that repeat.
+   * @defaultValue true
+   */
+  readonly guard?: boolean
   /**
    * The maximum number of rows or groups that one shard contributes to a merge. 1 to 100_000.
    * @defaultValue 10_000
@@ -126,6 +133,7 @@ const shardsNames = optionNames<ShardsOptions<unknown>>({
   placement: true,
   tables: true,
   broadcast: true,
+  guard: true,
   rowsMax: true,
   timeoutMs: true,
 })
@@ -139,7 +147,7 @@ const transactionNames = optionNames<DatabaseTransactionOptions>(
  * Shards SQL tables over several databases by a key.
  *
  * `shard(key)` runs transactions in the database of that key, and `query` reads across shards. The SQL inside a
- * transaction is not checked: it must touch only rows of its key.
+ * transaction must touch only rows of its key: other writes are refused, but reads are not checked.
  *
  * @example
  * const orders = shards(node, 'orders', {
@@ -165,6 +173,8 @@ export function shards<Tx>(
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
   const placement = requirePlacement(`placement ${subject}`, options.placement)
   const definition = parseDefinition(node, subject, options, placement.columns)
+  const { guard = true } = options
+  requireBoolean(`guard ${subject}`, guard)
   requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
   const owners = placement.assign(Object.keys(databases), [])
@@ -187,6 +197,7 @@ export function shards<Tx>(
       ...mover,
       ...definition,
       placement,
+      guard,
       rowsMax,
       timeoutMs,
     })
@@ -198,7 +209,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => createReshardingPart(set))
-  const open = openOnce<Router>(async () => createRouter(set, await adoptBroadcast(set)))
+  const open = openOnce<Router>(async () => createRouter(set, await openShards(set, part.signal)))
   const broadcaster =
     set.broadcast.length > 0
       ? node.part('broadcast tables', name, {}, () => createBroadcastPart(set, open))
@@ -256,7 +267,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
     },
   })
 
-  const part = createToolPart(
+  const part: Part & { readonly methods: Shards<Tx> } = createToolPart(
     `shards "${name}"`,
     (requireOpen) => ({ methods: methods(requireOpen) }),
     open,

@@ -58,6 +58,10 @@ export const node: Section = {
     '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs}',
   ),
   circuitClosed: recovery('[{policy}: ]the circuit closed; calls are made again'),
+  shardGuardMissing: warn(
+    '{name}: the guard against misplaced writes could not be installed in "{database}" ({reason}); {remedy}',
+  ),
+  shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingUnclaimed: warn(
     '{name}: no process has taken the resharding "{id}"; call node.start() in one that has all its databases and tables',

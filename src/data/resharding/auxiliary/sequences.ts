@@ -2,38 +2,64 @@
  * Advances the sequences of a Postgres target past the ids that have moved there, as MySQL and SQLite do themselves.
  * A sequence keeps its increment and offset. Ids beyond a large gap count as another shard's range, and are not passed.
  */
+import { rangeMin } from '../../sharding/guard/uniqueness.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/engine.ts'
+import { queryEach } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 
-const gapMin = 10_000_000n
 /** Other sessions draw ids meanwhile, and `setval` must not put the sequence behind them. */
 const spareIds = 1_000n
 
 /** It skips a sequence that the role may not use. A resharding rejects those beforehand. */
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quote } = shard.dialect
-  for (const { name, table, column, increment, max, maySet, mayDraw } of schema.sequences) {
-    if (!mayDraw) continue
-    if ((yield* query(`SELECT 1 FROM ${quote(table)} LIMIT 1`)).length === 0) continue
-    const sequence = `'${name.replaceAll("'", "''")}'`
-    const [drawn] = yield* query(`SELECT nextval(${sequence})::text AS id`)
-    const position = BigInt(String(drawn?.id))
-    let highest = position
-    for (;;) {
-      const limit = highest + gapMin < max ? highest + gapMin : max
-      const [row] = yield* query(`SELECT max(${quote(column)})::text AS id FROM ${quote(table)}
-        WHERE ${quote(column)} > ${highest} AND ${quote(column)} <= ${limit}`)
-      if (!row?.id) break
-      highest = BigInt(String(row.id))
-    }
-    if (highest === position) continue
-    const wanted = position + ((highest - position) / increment + spareIds) * increment
-    const value = wanted <= max ? wanted : position + ((max - position) / increment) * increment
-    yield* query(
-      maySet
-        ? `SELECT setval(${sequence}, ${value}) WHERE nextval(${sequence}) < ${value}`
-        : `SELECT count(nextval(${sequence})) FROM generate_series(1, ${(value - position) / increment})`,
+  const literal = (name: string): string => `'${name.replaceAll("'", "''")}'`
+  const usable = schema.sequences.filter(({ mayDraw }) => mayDraw)
+  const drawn = yield* queryEach(
+    usable.map(
+      ({ name, table }) =>
+        `SELECT nextval(${literal(name)})::text AS id FROM ${quote(table)} LIMIT 1`,
+    ),
+  )
+  const used = usable.flatMap((sequence, at) =>
+    (drawn[at] ?? []).map(({ id }) => ({
+      ...sequence,
+      position: BigInt(String(id)),
+      highest: BigInt(String(id)),
+    })),
+  )
+  // Table shards may share a sequence.
+  const highestOf = (name: string): bigint =>
+    used.reduce(
+      (most, one) => (one.name === name && one.highest > most ? one.highest : most),
+      -(2n ** 63n),
     )
+  for (let isRising = true; isRising; ) {
+    const found = yield* queryEach(
+      used.map(
+        ({
+          name,
+          table,
+          column,
+          max,
+        }) => `SELECT max(${quote(column)})::text AS id FROM ${quote(table)}
+        WHERE ${quote(column)} > ${highestOf(name)} AND ${quote(column)} <= least(${highestOf(name) + rangeMin}, ${max})::int8`,
+      ),
+    )
+    isRising = found.some(([row]) => row?.id)
+    for (const [at, one] of used.entries())
+      one.highest = BigInt(String(found[at]?.[0]?.id ?? one.highest))
   }
+  const behind = used.filter(
+    ({ name, position, highest }) => highest > position && highest === highestOf(name),
+  )
+  yield* queryEach(
+    behind.map(({ name, increment, max, maySet, position, highest }) => {
+      const wanted = position + ((highest - position) / increment + spareIds) * increment
+      const value = wanted <= max ? wanted : position + ((max - position) / increment) * increment
+      return maySet
+        ? `SELECT setval(${literal(name)}, ${value}) WHERE nextval(${literal(name)}) < ${value}`
+        : `SELECT count(nextval(${literal(name)})) FROM generate_series(1, ${(value - position) / increment})`
+    }),
+  )
 }

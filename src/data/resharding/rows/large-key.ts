@@ -3,6 +3,7 @@
  * are written. The chunks come from different snapshots, so a pass is exact only if the key was not written meanwhile. Such a
  * write logs the key again, and no writes happen during the final pass in the pause.
  */
+
 import { CorruptDataError, outcomeOf } from '../../../errors.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
@@ -10,6 +11,7 @@ import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { type CopyContext, changedByTargetError, read, selectKeys, write } from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'
+import { countRows } from './row-counts.ts'
 import { deleteKeys, deleteSql, readRowIdColumns, rowid } from './row-delete.ts'
 import {
   escapeForCondition,
@@ -21,6 +23,7 @@ import {
 import {
   type Checksum,
   checksum,
+  checksumOfEach,
   deletePage,
   insertTuples,
   isSameChecksum,
@@ -123,7 +126,7 @@ async function repairChunk(
     return {
       tuples,
       sum: yield* checksum(dialect, chunk),
-      orphans: yield* countOrphans(source, copy, chunk),
+      orphans: yield* countOrphans(source, copy, [chunk]),
     }
   }
   const expected = await read(source, readChunk())
@@ -152,7 +155,7 @@ async function repairChunk(
     )
     if (!isSameChecksum(yield* checksum(dialect, chunk), expected.sum))
       throw changedByTargetError(copy, pass.table)
-    yield* requireParentRows(target, copy, chunk, expected.orphans)
+    yield* requireParentRows(target, copy, [chunk], expected.orphans)
   })
   return true
 }
@@ -252,9 +255,32 @@ async function passWhole(pass: Pass): Promise<boolean> {
   if (!(await isEqual())) throw changedByTargetError(copy, pass.table)
   await read(
     target,
-    requireParentRows(target, copy, whole, await read(source, countOrphans(source, copy, whole))),
+    requireParentRows(
+      target,
+      copy,
+      [whole],
+      await read(source, countOrphans(source, copy, [whole])),
+    ),
   )
   return true
+}
+
+/** Compares all tables with up to a page of the key's rows at once, and leaves out the equal ones. */
+async function tablesToVisit(copy: CopyContext, key: string): Promise<readonly string[]> {
+  const { source, target } = copy
+  const { dialect } = source.shard
+  const { order } = target.schema
+  if (dialect.name === 'sqlite' || order.length === 1) return order
+  const sides = [source, target]
+  const counts = await Promise.all(sides.map((side) => read(side, countRows(side, copy, [key]))))
+  const large = counts.flat().flatMap(({ table, count }) => (count > pageRowsMax ? table : []))
+  const small = order.filter((table) => !large.includes(table))
+  const selections = small.map((table) => selectKeys(source, copy, table, [key]))
+  const [atSource, atTarget] = await Promise.all(
+    sides.map((side) => read(side, checksumOfEach(dialect, selections))),
+  )
+  const equal = small.filter((_, at) => isSameChecksum(atSource?.[at], atTarget?.[at]))
+  return order.filter((table) => !equal.includes(table))
 }
 
 /** @returns a table that differed. */
@@ -264,7 +290,7 @@ export async function passOverKey(
   mode: Mode,
 ): Promise<string | undefined> {
   let differing: string | undefined
-  for (const table of copy.target.schema.order) {
+  for (const table of await tablesToVisit(copy, key)) {
     const pass = { copy, key, mode, table, whole: selectKeys(copy.source, copy, table, [key]) }
     const cursor = await read(copy.source, chooseCursor(pass))
     if (await (cursor ? passByCursor(pass, cursor) : passWhole(pass))) differing = table

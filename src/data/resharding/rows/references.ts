@@ -3,7 +3,7 @@
  */
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { type ForeignKey, query } from '../schema/engine.ts'
+import { type ForeignKey, queryEach } from '../schema/engine.ts'
 import { type Side, shardedName, unquote } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 
@@ -13,7 +13,10 @@ export interface LooseKey extends ForeignKey {
   readonly parentTable: string
 }
 
-export function findLooseKeys({ schema }: Side, { tables }: Layout): LooseKey[] {
+export function findLooseKeys(
+  { schema }: { readonly schema: Pick<Side['schema'], 'foreignKeys'> },
+  { tables }: Pick<Layout, 'tables'>,
+): LooseKey[] {
   return schema.foreignKeys.flatMap((key) => {
     const [childTable, parentTable] = [
       shardedName(tables, key.child),
@@ -41,19 +44,21 @@ const joinCondition = ({ shard: { dialect } }: Side, key: ForeignKey, child: str
 export function* requireSameKey(
   side: Side,
   layout: Layout,
-  key: LooseKey,
+  foreignKeys: readonly LooseKey[],
   end: 'referring' | 'referred',
   keys: readonly string[],
 ): Steps<void> {
   const { dialect, name } = side.shard
-  const columns = {
-    referring: keyColumns(dialect, layout, key.childTable, 'referring'),
-    referred: keyColumns(dialect, layout, key.parentTable, 'referred'),
-  }
-  const rows =
-    yield* query(`SELECT 1 AS found FROM ${key.child} referring JOIN ${key.parent} referred ON ${joinCondition(side, key, 'referring')}
-    WHERE ${keysCondition(dialect, layout, columns[end], keys)} AND (${columns.referring}) <> (${columns.referred}) LIMIT 1`)
-  if (rows.length === 0) return
+  const selects = foreignKeys.map((key) => {
+    const columns = {
+      referring: keyColumns(dialect, layout, key.childTable, 'referring'),
+      referred: keyColumns(dialect, layout, key.parentTable, 'referred'),
+    }
+    return `SELECT 1 AS found FROM ${key.child} referring JOIN ${key.parent} referred ON ${joinCondition(side, key, 'referring')}
+    WHERE ${keysCondition(dialect, layout, columns[end], keys)} AND (${columns.referring}) <> (${columns.referred}) LIMIT 1`
+  })
+  const key = foreignKeys[(yield* queryEach(selects)).findIndex((rows) => rows.length > 0)]
+  if (key === undefined) return
   throw new ConfigurationError(
     `in "${name}", the foreign key ${key.childTable} (${key.columns}) refers to rows of ${key.parentTable} with another shard key; drop that foreign key`,
   )
@@ -63,32 +68,32 @@ export function* requireSameKey(
 export function* countOrphans(
   side: Side,
   { tables }: Layout,
-  { table, where }: Selection,
+  selections: readonly Selection[],
 ): Steps<Map<string, number>> {
-  const counts = new Map<string, number>()
+  const selects = new Map<string, string>()
   for (const key of side.schema.foreignKeys) {
-    if (key.child !== table || shardedName(tables, key.parent) !== undefined) continue
+    const table = key.child
+    const { where } = selections.find((selection) => selection.table === table) ?? {}
+    if (where === undefined || shardedName(tables, key.parent) !== undefined) continue
     const isSet = key.columns
       .map((column) => `${side.shard.dialect.quote(column)} IS NOT NULL`)
       .join(' AND ')
-    const [row] = yield* query(`SELECT count(*) AS count FROM ${table} WHERE ${where} AND ${isSet}
-      AND NOT EXISTS (SELECT 1 FROM ${key.parent} referred WHERE ${joinCondition(side, key, table)})`)
-    counts.set(
-      `${unquote(key.parent)} that ${unquote(table)} (${key.columns}) refers to`,
-      Number(row?.count),
-    )
+    const select = `SELECT count(*) AS count FROM ${table} WHERE ${where} AND ${isSet}
+      AND NOT EXISTS (SELECT 1 FROM ${key.parent} referred WHERE ${joinCondition(side, key, table)})`
+    selects.set(`${unquote(key.parent)} that ${unquote(table)} (${key.columns}) refers to`, select)
   }
-  return counts
+  const results = yield* queryEach([...selects.values()])
+  return new Map([...selects.keys()].map((what, at) => [what, Number(results[at]?.[0]?.count)]))
 }
 
 /** @param atSource its orphans move like any other row. @throws {ConfigurationError} */
 export function* requireParentRows(
   target: Side,
   layout: Layout,
-  selection: Selection,
+  selections: readonly Selection[],
   atSource: ReadonlyMap<string, number>,
 ): Steps<void> {
-  for (const [what, count] of yield* countOrphans(target, layout, selection)) {
+  for (const [what, count] of yield* countOrphans(target, layout, selections)) {
     if (count <= (atSource.get(what) ?? 0)) continue
     // The next attempt begins with a copy of the broadcast tables.
     if (layout.broadcast?.some((table) => what.startsWith(`${table} that `)))

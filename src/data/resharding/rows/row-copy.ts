@@ -2,6 +2,7 @@
  * Row copy by shard key. The change log of the source names keys; the target gets all rows that these keys have now, in
  * place of those that it had. The first copy goes through the same log, so it cannot overwrite a newer change.
  */
+
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { logKeys } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
@@ -16,16 +17,23 @@ import {
 } from './copy.ts'
 import { copyLargeKey } from './large-key.ts'
 import { countOrphans, requireParentRows } from './references.ts'
+import {
+  countRows,
+  forgetCounts,
+  type RowCount,
+  requireOnlyCopies,
+  saveCounts,
+} from './row-counts.ts'
 import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
 import { insertSql, type Selection } from './row-sql.ts'
 import {
   type Checksum,
-  checksum,
+  checksumOfEach,
   insertTuples,
   isSameChecksum,
   measure,
   noRows,
-  readTuples,
+  readTuplesOfEach,
   type Tuple,
 } from './row-steps.ts'
 
@@ -37,7 +45,6 @@ interface TableRows {
   readonly selection: Selection
   readonly tuples: readonly Tuple[]
   readonly sum: Checksum
-  readonly orphans: ReadonlyMap<string, number>
 }
 
 interface Page {
@@ -45,6 +52,8 @@ interface Page {
   readonly changeIds: readonly unknown[]
   /** `undefined` if the page has a single key whose rows exceed the page size. */
   readonly rows: readonly TableRows[] | undefined
+  readonly counts: readonly RowCount[]
+  readonly orphans: ReadonlyMap<string, number>
   readonly isLast: boolean
 }
 
@@ -57,7 +66,7 @@ export async function copyChanges(copy: CopyContext): Promise<boolean> {
   if (page === undefined) return true
   const { keys, rows } = page
   if (rows === undefined) return (await copyLarge(copy, keys)) && page.isLast
-  const replace = () => write(target, (isEnforced) => replaceRows(copy, keys, rows, isEnforced))
+  const replace = () => write(target, (isEnforced) => replaceRows(copy, page, isEnforced))
   await replace().catch(async (error: unknown) => {
     if (outcomeOf(error) !== 'invalid' || !(await dropOutdated(copy, keys))) throw error
     await replace()
@@ -97,16 +106,20 @@ function* readPage(copy: CopyContext): Steps<Page | undefined> {
   const all = new Map(changes.map((row) => [String(row.shard_key), Number(row.bucket)]))
   const taken = yield* fitKeysToPage(copy, [...all.keys()])
   const keys = new Map([...all].slice(0, taken.keys.length))
-  const rows: TableRows[] = []
-  for (const table of taken.isLarge ? [] : target.schema.order) {
-    const selection = selectKeys(source, copy, table, taken.keys)
-    const tuples = yield* readTuples(dialect, selection)
-    const sum = tuples.length > 0 ? yield* checksum(dialect, selection) : noRows
-    const orphans = tuples.length > 0 ? yield* countOrphans(source, copy, selection) : new Map()
-    rows.push({ table, selection, tuples, sum, orphans })
-  }
+  const counts = taken.isLarge ? [] : yield* countRows(source, copy, taken.keys)
+  const filled = [...new Set(counts.map(({ table }) => table))]
+  const select = (table: string): Selection => selectKeys(source, copy, table, taken.keys)
+  const selections = filled.map(select)
+  const tuples = yield* readTuplesOfEach(dialect, selections)
+  const sums = yield* checksumOfEach(dialect, selections)
+  const rows = target.schema.order.map((table) => {
+    const at = filled.indexOf(table)
+    return { table, selection: select(table), tuples: tuples[at] ?? [], sum: sums[at] ?? noRows }
+  })
   return {
     keys,
+    counts,
+    orphans: yield* countOrphans(source, copy, selections),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
     rows: taken.isLarge ? undefined : rows,
     isLast: changes.length < pageChangesMax && keys.size === all.size,
@@ -116,9 +129,10 @@ function* readPage(copy: CopyContext): Steps<Page | undefined> {
 /** Deletes by id rather than by range, because a change with a lower id can commit after the page was read. */
 function* acknowledge(
   source: Shard,
-  { keys, changeIds }: Pick<Page, 'keys' | 'changeIds'>,
+  { keys, changeIds, counts }: Pick<Page, 'keys' | 'changeIds' | 'counts'>,
 ): Steps<void> {
   yield logKeys(source, 'copied', keys)
+  yield* saveCounts(source, [...keys.keys()], counts)
   if (changeIds.length > 0)
     yield source.sql(`DELETE FROM holdfast_shard_change WHERE id IN (${changeIds})`)
 }
@@ -126,17 +140,27 @@ function* acknowledge(
 /** Commits only if the target has the count and checksum of the source in each table. */
 function* replaceRows(
   copy: CopyContext,
-  keys: Keys,
-  all: readonly TableRows[],
+  { keys, rows: all = [], counts, orphans }: Page,
   isEnforced: boolean,
 ): Steps<void> {
   const { target } = copy
   const { dialect } = target.shard
-  yield logKeys(target.shard, 'copied', keys)
+  const present = yield* countRows(target, copy, [...keys.keys()])
+  yield* requireOnlyCopies(target, copy, [...keys.keys()], present)
+  yield* acknowledge(target.shard, { keys, counts, changeIds: [] })
+  const filled = all.filter(({ tuples }) => tuples.length > 0)
+  const occupied = new Set(present.map(({ table }) => table))
+  const used = all.filter(({ table, tuples }) => tuples.length > 0 || occupied.has(table))
+  function* findDiffering(tables: readonly TableRows[]): Steps<TableRows[]> {
+    const sums = yield* checksumOfEach(
+      dialect,
+      tables.map(({ selection }) => selection),
+    )
+    return tables.filter(({ sum }, at) => !isSameChecksum(sums[at], sum))
+  }
   if (isEnforced) {
     yield* requireNoCascade(target, copy, [...keys.keys()])
-    yield* runTogether(target.shard, all.map(({ selection }) => deleteSql(selection)).reverse())
-    const filled = all.filter(({ tuples }) => tuples.length > 0)
+    yield* runTogether(target.shard, used.map(({ selection }) => deleteSql(selection)).reverse())
     yield* runTogether(
       target.shard,
       filled.map(({ selection, tuples }) =>
@@ -149,20 +173,22 @@ function* replaceRows(
     )
   }
   // A trigger that cannot be skipped may change a table that was written before, which is then written again.
-  for (let [round, pending] = [0, isEnforced ? [] : all]; ; round++) {
+  for (let [round, pending] = [0, isEnforced ? [] : yield* findDiffering(used)]; ; round++) {
     for (const { selection, tuples } of pending) {
       yield* query(deleteSql(selection))
       yield* insertTuples(dialect, selection, tuples)
     }
-    const differing: TableRows[] = []
-    for (const rows of all)
-      if (!isSameChecksum(yield* checksum(dialect, rows.selection), rows.sum)) differing.push(rows)
+    const differing = yield* findDiffering(all)
     if (differing[0] === undefined) break
     if (isEnforced || round === all.length) throw changedByTargetError(copy, differing[0].table)
     pending = differing
   }
-  for (const { selection, tuples, orphans } of all)
-    if (tuples.length > 0) yield* requireParentRows(target, copy, selection, orphans)
+  yield* requireParentRows(
+    target,
+    copy,
+    filled.map(({ selection }) => selection),
+    orphans,
+  )
 }
 
 /** A unique value may have passed between keys, so this deletes the copies that the log says are outdated. @returns whether there were any. */
@@ -199,7 +225,12 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
     return (yield keyStatement('SELECT id', 'LIMIT 1')).rows[0]?.id
   }
   const id = await source.write(compact())
-  await copy.target.shard.write(acknowledge(copy.target.shard, { keys, changeIds: [] }))
+  const { target } = copy
+  await write(target, function* () {
+    yield* requireOnlyCopies(target, copy, [key])
+    yield logKeys(target.shard, 'copied', keys)
+    yield forgetCounts(target.shard, [key])
+  })
   try {
     await copyLargeKey(copy, key)
   } catch (error) {
@@ -210,7 +241,9 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
     if (!wasWritten) throw error
     return false
   }
-  await source.write(acknowledge(source, { keys, changeIds: [id] }))
+  const counts = await read(target, countRows(target, copy, [key]))
+  await target.shard.write(saveCounts(target.shard, [key], counts))
+  await source.write(acknowledge(source, { keys, counts, changeIds: [id] }))
   return true
 }
 

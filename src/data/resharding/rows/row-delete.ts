@@ -1,12 +1,14 @@
 /**
  * Deletes the rows of keys that a database does not hold: copies that were given up, and originals whose copy is verified.
  */
+
 import { ConfigurationError } from '../../../errors.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { pageKeysMax, selectKeys } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
+import { forgetCounts, requireOnlyCopies } from './row-counts.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
 import { deletePage } from './row-steps.ts'
 
@@ -37,8 +39,7 @@ export function* requireNoCascade(
   layout: Layout,
   keys: readonly string[],
 ): Steps<void> {
-  for (const key of findLooseKeys(side, layout))
-    yield* requireSameKey(side, layout, key, 'referred', keys)
+  yield* requireSameKey(side, layout, findLooseKeys(side, layout), 'referred', keys)
 }
 
 /** Deletes up to a page of rows from each table. @returns whether none is left. */
@@ -51,6 +52,8 @@ export function* deleteKeys(
   const { shard, schema } = side
   const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
   const atOnce = isEnforced ? schema.cyclic : 0
+  yield* requireOnlyCopies(side, layout, keys)
+  yield forgetCounts(shard, keys)
   if (isEnforced) yield* requireNoCascade(side, layout, keys)
   const exists = all.map(
     ({ table, where }, at) =>
@@ -91,5 +94,9 @@ export function* cleanUp(side: Side, layout: Layout, isEnforced: boolean): Steps
   if (gone.length > 0 && !(yield* deleteKeys(side, layout, gone, isEnforced))) return false
   const text = `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${rows.map(() => '?')})`
   yield sql(text, scope, ...rows.map((row) => row.shard_key))
+  yield forgetCounts(
+    side.shard,
+    rows.map((row) => String(row.shard_key)),
+  )
   return rows.length < pageKeysMax
 }

@@ -4,9 +4,9 @@
 import { ConfigurationError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
-import type { Dialect } from '../../sharding/dialects.ts'
+import type { Dialect, Row } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'
-import { query } from '../schema/engine.ts'
+import { query, queryEach } from '../schema/engine.ts'
 import {
   boundCondition,
   escapeForCondition,
@@ -47,6 +47,23 @@ export function* readTuples(
   const rows = yield* query(
     `SELECT ${tupleSql(dialect, fields)} AS tuple, ${id ? tupleSql(dialect, id) : "''"} AS id FROM ${table} WHERE ${where}`,
   )
+  return toTuples(table, rows)
+}
+
+/** Takes one round trip. */
+export function* readTuplesOfEach(
+  dialect: Dialect,
+  selections: readonly Selection[],
+): Steps<Tuple[][]> {
+  const selects = selections.map(({ table, fields, where }) => {
+    const tuple = tupleSql(dialect, fields)
+    // The tables may differ in their character sets.
+    return `SELECT ${dialect.name === 'mysql' ? `CONVERT(${tuple} USING ascii)` : tuple} AS tuple, '' AS id FROM ${table} WHERE ${where}`
+  })
+  return (yield* queryEach(selects)).map((rows, at) => toTuples(selections[at]?.table ?? '', rows))
+}
+
+function toTuples(table: string, rows: readonly Row[]): Tuple[] {
   if (rows.some(({ tuple }) => tuple === null))
     throw new ConfigurationError(
       `a row of ${table} is too large to move; raise max_allowed_packet above twice its size`,
@@ -92,31 +109,50 @@ function* sqliteChecksums(
   )
 }
 
-/** @param label an expression by which the rows are grouped. */
+/** Takes one round trip. @param selections each with an expression by which its rows are grouped. */
 export function* checksums(
   dialect: Dialect,
-  selection: Selection,
-  label: string,
-): Steps<Map<string, Checksum>> {
-  if (dialect.name === 'sqlite') return yield* sqliteChecksums(dialect, selection, label)
-  const { table, fields, where } = selection
-  const sum =
+  selections: readonly (Selection & { readonly label: string })[],
+): Steps<Map<string, Checksum>[]> {
+  if (dialect.name === 'sqlite') {
+    const sums: Map<string, Checksum>[] = []
+    for (const one of selections) sums.push(yield* sqliteChecksums(dialect, one, one.label))
+    return sums
+  }
+  const sum = (fields: readonly Field[]): string =>
     dialect.name === 'postgres'
       ? `sum(hashtextextended(ROW(${fields.map(({ name }) => dialect.quote(name))})::text COLLATE "C", 0))::text`
       : `CONCAT(SUM(CAST(CONV(LEFT(SHA2(${tupleSql(dialect, fields)}, 256), 15), 16, 10) AS UNSIGNED)))`
-  const rows = yield* query(
-    `SELECT ${label} AS label, count(*) AS count, ${sum} AS sum FROM ${table} WHERE ${where} GROUP BY 1`,
+  const results = yield* queryEach(
+    selections.map(
+      ({ table, fields, where, label }) =>
+        `SELECT ${label} AS label, count(*) AS count, ${sum(fields)} AS sum FROM ${table} WHERE ${where} GROUP BY 1`,
+    ),
   )
-  return new Map(
-    rows.map((row) => [
-      textOf(row.label),
-      { count: Number(row.count), sum: BigInt(textOf(row.sum ?? 0)) },
-    ]),
+  return results.map(
+    (rows) =>
+      new Map(
+        rows.map((row) => [
+          textOf(row.label),
+          { count: Number(row.count), sum: BigInt(textOf(row.sum ?? 0)) },
+        ]),
+      ),
   )
 }
 
+export function* checksumOfEach(
+  dialect: Dialect,
+  selections: readonly Selection[],
+): Steps<Checksum[]> {
+  const sums = yield* checksums(
+    dialect,
+    selections.map((one) => ({ ...one, label: "'all'" })),
+  )
+  return sums.map((sum) => sum.get('all') ?? noRows)
+}
+
 export function* checksum(dialect: Dialect, selection: Selection): Steps<Checksum> {
-  return (yield* checksums(dialect, selection, "'all'")).get('all') ?? noRows
+  return (yield* checksumOfEach(dialect, [selection]))[0] ?? noRows
 }
 
 export function* insertTuples(

@@ -37,13 +37,14 @@ function* readChecksums(
     )) >= 2
   )
     return undefined
-  const sums: Sums = new Map()
-  for (const [table, selection] of tables)
-    sums.set(
-      table,
-      yield* checksums(dialect, selection, dialect.keyText(keyColumns(dialect, copy, table))),
-    )
-  return sums
+  const sums = yield* checksums(
+    dialect,
+    tables.map(([table, selection]) => ({
+      ...selection,
+      label: dialect.keyText(keyColumns(dialect, copy, table)),
+    })),
+  )
+  return new Map(tables.map(([table], at) => [table, sums[at] ?? new Map()]))
 }
 
 interface Page {
@@ -67,9 +68,8 @@ function* readSource(copy: CopyContext, after: string): Steps<Page | undefined> 
     rows.map((row) => [String(row.shard_key), Number(row.bucket)]),
   )
   const { keys, isLarge } = yield* fitKeysToPage(copy, [...bucketOf.keys()])
-  for (const key of findLooseKeys(source, copy))
-    for (const end of ['referring', 'referred'] as const)
-      yield* requireSameKey(source, copy, key, end, keys)
+  for (const end of ['referring', 'referred'] as const)
+    yield* requireSameKey(source, copy, findLooseKeys(source, copy), end, keys)
   const isLast = rows.length < pageKeysMax && keys.length === rows.length
   return {
     keys,

@@ -11,6 +11,8 @@ export interface ForeignKey {
   readonly parent: string
   readonly columns: readonly string[]
   readonly parentColumns: readonly string[]
+  /** As Postgres prints it. */
+  readonly definition?: string
 }
 
 /** A sequence of Postgres that fills an integer column. */
@@ -53,6 +55,8 @@ export interface Schema extends EngineSchema {
 
 export interface Engine {
   readSchema(shard: Shard, tables: Tables, catalog: Catalog): Promise<EngineSchema>
+  /** The foreign keys that the guard's triggers can check. On SQLite a trigger that names the parent would keep it from being rebuilt. */
+  readGuardedForeignKeys?(shard: Shard, tables: Tables): Steps<readonly ForeignKey[]>
   /** Runs the steps with all rows visible, and with one text form for each value. */
   reading<Result>(steps: Steps<Result>): Steps<Result>
   /**
@@ -69,6 +73,22 @@ export interface Engine {
 /** The text is sent as it is, so it may contain the user's values as literals. */
 export function* query(text: string): Steps<readonly Row[]> {
   return (yield { text, values: [] }).rows
+}
+
+/** SQLite allows no more in a union. */
+const branchesMax = 500
+
+/** Runs queries with the same columns in one round trip, and returns the rows of each. */
+export function* queryEach(selects: readonly string[]): Steps<Row[][]> {
+  const results = selects.map((): Row[] => [])
+  const branches = selects.map(
+    (select, at) => `SELECT ${at} AS branch, found.* FROM (${select}) AS found`,
+  )
+  for (let at = 0; at < branches.length; at += branchesMax) {
+    for (const row of yield* query(branches.slice(at, at + branchesMax).join(' UNION ALL ')))
+      results[Number(row.branch)]?.push(row)
+  }
+  return results
 }
 
 /** Names of sharded tables have only word characters. */

@@ -53,12 +53,17 @@ function* readChecks(shard: Shard, tables: Tables, catalog: Catalog): Steps<stri
   return checks
 }
 
-function* readForeignKeys({ dialect }: Shard, names: string): Steps<EngineSchema['foreignKeys']> {
+/** @param scope a further condition. Without one, MariaDB opens the tables of all databases. */
+function* readForeignKeys(
+  { dialect }: Shard,
+  names: string,
+  scope = '',
+): Steps<EngineSchema['foreignKeys']> {
   const rows =
     yield* queryTexts(`SELECT constraint_name AS name, column_name AS own, referenced_column_name AS referred,
       NULLIF(table_schema, DATABASE()) AS child_schema, table_name AS child,
       NULLIF(referenced_table_schema, DATABASE()) AS parent_schema, referenced_table_name AS parent
-    FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL
+    FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL ${scope}
       AND (table_schema = DATABASE() AND table_name IN (${names})
         OR referenced_table_schema = DATABASE() AND referenced_table_name IN (${names})) ORDER BY ordinal_position`)
   const qualify = (...parts: (string | undefined)[]): string =>
@@ -74,6 +79,7 @@ function* readForeignKeys({ dialect }: Shard, names: string): Steps<EngineSchema
 function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<EngineSchema> {
   const names = quoteNames(tables.keys())
   const isSharded = `table_schema = DATABASE() AND table_name IN (${names})`
+  const isUserTrigger = `event_object_schema = DATABASE() AND event_object_table IN (${names}) AND trigger_name NOT LIKE 'holdfast_guard_%'`
   const unsupported =
     yield* queryTexts(`SELECT table_name AS name, IF(table_type = 'BASE TABLE', engine, table_type) AS kind
     FROM information_schema.tables WHERE ${isSharded} AND (table_type <> 'BASE TABLE' OR engine NOT IN ('InnoDB', 'ROCKSDB'))`)
@@ -86,7 +92,7 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
     IFNULL(CONCAT(' COLLATE ', collation_name), '')) AS trait FROM information_schema.columns WHERE ${isSharded}`)
   const triggers =
     (yield* queryTexts(`SELECT trigger_name AS name, event_manipulation AS event, action_statement AS body
-    FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND event_object_table IN (${names})
+    FROM information_schema.triggers WHERE ${isUserTrigger}
       AND event_manipulation <> 'UPDATE'`)).filter(
       ({ body = '' }) => !/@holdfast_resharding\b/i.test(body),
     )
@@ -96,7 +102,7 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
     FROM information_schema.columns WHERE ${isSharded} AND (column_default <> 'NULL' OR extra LIKE '%auto_increment%')`)
   const times =
     yield* queryTexts(`SELECT event_object_table AS name, CONCAT(action_timing, ' ', event_manipulation) AS time
-    FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND event_object_table IN (${names})`)
+    FROM information_schema.triggers WHERE ${isUserTrigger}`)
   const foreignKeys = yield* readForeignKeys(shard, names)
   return {
     foreignKeys,
@@ -145,6 +151,8 @@ function* withSettings<Result>(steps: Steps<Result>): Steps<Result> {
 
 export const mysqlEngine: Engine = {
   readSchema: (shard, tables, catalog) => shard.read(readSchema(shard, tables, catalog)),
+  readGuardedForeignKeys: (shard, tables) =>
+    readForeignKeys(shard, quoteNames(tables.keys()), 'AND table_schema = DATABASE()'),
   reading: withSettings,
   writing: (_shard, _schema, work) => withSettings(work(false)),
 }

@@ -28,7 +28,7 @@ const nameOf = (table: string): string =>
   `coalesce((SELECT '"' || name || '"' FROM part WHERE id = ${table} LIMIT 1), ${table}::regclass::text)`
 
 const foreignKeys = `SELECT ${nameOf('conrelid')} AS child, ${nameOf('confrelid')} AS parent,
-    ${columnNames('conrelid', 'conkey')} AS columns, ${columnNames('confrelid', 'confkey')} AS referred
+    ${columnNames('conrelid', 'conkey')} AS columns, ${columnNames('confrelid', 'confkey')} AS referred, pg_get_constraintdef(oid) AS definition
   FROM pg_constraint WHERE contype = 'f' AND conparentid = 0
     AND (conrelid IN (SELECT id FROM part) OR confrelid IN (SELECT id FROM part))`
 
@@ -58,8 +58,11 @@ const enums = `, used (name, type) AS (
   SELECT name || ' ENUM (' || string_agg(enumlabel, ', ' ORDER BY enumsortorder) || ')' AS trait
   FROM used JOIN pg_enum ON enumtypid = type GROUP BY name`
 
+/** Those of the guard do nothing for the mover. */
+const isUserTrigger = "NOT tgisinternal AND NOT starts_with(tgname, 'Holdfast_guard_')"
+
 const triggers = `SELECT name, CASE tgtype & 2 WHEN 0 THEN 'AFTER ' ELSE 'BEFORE ' END || verb AS time
-  FROM sharded JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal AND tgenabled IN ('O', 'A')
+  FROM sharded JOIN pg_trigger ON tgrelid = id AND ${isUserTrigger} AND tgenabled IN ('O', 'A')
   JOIN (VALUES (4, 'INSERT'), (8, 'DELETE'), (16, 'UPDATE')) verbs (flag, verb) ON tgtype & flag > 0`
 
 const obstacles = `SELECT name || ' is a view or a foreign table; expected a table' AS obstacle
@@ -93,7 +96,7 @@ const hooks = (
 ): string => `SELECT id::regclass::text AS relation, hook, mode::text,
     pg_has_role(relowner, 'USAGE')::int AS owned
   FROM part JOIN pg_class c ON c.oid = id JOIN (
-    SELECT tgrelid, 'TRIGGER ' || quote_ident(tgname), tgenabled FROM pg_trigger WHERE NOT tgisinternal AND tgtype & 12 > 0
+    SELECT tgrelid, 'TRIGGER ' || quote_ident(tgname), tgenabled FROM pg_trigger WHERE ${isUserTrigger} AND tgtype & 12 > 0
     UNION ALL SELECT ev_class, 'RULE ' || quote_ident(rulename), ev_enabled FROM pg_rewrite WHERE ev_type IN ('3', '4')
   ) found (relation, hook, mode) ON relation = id WHERE mode IN ('A', '${isReplica ? 'R' : 'O'}') ORDER BY 1, 2`
 
@@ -125,6 +128,16 @@ function* largeObjects({ dialect }: Shard, catalog: Catalog): Steps<string[]> {
   return problems
 }
 
+function* readForeignKeys(tables: Tables): Steps<EngineSchema['foreignKeys']> {
+  return (yield* query(`${relations(tables.keys())} ${foreignKeys}`)).map((row) => ({
+    child: String(row.child),
+    parent: String(row.parent),
+    columns: JSON.parse(String(row.columns)),
+    parentColumns: JSON.parse(String(row.referred)),
+    definition: String(row.definition),
+  }))
+}
+
 function* readSchema(
   shard: Shard,
   tables: Tables,
@@ -145,12 +158,7 @@ function* readSchema(
   return {
     isReplica,
     firesTriggers: false,
-    foreignKeys: (yield* read(foreignKeys)).map((row) => ({
-      child: String(row.child),
-      parent: String(row.parent),
-      columns: JSON.parse(String(row.columns)),
-      parentColumns: JSON.parse(String(row.referred)),
-    })),
+    foreignKeys: yield* readForeignKeys(tables),
     primaryKeys: new Map(
       declared
         .filter(({ kind }) => kind === 'p')
@@ -189,6 +197,10 @@ const modes: Readonly<Record<string, string>> = { O: '', A: 'ALWAYS', R: 'REPLIC
 export const postgresEngine: Engine = {
   readSchema: async (shard, tables, catalog) =>
     shard.read(readSchema(shard, tables, catalog, await mayBeReplica(shard))),
+  *readGuardedForeignKeys(_shard, tables) {
+    yield* query('SET LOCAL jit = off')
+    return yield* readForeignKeys(tables)
+  },
   *reading(steps) {
     yield* query(settings)
     return yield* steps

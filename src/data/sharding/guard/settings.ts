@@ -16,7 +16,7 @@ import { tableIndex } from '../table-shards.ts'
 export type Variable = 'keys' | 'tables' | 'recent' | 'earlier'
 
 /** No key contains this, because its parts are not empty. */
-export const listSeparator = keySeparator.repeat(2)
+export const listSeparator: string = keySeparator.repeat(2)
 
 /** An assignment for `SET` on MySQL, where variables outlast the transaction. The driver's own transactions end with it. */
 export const clearGuardOnMysql = '@holdfast_guard_keys = NULL'

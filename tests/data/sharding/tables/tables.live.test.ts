@@ -1,8 +1,10 @@
 /** Table shards and broadcast tables against one unsharded database. The long tests have more schemas, queries and engines. */
 import { it, vi } from 'vitest'
+import { misplacedCases, pauseCases } from '../../resharding/misplaced-cases.ts'
 import { onEachEngine } from '../fixture.ts'
 import { broadcastCases } from './broadcast-cases.ts'
 import { expectTableShardsEqual } from './equivalence.ts'
+import { guardCases } from './guard-cases.ts'
 import { alterCases, postgresHandoverCases } from './migration-cases.ts'
 import { pitfallCases } from './pitfall-cases.ts'
 import { tableCases } from './table-cases.ts'
@@ -13,8 +15,11 @@ onEachEngine((fixture) => {
   if (fixture.engine === 'sqlite') {
     tableCases(fixture)
     broadcastCases(fixture)
+    misplacedCases(fixture)
   }
   if (fixture.engine === 'postgres') postgresHandoverCases(fixture)
+  if (fixture.engine === 'postgres') pauseCases(fixture)
+  guardCases(fixture)
   alterCases(fixture)
   pitfallCases(fixture)
   it.each(fixture.engine === 'sqlite' ? [1, 5] : [1])(

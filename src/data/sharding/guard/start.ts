@@ -1,0 +1,62 @@
+/**
+ * What each process checks in the databases before it uses the shards. A database that is down does not fail the start.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { ConfigurationError } from '../../../errors.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { adoptBroadcast } from '../broadcast/membership.ts'
+import { readHoldings } from '../ownership.ts'
+import { createShard, type Shard } from '../shard.ts'
+import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
+import { installGuardIn, warnUnguarded } from './install.ts'
+import { describeLocalUniqueness, readUniqueness } from './uniqueness.ts'
+
+/** The longest that a silent database delays the start. */
+const probeMs = 10_000
+const backoff = { baseMs: 1_000, capMs: 60_000 }
+
+/** @throws {ConfigurationError} a database has lost its buckets. */
+export async function openShards(set: ShardSet, signal: AbortSignal): Promise<StoredMap> {
+  const { node, name } = set
+  const stored = await adoptBroadcast(set)
+  const { map } = stored
+  const inspected = await Promise.all(
+    [...set.shards.values()].map(async (shard) => {
+      const probe = createShard(shard, node.runtime.timers, Math.min(probeMs, set.timeoutMs))
+      try {
+        if (map.owners.includes(shard.name)) await readHoldings(probe)
+        else await probe.run(probe.sql('SELECT 1'))
+        await installGuardIn(set, map, shard, signal)
+        return [await shard.read(readUniqueness(shard, set.tables), signal)]
+      } catch (error) {
+        if (error instanceof ConfigurationError) throw error
+        if (set.guard !== false && !signal.aborted) installLater(set, shard, error, signal)
+        return []
+      }
+    }),
+  )
+  for (const problem of describeLocalUniqueness(set, inspected.flat()))
+    node.observer.event('shardUniquenessLimited', { name, problem })
+  return stored
+}
+
+function installLater(set: ShardSet, shard: Shard, error: unknown, signal: AbortSignal): void {
+  const { runtime } = set.node
+  warnUnguarded(set, shard, errorMessage(error), 'this process keeps trying')
+  const task = `guard of the shards "${set.name}" in "${shard.name}"`
+  const outage = trackOutage(set.node, { task, signal })
+  const options = {
+    outage,
+    backoff,
+    signal,
+    stream: 'guard',
+    background: true,
+    isLongRunning: true,
+  }
+  const attempt = async () => installGuardIn(set, (await openMap(set)).map, shard, signal)
+  sleep(runtime.timers, backoff.baseMs, { signal, background: true })
+    .then(() => retryUntilDone(runtime, options, attempt))
+    .catch(() => {}) // the shards have been stopped
+}
