@@ -25,7 +25,7 @@ export async function executeStatement(
   const plan = planOf(router, await catalogOf(router).get(), statement)
   async function run(part: SqlRequest): Promise<SqlResult> {
     const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
-    const onPrimaries = Object.create(access, { read: { value: access.readPrimary } })
+    const onPrimaries = { ...access, keys: access.keys, read: access.readPrimary }
     return executeStatement(onPrimaries, parsed as Plan['statement'], part)
   }
   const call = { access, plan, request, run }

@@ -4,6 +4,7 @@
  */
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Edit, Insert, Item, Span, Values } from '../../../sql/syntax/tree.ts'
+import { descendants } from '../../../sql/syntax/walk.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind } from '../../shard-key.ts'
 import { tableIndex } from '../../table-shards.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
@@ -152,6 +153,15 @@ async function evaluate(
   const table = insert.table.name.name
   // Evaluating it would run the writes of WITH.
   if (targets.size > 1 || statement.tree !== insert) throw missingKeyRefusal(table, name)
+  // In an INSERT of MySQL, a subquery locks the newest rows, and a column means a value of the new row.
+  const nodes = schema.isPostgres
+    ? []
+    : cells.flatMap((cell) => (cell ? descendants(cell.expression) : []))
+  if (nodes.some((node) => node.kind === 'table' || node.kind === 'column'))
+    throw unsupportedSql(
+      `The INSERT takes the key ${table}.${name} from another column`,
+      'Select it first, and pass it as a value',
+    )
   const fallback = cells.some(isDefault) ? await readDefault(call, insert, name) : ''
   const declared = schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type
   // Unlike an assignment, a cast cuts a long text, and on MySQL turns any text into a number.
