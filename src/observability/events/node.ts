@@ -67,6 +67,18 @@ export const node: Section = {
     '{name}: no process has taken the resharding "{id}"; call node.start() in one that has all its databases and tables',
   ),
   reshardingEnded: info('{name}: the resharding has ended as {status}[: {reason}]'),
+  shardMigrationProgressed: info(
+    '{name}: a migration has run {done} of {total} statements in "{database}"[, on {table}]',
+  ),
+  shardMigrationBlocked: warn(
+    '{name}: a migration is waiting for another, which holds the lock in "{database}"',
+  ),
+  shardMigrationSkipped: warn(
+    '{name}: a migration has left out "{database}", which has none of the tables; create them with the option database of migrate()',
+  ),
+  shardMigrationUnchecked: warn(
+    '{name}: an interrupted migration could not be ruled out or completed[: {error}]; the next migration completes it',
+  ),
   searchCopyLost: warn(
     '{index}: replica {copy} of shard {shard} failed[: {error}]; the other replicas answer until it has caught up',
   ),

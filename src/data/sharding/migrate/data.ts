@@ -1,0 +1,172 @@
+/**
+ * Queries and writes between DDL. They use the migration's connections, so they see its schema, also before the first start.
+ * No bucket moves during a migration, so they need no fence.
+ */
+import { sqlClients } from '../../sql/pool/clients.ts'
+import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import { render } from '../../sql/syntax/render.ts'
+import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
+import { readKeyKinds } from '../catalog.ts'
+import type { Bucket } from '../ownership.ts'
+import type { ReadShards, ShardAccess } from '../pool/types.ts'
+import { catalogOf } from '../query/query-catalog.ts'
+import { createRouter, type Router } from '../router.ts'
+import { executeStatement } from '../routing/execute.ts'
+import type { CanonicalKey } from '../shard-key.ts'
+import { bucketsAt, type ShardSet } from '../shard-map.ts'
+import { writeBroadcast } from './broadcast.ts'
+import { engineOf } from './connections.ts'
+import { type Draft, requireDefaultDatabase } from './draft.ts'
+import { existingTables } from './schema.ts'
+
+type Statement = ParsedStatement<Query | Write>
+
+async function readRouter(draft: Draft): Promise<Router> {
+  const { set, home, owners, splits } = draft
+  const existing = await existingTables(set, home)
+  const tables = new Map([...set.tables].filter(([name]) => existing.includes(name)))
+  const kinds = await home.read(readKeyKinds(home, tables, []))
+  const tableShards = []
+  for (const { table, names, keys } of set.tableShards.values()) {
+    const first = new Map(
+      names
+        .slice(0, 1)
+        .filter((name) => tables.has(name))
+        .map((name) => [name, keys]),
+    )
+    tableShards.push({
+      table,
+      names,
+      rule: '',
+      kinds: await home.read(readKeyKinds(home, first, [], 'table key')),
+    })
+  }
+  const shards = new Map(draft.members.map((shard) => [shard.name, shard]))
+  const map = {
+    format: 1,
+    placement: '',
+    kinds,
+    tables: [],
+    tableShards,
+    owners,
+    isEnrolled: true,
+    ...(splits && { splits }),
+  } as const
+  return createRouter({ ...set, shards }, { map, version: 0n })
+}
+
+function createAccess(draft: Draft, router: Router): ShardAccess {
+  const { set, home, holders, owners } = draft
+  const owned: Bucket = { state: 'owned', peer: '', moveId: '' }
+  const groupsOf = (keys: readonly CanonicalKey[]) =>
+    holders
+      .map((shard) => ({
+        shard,
+        send: draft.sender(shard),
+        keys: keys.filter((key) => owners[router.bucketOf(key)] === shard.name),
+      }))
+      .filter((group) => group.keys.length > 0)
+  const read: ReadShards = (scope, work) => {
+    const some =
+      scope === 'any' || scope.length === 0
+        ? holders.slice(0, 1)
+        : scope === 'all'
+          ? holders
+          : groupsOf(scope).map(({ shard }) => shard)
+    return work(
+      some.map((shard) => {
+        const buckets = new Map(bucketsAt(owners, shard.name).map((bucket) => [bucket, owned]))
+        const view = {
+          shard,
+          buckets,
+          version: 0,
+          isMoving: false,
+          placement: '',
+          validUntilMs: Infinity,
+        }
+        return { view, use: (inner) => shard.use(inner, { isAutocommit: false }) }
+      }),
+    )
+  }
+  return {
+    router,
+    client: sqlClients[engineOf(set)],
+    keys: [],
+    isAtomic: true,
+    read,
+    readPrimary: read,
+    write: (keys, work) => work(groupsOf(keys)),
+    writeOne: (key, request) => (groupsOf([key])[0] as { send: Send }).send(request),
+    broadcast: (request) => writeBroadcast(draft, (source) => draft.sender(source)(request)),
+    unsharded(request, isWrite) {
+      if (isWrite) requireDefaultDatabase(set)
+      return isWrite ? draft.sender(home)(request) : home.send(request)
+    },
+    tableless: home.send,
+  }
+}
+
+/** An UPDATE or DELETE of one sharded table can run on each physical table, however many keys it changes. */
+function perTableRequests(
+  { set, home }: Draft,
+  statement: Statement,
+  request: SqlRequest,
+  userFunctions: { has(name: string): boolean },
+): SqlRequest[] | undefined {
+  const { tree } = statement
+  if (
+    (tree.kind !== 'update' && tree.kind !== 'delete') ||
+    tree.limit ||
+    tree.with ||
+    tree.from ||
+    tree.table.schema
+  )
+    return undefined
+  const { table } = tree
+  const { name } = table.name
+  const [shardKey, split] = [set.logicalTables.get(name), set.tableShards.get(name)]
+  const keys = [...(shardKey ?? []), ...(split?.keys ?? [])].map((key) => key.toLowerCase())
+  const assigned = tree.assignments.flatMap(({ columns }) =>
+    columns.map(({ path }) => path.at(-1)?.name.toLowerCase() ?? ''),
+  )
+  const nodes = descendants(tree)
+  const isLocal = (node: (typeof nodes)[number]) =>
+    node.kind === 'table'
+      ? node === table || set.broadcast.includes(node.name.name)
+      : node.kind !== 'variable' && !(node.kind === 'call' && userFunctions.has(node.name))
+  if (!shardKey || assigned.some((column) => keys.includes(column)) || !nodes.every(isLocal))
+    return undefined
+  const qualifiers = nodes.flatMap((node) =>
+    'path' in node ? (node.path.at(node.kind === 'star' ? -1 : -2) ?? []) : [],
+  )
+  const spans = [
+    table,
+    ...qualifiers.filter((qualifier) => !table.alias && qualifier.name === name),
+  ]
+  return (split?.names ?? [name]).map((physical) => {
+    const edits = spans.map(({ start, end }) => ({
+      start,
+      end,
+      text: home.dialect.quote(physical),
+    }))
+    return { ...request, ...render(statement, request.values, edits) }
+  })
+}
+
+export async function executeData(
+  draft: Draft,
+  statement: Statement,
+  request: SqlRequest,
+): Promise<SqlResult> {
+  draft.requireNoResharding()
+  draft.router ??= await readRouter(draft)
+  const access = createAccess(draft, draft.router)
+  const { userFunctions } = await catalogOf(draft.router).get()
+  const requests = perTableRequests(draft, statement, request, userFunctions)
+  if (requests === undefined) return executeStatement(access, statement, request)
+  const results = []
+  for (const shard of draft.holders)
+    for (const part of requests) results.push(await draft.sender(shard)(part))
+  return access.client.combine(results)
+}

@@ -1,0 +1,100 @@
+/** Applies one statement of DDL as part of a change. */
+import { loadLexer } from '../../sql/syntax/parser.ts'
+import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
+import type { Shard } from '../shard.ts'
+import type { ShardSet } from '../shard-map.ts'
+import { writeBroadcast } from './broadcast.ts'
+import { engineOf } from './connections.ts'
+import type { PhysicalDdl } from './ddl/context.ts'
+import { expandDoBlock } from './ddl/do-block.ts'
+import { expandDdl } from './ddl/expand.ts'
+import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
+import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
+import { applyChange, reportProgress, unfinishedError, wasRejected } from './recovery.ts'
+import { dropInvalidIndex, readDdlContext } from './schema.ts'
+
+const hasKeyword = ({ tokens }: TokenizedStatement, keyword: string) =>
+  tokens.some(({ key }) => key === keyword)
+
+export const isTransactional = (set: ShardSet, ddl: TokenizedStatement) =>
+  engineOf(set) === 'postgres' && !hasKeyword(ddl, 'concurrently')
+
+/** A new column's default, such as now(), can give each copy of a broadcast table other values. */
+export const mayChangeCopies = (set: ShardSet, ddl: TokenizedStatement) =>
+  ddl.tokens[0]?.key === 'alter' &&
+  hasKeyword(ddl, 'add') &&
+  ddl.tokens.slice(2, 8).some(({ value }) => set.broadcast.includes(value))
+
+export const repairCopies = (draft: Draft) => writeBroadcast(draft, async () => {})
+
+/** @param shard whose catalog resolves the names. */
+export async function expand(
+  set: ShardSet,
+  shard: Shard,
+  ddl: TokenizedStatement,
+): Promise<PhysicalDdl[]> {
+  const context = await readDdlContext(set, shard)
+  const sql = new TokenCursor(ddl, engineOf(set))
+  return sql.at('do')
+    ? expandDoBlock(context, sql, await loadLexer('postgres'))
+    : expandDdl(context, sql)
+}
+
+async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
+  const { set, home } = draft
+  const sql = new TokenCursor(ddl, engineOf(set))
+  const expanded = await expand(set, home, ddl)
+  // ORMs send these two at each start, and no table depends on them yet.
+  if (!sql.at('create', 'schema') && !sql.at('create', 'extension')) draft.requireNoResharding()
+  if (
+    expanded.some(({ on }) => on === 'default') &&
+    !sql.at('drop', 'view') &&
+    !sql.at('drop', 'index')
+  )
+    requireDefaultDatabase(set)
+  return expanded.map(({ on, ...step }) => ({
+    ...step,
+    only: on === 'default' ? home.name : undefined,
+    except: on === 'others' ? home.name : undefined,
+  }))
+}
+
+export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
+  const planned = await plan(draft, ddl)
+  draft.router = undefined
+  for (const shard of draft.members) {
+    const steps = stepsFor(planned, shard)
+    for (const [at, step] of steps.entries()) {
+      await shard.send({ text: step.text, values: [] })
+      reportProgress(draft.set, shard, step, at + 1, steps.length)
+    }
+  }
+  draft.steps.push(...planned)
+  if (mayChangeCopies(draft.set, ddl)) await repairCopies(draft)
+}
+
+/** For DDL that commits by itself. If the first physical statement is rejected, nothing is left to continue. */
+export async function applyStepByStep(
+  draft: Draft,
+  ddl: TokenizedStatement,
+  file: Change['file'],
+): Promise<Change> {
+  const { set, home, steps } = draft
+  steps.push(...(await plan(draft, ddl)))
+  let isUndone = false
+  try {
+    const change = await recordPending(draft, false, file)
+    await applyChange(set, home, change).catch(async (error: unknown) => {
+      const head = wasRejected(error) ? await readRecord(home, 'head') : undefined
+      if (head?.step !== 0 || head.before !== undefined) throw error
+      await deletePending(home, change.position)
+      await dropInvalidIndex(home, steps[0] as Step)
+      isUndone = true
+      throw error
+    })
+    for (const shard of draft.members.slice(1)) await applyChange(set, shard, change)
+    return change
+  } catch (error) {
+    throw isUndone ? error : unfinishedError(error)
+  }
+}
