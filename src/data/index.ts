@@ -77,6 +77,7 @@ export {
   composite,
   type ShardPlacement,
 } from './sharding/placement.ts'
+export type { ShardPoolOptions } from './sharding/pool/pool.ts'
 export type { ShardKey } from './sharding/shard-key.ts'
 export {
   type ShardDatabase,

@@ -84,6 +84,25 @@ export interface BranchStore<Tx> extends BranchNotes {
   finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome>
   /** The branches of this database that are prepared now. */
   prepared(): Promise<readonly BranchId[]>
+  /**
+   * A connection of the pool, or an extra one if the pool stays full.
+   * @param extras `bounded` may wait for other extra connections, so its holder must not wait for a connection.
+   */
+  readonly session?: (extras: 'bounded' | 'unbounded') => Promise<DatabaseSession<Tx>>
+  /** As `begin`, for a caller that manages the connection itself. */
+  branchOn?(session: DatabaseSession<Tx>, id: BranchId): Promise<SessionBranch>
+}
+
+/** The statements of a branch. They throw the client's own errors, and have no time limit. */
+export interface SessionBranch {
+  readonly id: BranchId
+  begin(): Promise<unknown>
+  prepare(): Promise<unknown>
+  /** After `prepare`. */
+  finish(outcome: BranchOutcome): Promise<unknown>
+  /** These two are for a branch that is not prepared. */
+  commitOnePhase(): Promise<unknown>
+  rollback(): Promise<unknown>
 }
 
 export interface Branch<Tx> {

@@ -3,7 +3,7 @@
  * Neither a paused mover nor a commit with an unknown outcome can then change anything later.
  */
 import { LeaseLostError, LimitExceededError } from '../../errors.ts'
-import { advisoryKey } from '../sharding/fenced-transaction.ts'
+import { advisoryKey, preparedScope } from '../sharding/fenced-transaction.ts'
 import { type Bucket, selectHead } from '../sharding/ownership.ts'
 import { isContention, type Shard, type Steps } from '../sharding/shard.ts'
 
@@ -81,12 +81,17 @@ export async function transition(
     }
     if (dialect.name === 'mysql') {
       // MariaDB runs the first comment. MySQL reads the second, and can limit only a SELECT.
+      const select = `/*M! SET STATEMENT max_statement_time = ${pauseMaxMs / 1_000} FOR */
+        SELECT /*+ MAX_EXECUTION_TIME(${pauseMaxMs}) */ bucket FROM`
       yield sql(
-        `/*M! SET STATEMENT max_statement_time = ${pauseMaxMs / 1_000} FOR */
-        SELECT /*+ MAX_EXECUTION_TIME(${pauseMaxMs}) */ bucket FROM holdfast_shard_bucket
-        WHERE scope = ? AND bucket IN (${buckets}) FOR UPDATE`,
+        `${select} holdfast_shard_bucket WHERE scope = ? AND bucket IN (${buckets}) FOR UPDATE`,
         scope,
       )
+      if (from !== 'frozen')
+        yield sql(
+          `${select} holdfast_shard_copied WHERE scope = ? FOR UPDATE`,
+          preparedScope(shard),
+        )
     }
     const update = `UPDATE holdfast_shard_bucket SET state = ?, peer = ?, move_id = ?, pause_ms = ${pauseMaxMs}
       WHERE scope = ? AND bucket IN (${buckets}) AND state = ?`

@@ -28,6 +28,12 @@ const fences = {
   sqlite: () => `SELECT state FROM ${bucketRow}`,
 }
 
+/**
+ * InnoDB can drop the shared locks of a prepared transaction, at the latest in a restart. So such a transaction inserts and
+ * deletes a row of `holdfast_shard_copied` under this scope, and the mover waits for the exclusive lock on it.
+ */
+export const preparedScope = ({ scope }: Shard): string => `${scope} prepared`
+
 /** Rolls back a transaction that the fence has rejected. */
 class Refused extends Error {}
 
@@ -57,35 +63,27 @@ function* fence(
   else if (state !== 'owned') throw new Refused()
 }
 
-/** The work runs at most once. */
-export async function fencedTransaction<Result>(
-  router: Router,
-  key: CanonicalKey,
-  work: (tx: unknown) => Result | Promise<Result>,
-  options: DatabaseTransactionOptions | undefined,
-): Promise<Result> {
-  const { set } = router
-  const { clock, timers } = set.node.runtime
-  let bucket: number
-  const startMs = clock.monotonicMs()
-  const signal = options?.signal
-  let waits = 0
-  let hasBegun = false
+/** The waits of one writer for moving buckets. */
+export interface Pause {
+  wait(): Promise<void>
+  /** Then finds out where the bucket is. */
+  whileFrozen(shard: Shard, bucket: number): Promise<void>
+  isOver(): boolean
+  report(): void
+}
 
-  function begin(tx: unknown): Result | Promise<Result> {
-    hasBegun = true
-    if (waits > 0) {
-      set.node.observer.measure('shardPauseMs', clock.monotonicMs() - startMs, { name: set.name })
-    }
-    return work(tx)
-  }
+export function createPause(router: Router, signal?: AbortSignal): Pause {
+  const { node, name, timeoutMs } = router.set
+  const { clock, timers } = node.runtime
+  const startMs = clock.monotonicMs()
+  let waits = 0
 
   /** @param leftMs the remainder of the allowed pause. */
   async function wait(leftMs = polling.capMs): Promise<void> {
     await sleep(timers, Math.min(leftMs, exponentialMs(polling, ++waits)), { signal })
   }
 
-  async function waitWhileFrozen(shard: Shard): Promise<void> {
+  async function whileFrozen(shard: Shard, bucket: number): Promise<void> {
     const readState = shard.sql(`SELECT state, pause_ms FROM ${bucketRow}`, shard.scope, bucket)
     for (;;) {
       const [row] = (await shard.run(readState, signal)).rows
@@ -94,6 +92,36 @@ export async function fencedTransaction<Result>(
       if (leftMs <= 0) return shard.write(unfreeze(shard, [bucket]), signal)
       await wait(Math.ceil(leftMs))
     }
+  }
+
+  return {
+    wait,
+    whileFrozen,
+    isOver: () => clock.monotonicMs() - startMs >= timeoutMs,
+    report() {
+      if (waits > 0) node.observer.measure('shardPauseMs', clock.monotonicMs() - startMs, { name })
+    },
+  }
+}
+
+/** The work runs at most once. */
+export async function fencedTransaction<Result>(
+  router: Router,
+  key: CanonicalKey,
+  work: (tx: unknown) => Result | Promise<Result>,
+  options: DatabaseTransactionOptions | undefined,
+): Promise<Result> {
+  const { set } = router
+  const { clock } = set.node.runtime
+  let bucket: number
+  const signal = options?.signal
+  const pause = createPause(router, signal)
+  let hasBegun = false
+
+  function begin(tx: unknown): Result | Promise<Result> {
+    hasBegun = true
+    pause.report()
+    return work(tx)
   }
 
   do {
@@ -115,14 +143,14 @@ export async function fencedTransaction<Result>(
         }, options)
       } catch (error) {
         if (hasBegun || !(error instanceof Refused)) throw error
-        await waitWhileFrozen(shard)
+        await pause.whileFrozen(shard, bucket)
       }
     } catch (error) {
       if (hasBegun) throw guardError(error)
-      if (isContention(isHoldfastError(error) ? error.cause : error)) await wait()
+      if (isContention(isHoldfastError(error) ? error.cause : error)) await pause.wait()
       else if (signal?.aborted || !(await router.reload(error))) throw shardError(name, error)
     }
-  } while (clock.monotonicMs() - startMs < set.timeoutMs)
+  } while (!pause.isOver())
   throw new DeadlineExceededError(
     'not-applied',
     `bucket ${bucket} of "${set.name}" accepted no transaction within ${set.timeoutMs} ms`,

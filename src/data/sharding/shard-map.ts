@@ -22,6 +22,7 @@ export interface ShardSet extends Definition {
   readonly shards: ReadonlyMap<string, Shard>
   /** The same databases with more privileges, for resharding. */
   readonly moverShards?: ReadonlyMap<string, Shard>
+  readonly defaultDatabase?: string | undefined
   readonly placement: Placement
   readonly timeoutMs: number
   readonly rowsMax: number

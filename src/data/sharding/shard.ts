@@ -72,6 +72,9 @@ const envelopes = {
   }),
 }
 
+/** Set by `pool()`, whose transactions can hold all connections of a database while they wait for a statement of Holdfast. */
+export const urgentSessions: WeakMap<object, Database<unknown>['session']> = new WeakMap()
+
 export function createShard(
   identity: Pick<Shard, 'scope' | 'name' | 'database' | 'replicas'>,
   timers: Timers,
@@ -110,7 +113,8 @@ export function createShard(
       const timer = timers.schedule(timeoutMs, () => fail(`no answer within ${timeoutMs} ms`))
       if (signal?.aborted) return abort()
       signal?.addEventListener('abort', abort)
-      database.session().then(async (opened) => {
+      const connecting = urgentSessions.get(database)?.() ?? database.session()
+      connecting.then(async (opened) => {
         if (isDone) return opened.release(true)
         session = opened
         try {

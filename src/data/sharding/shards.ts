@@ -25,11 +25,13 @@ import type { Database, DatabaseTransactionOptions } from '../../ports/transacti
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { ReadWriteSplit } from '../read-write-split/read-write-split.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
+import type { SqlPool } from '../sql/pool/pool.ts'
 import { createBroadcastPart } from './broadcast/broadcast.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
 import { openShards } from './guard/start.ts'
 import { requirePlacement, type ShardPlacement } from './placement.ts'
+import { createShardPool, type ShardPoolOptions } from './pool/pool.ts'
 import { loadBuilder } from './query/builder.ts'
 import { createScatterGather, type Query } from './query/scatter-gather.ts'
 import { requireDatabases, requireMoverDatabases, serversOf } from './reads/databases.ts'
@@ -60,6 +62,8 @@ export interface ShardsOptions<Tx> {
    * Write to them only through `broadcast()`.
    */
   readonly broadcast?: readonly string[]
+  /** The database in which `pool()` and `migrate()` keep all other tables. It must be the same in all processes. */
+  readonly defaultDatabase?: string
   /**
    * Whether the start installs row triggers that refuse a misplaced write in `shard(key).transaction()`. With `false` this
    * process does not use them either, and the first start only warns of generated ids that repeat.
@@ -104,6 +108,12 @@ export interface ShardDatabase<Tx> extends Database<Tx> {
 }
 
 export interface Shards<Tx> {
+  /**
+   * A pool of pg or mysql2 for your ORM or SQL. Each statement gives what one database would give, or is refused with the reason
+   * and the remedy.
+   * @throws {CapabilityMissingError} on SQLite and postgres.js.
+   */
+  pool(options?: ShardPoolOptions): SqlPool<Tx>
   /** The database of this shard key, wherever the key is when a transaction begins. */
   shard(key: ShardKey): ShardDatabase<Tx>
   /**
@@ -134,6 +144,7 @@ const shardsNames = optionNames<ShardsOptions<unknown>>({
   tables: true,
   broadcast: true,
   guard: true,
+  defaultDatabase: true,
   rowsMax: true,
   timeoutMs: true,
 })
@@ -168,7 +179,13 @@ export function shards<Tx>(
   requireObject(`options ${subject}`, options)
   checkOptionNames(node, `the shards "${name}"`, options, shardsNames)
   reportDeferredOptions(node, options.placement)
-  const { databases, moverDatabases, rowsMax = 10_000, timeoutMs = 30_000 } = options
+  const {
+    databases,
+    moverDatabases,
+    defaultDatabase,
+    rowsMax = 10_000,
+    timeoutMs = 30_000,
+  } = options
   requireDatabases(subject, databases)
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
   const placement = requirePlacement(`placement ${subject}`, options.placement)
@@ -177,6 +194,8 @@ export function shards<Tx>(
   requireBoolean(`guard ${subject}`, guard)
   requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
+  if (defaultDatabase !== undefined)
+    requireOneOf(`defaultDatabase ${subject}`, defaultDatabase, Object.keys(databases))
   const owners = placement.assign(Object.keys(databases), [])
 
   return node.part('shards', name, { ...options, placement: [placement.placement, owners] }, () => {
@@ -196,6 +215,7 @@ export function shards<Tx>(
       shards,
       ...mover,
       ...definition,
+      defaultDatabase,
       placement,
       guard,
       rowsMax,
@@ -219,6 +239,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
 
   const methods = (requireOpen: () => void): Shards<Tx> => ({
     resharding,
+    pool: (options) => createShardPool<Tx>(set, open, options),
     shard(key) {
       canonicalKey(key, anyText)
       return {

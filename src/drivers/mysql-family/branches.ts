@@ -53,6 +53,11 @@ export function mysqlBranches(
       await query(`XA END ${xid(id)}`)
       await query(`XA PREPARE ${xid(id)}`)
     },
+    async commitOnePhase(query, id) {
+      await query('DO RELEASE_LOCK(?)', id.key)
+      await query(`XA END ${xid(id)}`)
+      await query(`XA COMMIT ${xid(id)} ONE PHASE`)
+    },
     async rollback(query, id) {
       await query(`XA END ${xid(id)}`)
       await query(`XA ROLLBACK ${xid(id)}`)

@@ -27,6 +27,8 @@ import { readState, writeState } from './state.ts'
 
 type Work<Result> = (tx: unknown) => Result | Promise<Result>
 
+type Verify = () => unknown
+
 export interface BroadcastPart extends Part {
   run<Result>(work: Work<Result>, signal: AbortSignal | undefined): Promise<Result>
 }
@@ -70,15 +72,23 @@ export function createBroadcastPart(set: ShardSet, open: () => Promise<unknown>)
       await open()
       const { source, result } = await commitAtSource(set, work, signal)
       if (isRefusal(result)) return result
-      await replicate(set, source, signal).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(
-          `the broadcast has committed in "${source.name}", but not every database has it yet (${errorMessage(cause)}); do not repeat it: a started process completes the copy`,
-          { cause, details: { committedIn: source.name } },
-        )
-      })
+      await copyCommitted(set, source, signal)
       return result
     },
   }
+}
+
+export async function copyCommitted(
+  set: ShardSet,
+  source: Shard,
+  signal?: AbortSignal,
+): Promise<void> {
+  await replicate(set, source, signal).catch((cause: unknown) => {
+    throw new OutcomeUnknownError(
+      `the broadcast has committed in "${source.name}", but not every database has it yet (${errorMessage(cause)}); do not repeat it: a started process completes the copy`,
+      { cause, details: { committedIn: source.name } },
+    )
+  })
 }
 
 async function commitAtSource<Result>(
@@ -110,18 +120,18 @@ async function commitAtSource<Result>(
   throw unstableSourceError(set)
 }
 
-function runAtSource<Result>(
+/** Returns the check to run before the commit, or `undefined` if this database is no longer the source. */
+export function beginAtSource(
   set: ShardSet,
   source: Shard,
   tx: unknown,
-  work: Work<Result>,
-  signal: AbortSignal | undefined,
-): Result | Promise<Result> {
+  signal?: AbortSignal,
+): Verify | undefined | Promise<Verify | undefined> {
   const { dialect, database } = source
 
-  function* begin(): Steps<Snapshot> {
+  function* begin(): Steps<Snapshot | undefined> {
     const stored = yield* readState(source, true)
-    if (stored?.source !== source.name) throw new NotTheSource()
+    if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
     return { state, copies: yield* readInUserTx(source, readCopies(set, source, state)) }
@@ -146,12 +156,25 @@ function runAtSource<Result>(
     return Promise.all(targets.map((target) => target.write(dryRun(target, snapshot), signal)))
   }
 
-  return andThen(runSteps(dialect, tx, begin()), (before) =>
-    andThen(work(tx), (result) => {
-      if (isRefusal(result)) return result
-      return andThen(andThen(runSteps(dialect, tx, end(before)), dryRunOnOthers), () => result)
-    }),
+  return andThen(
+    runSteps(dialect, tx, begin()),
+    (before) => before && (() => andThen(runSteps(dialect, tx, end(before)), dryRunOnOthers)),
   )
+}
+
+function runAtSource<Result>(
+  set: ShardSet,
+  source: Shard,
+  tx: unknown,
+  work: Work<Result>,
+  signal: AbortSignal | undefined,
+): Result | Promise<Result> {
+  return andThen(beginAtSource(set, source, tx, signal), (verify) => {
+    if (verify === undefined) throw new NotTheSource()
+    return andThen(work(tx), (result) =>
+      isRefusal(result) ? result : andThen(verify(), () => result),
+    )
+  })
 }
 
 /**

@@ -45,6 +45,8 @@ export interface ShardAccess {
   readonly read: ReadShards
   /** For finding the keys of a write: never a replica, and the newest rows where a write would see them. */
   readonly readPrimary: ReadShards
+  /** As `readPrimary`, also where a snapshot of MySQL hides newer rows. A database can appear twice. */
+  readonly readKeys?: ReadShards
   /** Fences the keys, and runs the work once, with a target for each database. Its statements apply together or not at all. */
   write<Result>(
     keys: readonly CanonicalKey[],

@@ -42,8 +42,9 @@ export function queryPrimaries(
   access: ShardAccess,
   scope: ReadScope,
   requestFor: (view: ShardView) => SqlRequest,
+  read = access.readPrimary,
 ): Promise<SqlResult> {
-  return access.readPrimary(scope, async (targets) => {
+  return read(scope, async (targets) => {
     const requests = targets.map(({ view }) => requestFor(view))
     const sent = targets.map((target, at) =>
       target.use((connection) => access.client.send(connection, requests[at] as SqlRequest)),

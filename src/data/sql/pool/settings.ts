@@ -27,35 +27,25 @@ const run = async (engine: Engine, connection: unknown, text: string) =>
   dialects[engine].run(connection, { text, values: [] })
 
 const charsets = ['character_set_client', 'character_set_results', 'collation_connection']
-const transactionDefaults = ['default_transaction_isolation', 'default_transaction_read_only']
 
-/** The forms of SET that have their own syntax. */
-const specialForms: Record<Engine, readonly (readonly [RegExp, readonly string[]])[]> = {
-  postgres: [
-    [/^time zone$/, ['timezone']],
-    [/^names$/, ['client_encoding']],
-    [/^schema$/, ['search_path']],
-    [/^(session )?characteristics/, transactionDefaults],
-  ],
-  mysql: [
-    [/^(names|charset|character( set)?)$/, charsets],
-    [/^(transaction|transaction_isolation|tx_isolation)$/, ['tx_isolation', 'tx_read_only']],
-    [/^transaction_read_only$/, ['tx_read_only']],
-  ],
-}
+/** The variables that these forms of SET change on MySQL. */
+const mysqlForms: readonly (readonly [RegExp, readonly string[]])[] = [
+  [/^(names|charset|character)$/, charsets],
+  [/^transaction_isolation$/, ['tx_isolation']],
+  [/^transaction_read_only$/, ['tx_read_only']],
+]
 
-const notPerSession =
-  /^(@@)?(global|persist|persist_only)\b|^(password|default|role|resource|statement|insert_id|last_insert_id|identity|timestamp)\b/
+const notCarried = /^(global|persist|role|insert_id|last_insert_id|identity|timestamp)\b/
 
 /** What a SET or RESET changes. @throws {InvalidArgumentError} it cannot be carried to another connection. */
-export function changesOfSet(engine: Engine, { tree, text }: ParsedStatement): SettingChange[] {
+export function changesOfSet(engine: Engine, { tree }: ParsedStatement): SettingChange[] {
   if (tree.kind !== 'setting') return []
-  const isGlobal = /(\bset|,)\s*(@@)?(global|persist)/i.test(text)
-  return tree.names.flatMap((written) => {
-    const name = written.replace(/^@@(session\.|local\.)?/, '')
-    const names = specialForms[engine].find(([form]) => form.test(name))?.[1] ?? [name]
+  return tree.names.flatMap((name) => {
+    const names = (engine === 'mysql' && mysqlForms.find(([form]) => form.test(name))?.[1]) || [
+      name,
+    ]
     const isPlain = names.every((one) => /^@?[\w.$]+$/.test(one))
-    if (!isPlain || (engine === 'mysql' && (isGlobal || notPerSession.test(name)))) {
+    if (!isPlain || (engine === 'mysql' && notCarried.test(name))) {
       throw unsupportedSql(
         `The pool cannot carry this setting of ${name} to other connections`,
         'Set it on the pool of each database',

@@ -59,6 +59,7 @@ export function postgresBranches(
       query(
         `SAVEPOINT holdfast; RELEASE holdfast; SET CONSTRAINTS ALL IMMEDIATE; SET ROLE "${roles.get(query)}"; ${restorePath}${inSchema(last, schema)}; PREPARE TRANSACTION ${gid(id)}`,
       ),
+    commitOnePhase: (query) => query('COMMIT'),
     rollback: (query) => query('ROLLBACK'),
     finish: (query, id, outcome) =>
       query(`${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} PREPARED ${gid(id)}`),

@@ -37,6 +37,7 @@ export interface BranchEngine<Tx> {
   prepare(query: RunSql, id: BranchId, lastStatement: string): Promise<unknown>
   /** Rolls back a branch that is not prepared. */
   rollback(query: RunSql, id: BranchId): Promise<unknown>
+  commitOnePhase(query: RunSql, id: BranchId): Promise<unknown>
   /** Commits or rolls back a prepared branch. */
   finish(query: RunSql, id: BranchId, outcome: BranchOutcome): Promise<unknown>
   /** Whether this client error means "no such prepared transaction". */
@@ -105,6 +106,19 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
       await markers.check()
       return engine.prepared(query)
     },
+    session: (extras) => (extras === 'bounded' ? urgent.connect : withOverflow(runtime, engine))(),
+    async branchOn({ ask }, id) {
+      requireId(id)
+      await markers.check()
+      return {
+        id,
+        begin: () => engine.begin(ask, id),
+        prepare: () => engine.prepare(ask, id, committedMarker(runtime, id)),
+        finish: (outcome) => engine.finish(ask, id, outcome),
+        commitOnePhase: () => engine.commitOnePhase(ask, id),
+        rollback: () => engine.rollback(ask, id),
+      }
+    },
   }
 }
 
@@ -145,8 +159,11 @@ function withOverflow<Tx>(
     })
 }
 
+const committedMarker = ({ clock }: Runtime, { key }: BranchId): string =>
+  `${insertMarker} ('${key}', 'committed', ${Math.round(clock.wallMs())})`
+
 function createBranch<Tx>(
-  { clock }: Runtime,
+  runtime: Runtime,
   engine: BranchEngine<Tx>,
   { tx: connection, ask: query, release }: DatabaseSession<Tx>,
   id: BranchId,
@@ -161,7 +178,7 @@ function createBranch<Tx>(
     tx,
     hasEnded,
     async prepare() {
-      const markerSql = `${insertMarker} ('${id.key}', 'committed', ${Math.round(clock.wallMs())})`
+      const markerSql = committedMarker(runtime, id)
       revoke()
       unwatch()
       requireCommittable()

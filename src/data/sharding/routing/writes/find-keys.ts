@@ -43,16 +43,20 @@ export async function findKeys(call: RoutedCall, tree: Filtered, leader: TableUs
   const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
   // One more, for the null of an outer join.
   const limit = (access.isAtomic ? keysMax : 1) + 2
-  const found = await queryPrimaries(access, 'all', (view) =>
-    compose(
-      call,
-      [
-        `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
-        ...rowsOf(tree),
-        ` LIMIT ${limit}`,
-      ],
-      tableEdits(plan, { ...naming, view }),
-    ),
+  const found = await queryPrimaries(
+    access,
+    'all',
+    (view) =>
+      compose(
+        call,
+        [
+          `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
+          ...rowsOf(tree),
+          ` LIMIT ${limit}`,
+        ],
+        tableEdits(plan, { ...naming, view }),
+      ),
+    access.readKeys,
   )
   const keys = textRows(access, found).flatMap(([text]) =>
     text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],

@@ -1,0 +1,247 @@
+/**
+ * The databases as one statement sees them. Outside a transaction, each write gets a transaction of its own.
+ */
+
+import { ClosedError } from '../../../../errors.ts'
+import { withSettings } from '../../../sql/pool/settings.ts'
+import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
+import { unsupportedSql } from '../../../sql/refusal.ts'
+import { readShards } from '../../reads/read-shards.ts'
+import type { Router } from '../../router.ts'
+import type { Shard } from '../../shard.ts'
+import type { CanonicalKey } from '../../shard-key.ts'
+import { commit } from '../commit/commit.ts'
+import type { PoolContext } from '../context.ts'
+import { databaseError, isConnectionLost } from '../errors.ts'
+import type { LocalTransaction } from '../local-transaction.ts'
+import type { StatementFacts } from '../statement-facts.ts'
+import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
+import type { ReadShards, ShardAccess, WriteTarget } from '../types.ts'
+import { broadcastLocal } from './broadcast.ts'
+import { fenceKeys } from './fence.ts'
+import { anyLocal, readInTransaction, readNewest } from './reads.ts'
+import { trySingleWrite } from './single-write.ts'
+
+/** Runs the work in the session's transaction, or else in a new one. */
+export async function inTransaction<Result>(
+  session: SessionState,
+  work: (transaction: PoolTransaction) => Promise<Result>,
+): Promise<Result> {
+  if (session.transaction) return work(session.transaction)
+  const transaction = new PoolTransaction(session)
+  session.interrupt = () => transaction.destroy()
+  let result: Result
+  try {
+    result = await work(transaction)
+  } catch (error) {
+    await transaction.rollback()
+    throw error
+  } finally {
+    session.interrupt = undefined
+  }
+  await commit(transaction)
+  return result
+}
+
+export function requireDefault({ set, home }: PoolContext, subject: string): Shard {
+  if (set.defaultDatabase !== undefined) return home
+  throw unsupportedSql(
+    `${subject} needs one database on which all processes agree`,
+    'Name it in the option defaultDatabase of shards()',
+  )
+}
+
+export function requireWritable({ characteristics, context }: PoolTransaction): void {
+  if (characteristics.readOnly)
+    throw databaseError(
+      context,
+      'readOnly',
+      'cannot execute this statement in a read-only transaction',
+    )
+}
+
+function sendAlone(
+  { context, settings, signal }: SessionState,
+  shard: Shard,
+  request: SqlRequest,
+): Promise<SqlResult> {
+  const send = (tx: unknown) =>
+    withSettings(context.engine, tx, settings, () => context.client.send(tx, request))
+  return shard.use(send, { signal, isForPool: true, isAutocommit: true })
+}
+
+const holdsNothing = ({ transaction, pinned, migration }: SessionState) =>
+  !(transaction || pinned || migration?.lockHolder)
+
+export function sendUnsharded(
+  session: SessionState,
+  request: SqlRequest,
+  isWrite: boolean,
+): Promise<SqlResult> {
+  const { context } = session
+  if (!isWrite && holdsNothing(session)) return sendAlone(session, context.home, request)
+  return inTransaction(session, async (transaction) => {
+    if (isWrite) requireDefault(context, 'A table that is not sharded')
+    if (isWrite) requireWritable(transaction)
+    const local = await transaction.localOf(context.home)
+    if (isWrite || (await transaction.isolation()) === 'serializable')
+      await transaction.bind([unshardedTables])
+    if (isWrite) await transaction.addWriter(local)
+    return local.send(request)
+  })
+}
+
+/** A health check such as `SELECT 1` passes while any database answers. */
+export function sendTableless(session: SessionState, request: SqlRequest): Promise<SqlResult> {
+  const anywhere = () =>
+    inTransaction(session, async (transaction) => (await anyLocal(transaction)).send(request))
+  if (!holdsNothing(session)) return anywhere()
+  return sendAlone(session, session.context.home, request).catch((error: unknown) =>
+    isConnectionLost(error) ? anywhere() : Promise.reject(error),
+  )
+}
+
+export const lastValueError = ({ calls }: StatementFacts): Error =>
+  unsupportedSql(
+    `${calls[0]?.name}() is known only on the connection of the last write`,
+    'Use RETURNING or the insertId of the result, or call it in the transaction of that write, for the same shard key',
+  )
+
+export class StatementAccess implements ShardAccess {
+  readonly router: Router
+  readonly client: ShardAccess['client']
+  readonly isAtomic: boolean
+  readonly session: SessionState
+  readonly #facts: StatementFacts
+
+  constructor(session: SessionState, router: Router, facts: StatementFacts) {
+    this.router = router
+    this.client = session.context.client
+    this.isAtomic = session.context.isAtomic
+    this.session = session
+    this.#facts = facts
+  }
+
+  get keys(): CanonicalKey[] {
+    return [...(this.session.transaction?.progress.keys.values() ?? [])].map(({ key }) => key)
+  }
+
+  readonly read: ReadShards = (scope, work) => this.#reader('any server')(scope, work)
+  readonly readPrimary: ReadShards = (scope, work) => this.#reader('primary')(scope, work)
+  readonly readKeys: ReadShards = (scope, work) => this.#reader('keys')(scope, work)
+  readonly tableless: Send = (request) => sendTableless(this.session, request)
+
+  readonly unsharded: ShardAccess['unsharded'] = async (request, isWrite) => {
+    this.#requireLastWriter([this.session.context.home])
+    return sendUnsharded(this.session, request, isWrite)
+  }
+
+  readonly broadcast: Send = (request) =>
+    inTransaction(this.session, async (transaction) => {
+      requireWritable(transaction)
+      return (await broadcastLocal(transaction)).send(request)
+    })
+
+  readonly writeOne: ShardAccess['writeOne'] = async (key, request) =>
+    (holdsNothing(this.session) &&
+      (await trySingleWrite(this.session, this.router, key, request))) ||
+    inTransaction(this.session, async (transaction) => {
+      const [local] = (await this.#fence(transaction, [key])).keys()
+      return (local as LocalTransaction).send(request)
+    })
+
+  readonly write: ShardAccess['write'] = (keys, work) =>
+    inTransaction(this.session, async (transaction) => {
+      const groups = await this.#fence(transaction, keys)
+      // After an error, MySQL undoes the statement and keeps the transaction.
+      const undoable =
+        transaction.context.engine === 'mysql' && this.session.transaction ? [...groups.keys()] : []
+      for (const local of undoable) await local.run('SAVEPOINT holdfast_statement')
+      let hasFailed = false
+      const targets = [...groups].map(
+        ([local, keys]): WriteTarget => ({
+          keys,
+          send: (request) =>
+            local.use((tx) =>
+              hasFailed
+                ? Promise.reject(new ClosedError('the statement has failed'))
+                : this.client.send(tx, request).catch((error: unknown) => {
+                    // After a deadlock, a queued statement would commit by itself.
+                    hasFailed = true
+                    throw error
+                  }),
+            ),
+        }),
+      )
+      try {
+        return await work(targets)
+      } catch (error) {
+        hasFailed = true
+        for (const local of undoable) {
+          await local.run('ROLLBACK TO SAVEPOINT holdfast_statement').catch(() => {
+            local.failure ??= databaseError(
+              transaction.context,
+              'aborted',
+              `shard "${local.shard.name}" has rolled the transaction back`,
+            )
+          })
+        }
+        throw error
+      }
+    })
+
+  async #fence(transaction: PoolTransaction, keys: readonly CanonicalKey[]) {
+    requireWritable(transaction)
+    const { lastWriter } = transaction
+    const groups = await fenceKeys(transaction, this.router, keys)
+    this.#requireLastWriter(
+      [...groups.keys()].map(({ shard }) => shard),
+      lastWriter,
+    )
+    return groups
+  }
+
+  #requireLastWriter(shards: readonly Shard[], last = this.session.transaction?.lastWriter): void {
+    if (this.#facts.effect === 'last value' && shards.some((shard) => shard !== last?.shard))
+      throw lastValueError(this.#facts)
+  }
+
+  #reader(purpose: 'any server' | 'primary' | 'keys'): ReadShards {
+    const isPrimary = purpose !== 'any server'
+    const session = this.session
+    const { settings, signal, context } = session
+    if (!holdsNothing(session)) {
+      return (scope, work) =>
+        inTransaction(session, (transaction) => {
+          const hasBroadcast = this.#facts.tables.some((table) =>
+            context.set.broadcast.includes(table),
+          )
+          if (transaction.progress.broadcast && hasBroadcast && scope !== 'any') {
+            throw unsupportedSql(
+              'This transaction has changed broadcast tables, and the other databases get the change after its commit',
+              'Commit before you join them with sharded tables',
+            )
+          }
+          const read = isPrimary
+            ? readNewest(transaction, this.router, purpose === 'keys')
+            : readInTransaction(transaction, this.router)
+          return read(scope, (targets) => {
+            this.#requireLastWriter(targets.map(({ view }) => view.shard))
+            return work(targets)
+          })
+        })
+    }
+    const read = readShards(this.router, { signal, isPrimary, isForPool: true })
+    if (settings.size === 0) return read
+    return (scope, work) =>
+      read(scope, (targets) =>
+        work(
+          targets.map(({ view, use }) => ({
+            view,
+            use: (inner, isSnapshot) =>
+              use((tx) => withSettings(context.engine, tx, settings, () => inner(tx)), isSnapshot),
+          })),
+        ),
+      )
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * One write outside a transaction, in one round trip. It carries a fence that fails unless the bucket is `owned`. Nothing is then
+ * written, and the caller takes the ordinary path.
+ */
+import { textLiteral } from '../../../resharding/rows/row-sql.ts'
+import { type Settings, settingsSql, withSettings } from '../../../sql/pool/settings.ts'
+import type { SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
+import { advisoryKey } from '../../fenced-transaction.ts'
+import { guardSettings } from '../../guard/settings.ts'
+import type { Router } from '../../router.ts'
+import type { Shard } from '../../shard.ts'
+import type { CanonicalKey } from '../../shard-key.ts'
+import { getShard } from '../../shard-map.ts'
+import { connect, type PoolContext } from '../context.ts'
+import { isConnectionLost, unknownCommitError } from '../errors.ts'
+import type { SessionState } from '../transaction.ts'
+
+/** Resolves with `undefined` if the fence has refused. */
+type FencedWrite = (connection: unknown) => Promise<SqlResult | undefined>
+
+interface Target {
+  readonly shard: Shard
+  readonly bucket: number
+  readonly key: CanonicalKey
+  readonly settings: Settings
+}
+
+export async function trySingleWrite(
+  session: SessionState,
+  router: Router,
+  key: CanonicalKey,
+  request: SqlRequest,
+): Promise<SqlResult | undefined> {
+  const { context, settings } = session
+  const bucket = router.bucketOf(key)
+  if (context.movingBuckets.has(bucket)) return undefined
+  const shard = getShard(context.set, router.owners[bucket])
+  const write = (context.engine === 'postgres' ? pipelined : embedded)(
+    context,
+    { shard, bucket, key, settings },
+    request,
+  )
+  if (write === undefined) return undefined
+  const connection = await connect(context.set, shard, false).catch(async (error: unknown) => {
+    if (!(await router.reload(error))) throw error
+  })
+  if (!connection) return undefined
+  let isClean = true
+  const wasClosed = session.signal.aborted
+  session.interrupt = () => connection.release(false)
+  try {
+    return wasClosed ? undefined : await write(connection.tx)
+  } catch (error) {
+    isClean = !isConnectionLost(error)
+    throw isClean ? error : unknownCommitError(shard.name, error)
+  } finally {
+    session.interrupt = undefined
+    shard.replicas?.noteWrite()
+    if (wasClosed || !session.signal.aborted) connection.release(isClean)
+  }
+}
+
+/** The interface of pg for custom queries, which pg-cursor uses too. */
+type PgWire = Record<'parse' | 'bind' | 'execute', (message: object) => void>
+interface PgQuery {
+  requiresPreparation(): boolean
+  prepare(wire: PgWire): void
+  handleDataRow(message: unknown): void
+  handleCommandComplete(message: unknown, wire: PgWire): void
+}
+
+/** Postgres runs all messages before a Sync as one transaction, and skips the rest after an error. */
+function pipelined(
+  { set }: PoolContext,
+  { shard, bucket, key, settings }: Target,
+  request: SqlRequest,
+): FencedWrite | undefined {
+  if ([...settings.keys()].some((name) => /^default_transaction_|^statement_timeout/.test(name)))
+    return undefined
+  const from = shard.sql(
+    `pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), holdfast_shard_bucket b`,
+  ).text
+  const check = `coalesce((SELECT '1' FROM ${from} WHERE scope = ${textLiteral(shard.dialect, shard.scope)} AND bucket = ${bucket}
+    AND state = 'owned' FOR SHARE OF b), 'the bucket is moving, and Holdfast repeats the write')::int`
+  const before = [`SELECT ${[check, ...guardSettings(set, shard.dialect, [key], true)]}`]
+  if (settings.size > 0) before.push(settingsSql('postgres', settings, true))
+  return (connection) =>
+    new Promise((resolve, reject) => {
+      const client = Object(connection)
+      const { Query } = client.constructor
+      // pg-native has no such interface.
+      if (!client.connection?.parse || !Query?.prototype.prepare) return resolve(undefined)
+      let pending = before.length
+      function callback(error: unknown, result: SqlResult): void {
+        if (!error) resolve(result)
+        else if (pending > 0 && !isConnectionLost(error)) resolve(undefined)
+        else reject(error)
+      }
+      // Unnamed, because pg would take the answer to the fence's Parse for that of the named statement.
+      const { options, text, values } = request
+      const query: PgQuery = new Query({ ...options, name: undefined, text, values, callback })
+      const base: PgQuery = Query.prototype
+      query.requiresPreparation = () => true
+      query.prepare = (wire) => {
+        for (const text of before) {
+          wire.parse({ text })
+          wire.bind({})
+          wire.execute({})
+        }
+        base.prepare.call(query, wire)
+      }
+      query.handleDataRow = (message) => pending > 0 || base.handleDataRow.call(query, message)
+      query.handleCommandComplete = (message, wire) =>
+        pending > 0 ? pending-- : base.handleCommandComplete.call(query, message, wire)
+      client.query(Object.assign(query, { query_timeout: options?.query_timeout }))
+    })
+}
+
+const outOfRange = 1690
+/** SERVER_STATUS_IN_TRANS of the protocol. */
+const inTransaction = 1
+
+/**
+ * mysql2 cannot pipeline, so the fence becomes part of the first key of a plain INSERT, where it overflows unless the bucket is
+ * owned. Routing has checked each row of such a statement, so it does not need the guard.
+ */
+function embedded(
+  { set, client, parser }: PoolContext,
+  { shard, bucket, settings }: Target,
+  request: SqlRequest,
+): FencedWrite | undefined {
+  const { text } = request
+  const [statement] = /^\s*insert\b/i.test(text) ? (parser.current?.(text) ?? []) : []
+  if (statement?.tree.kind !== 'insert') return undefined
+  const { conflict, source, columns, table } = statement.tree
+  if (conflict || source?.kind !== 'values') return undefined
+  const column = set.tables.get(table.name.name)?.[0]
+  const cell = source.rows[0]?.cells[columns.findIndex(({ name }) => name === column)]
+  if (cell === undefined) return undefined
+  const state =
+    'SELECT state FROM holdfast_shard_bucket WHERE scope = ? AND bucket = ? LOCK IN SHARE MODE'
+  const part = (start: number, end?: number) => statement.text.slice(start, end)
+  const position = statement.parameters.filter(({ start }) => start < cell.start).length
+  const fenced = {
+    ...request,
+    text: `${part(0, cell.start)} IF(~0 + (NOT ((${state}) <=> 'owned')), ${part(cell.start, cell.end)}, NULL)${part(cell.end)}`,
+    values: request.values.toSpliced(position, 0, shard.scope, String(bucket)),
+  }
+  async function write(connection: unknown): Promise<SqlResult | undefined> {
+    try {
+      const result = await client.send(connection, fenced)
+      // The real pool has autocommit off.
+      if (Object(result)[0].serverStatus & inTransaction)
+        await client.send(connection, { text: 'COMMIT', values: [] })
+      return result
+    } catch (error) {
+      if (!isConnectionLost(error)) await client.send(connection, { text: 'ROLLBACK', values: [] })
+      if (Object(error).errno === outOfRange) return undefined
+      throw error
+    }
+  }
+  return (connection) => withSettings('mysql', connection, settings, () => write(connection))
+}

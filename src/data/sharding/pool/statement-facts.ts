@@ -1,0 +1,114 @@
+/**
+ * What a session must know of a statement before routing: whether it is Holdfast's own, and whether it depends on its connection.
+ */
+import { unsupportedSql } from '../../sql/refusal.ts'
+import type { Call, ParsedStatement } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
+import type { ShardSet } from '../shard-map.ts'
+
+const effectPatterns = {
+  setting: /^set_config$/,
+  'session lock':
+    /^(pg_(try_)?advisory_(un)?lock(_shared|_all)?|get_lock|release_lock|release_all_locks|is_(free|used)_lock)$/,
+  'transaction lock': /^pg_(try_)?advisory_xact_lock(_shared)?$/,
+  'last value': /^(currval|lastval|last_insert_id)$/,
+  'next value': /^nextval$/,
+  notification: /^pg_notify$/,
+  refused:
+    /^(found_rows|row_count|setval|setseed|pg_export_snapshot|pg_(cancel|terminate)_backend)$/,
+}
+export type Effect = keyof typeof effectPatterns
+
+export interface StatementFacts {
+  readonly tables: readonly string[]
+  readonly isWrite: boolean
+  /** How it depends on its connection, and the calls that do. */
+  readonly effect: Effect | undefined
+  readonly calls: readonly Call[]
+  /** Whether it selects just the result of such a call. */
+  readonly isOnlyOutput: boolean
+}
+
+const effectOf = ({ name }: Call) =>
+  (Object.keys(effectPatterns) as Effect[]).find((effect) => effectPatterns[effect].test(name))
+
+const known = new WeakMap<ParsedStatement, StatementFacts>()
+
+/** @throws {InvalidArgumentError} it would leave state in a real connection, or read another caller's. */
+export function factsOf(statement: ParsedStatement): StatementFacts {
+  let facts = known.get(statement)
+  if (facts === undefined) {
+    facts = findFacts(statement)
+    known.set(statement, facts)
+  }
+  return facts
+}
+
+function findFacts({ tree, text }: ParsedStatement): StatementFacts {
+  const nodes = descendants(tree)
+  const tables = nodes.flatMap((node) => (node.kind === 'table' ? [node.name.name] : []))
+  const assigns = nodes.some((node) =>
+    node.kind === 'variable'
+      ? /^\s*:=/.test(text.slice(node.end))
+      : 'extras' in node && node.extras.some(({ name }) => name === 'into'),
+  )
+  if (assigns) {
+    throw unsupportedSql(
+      'The result of := or SELECT … INTO would stay in one database',
+      'Read the values, and pass them as parameters',
+    )
+  }
+  // These two run wherever the statement's tables are.
+  const ignored = tables.length > 0 ? [undefined, 'next value', 'notification'] : [undefined]
+  const calls = nodes.filter(
+    (node): node is Call => node.kind === 'call' && !ignored.includes(effectOf(node)),
+  )
+  const [effect, another] = new Set(calls.map(effectOf))
+  if (effect === 'refused') {
+    throw unsupportedSql(
+      `${calls[0]?.name}() applies to one real connection or database, and the pool has several`,
+      'Call it in shard(key).transaction() or each()',
+    )
+  }
+  if (another !== undefined || (effect && effect !== 'last value' && tables.length > 0)) {
+    throw unsupportedSql(
+      `${calls[0]?.name}() depends on its connection, and the rest of this statement may need another`,
+      'Call it in a SELECT of its own, without tables',
+    )
+  }
+  const isWrite = nodes.some((node) => 'returning' in node || ('locking' in node && node.locking))
+  const isOnlyOutput =
+    tree.kind === 'select' && tree.outputs.every(({ expression }) => expression === calls[0])
+  return { tables, isWrite, effect, calls, isOnlyOutput }
+}
+
+const textAndComments = /'(?:[^'\\]|\\.)*'|\/\*.*?\*\/|--[^\n]*/gs
+const ownObject =
+  /\b(?:(?:from|into|update|call)\s+(?:"[^"]+"\.|\w+\.)?(holdfast_\w+)(?![\w.])|(holdfast_\w+)\()/i
+const tableOfKey = /^holdfast_(effects|inbox|answer|outbox)$/
+
+/**
+ * Recognizes the statements with which Holdfast's features join a transaction. They are not parsed, because they have calls and
+ * executable comments. A resharding moves the rows of some of their tables with the shard keys.
+ */
+export function findOwnTable(
+  set: ShardSet,
+  text: string,
+): { readonly name: string; readonly followsKey: boolean; readonly isWrite: boolean } | undefined {
+  if (!text.includes('holdfast_')) return undefined
+  const code = text.replace(textAndComments, ' ')
+  const [, table, name = table] = ownObject.exec(code) ?? []
+  if (name === undefined || !/^\s*(select|insert|update|delete|call|with)\b[^;]*$/i.test(code))
+    return undefined
+  const userTables = [...set.logicalTables.keys(), ...set.tables.keys(), ...set.broadcast]
+  // Holdfast names a table only after a keyword, and a column of its own may have the name of a user's table.
+  const lists =
+    code.match(
+      /\b(?:from|join|into|update|using|table)\b.*?(?=\b(?:where|set|select|values)\b|\w \(|$)\w?/gis,
+    ) ?? []
+  const words = new Set(String(lists).toLowerCase().match(/\w+/g))
+  if (userTables.some((one) => words.has(one.toLowerCase()))) return undefined
+  const isWrite =
+    table === undefined || /\b(insert|update|delete|call|share)\b|holdfast_\w+\(/i.test(code)
+  return { name, followsKey: tableOfKey.test(name), isWrite }
+}
