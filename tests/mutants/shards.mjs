@@ -25,9 +25,9 @@ export const shards = [
   ),
   mutant(
     'shard-read-unconfirmed',
-    'sharding/query/scatter-gather.ts',
-    'confirmed === true || (await confirmed) ? results : undefined',
-    'results',
+    'sharding/reads/read-shards.ts',
+    'confirmed === true || (await confirmed)',
+    'true',
     'a query reads where the rows no longer are',
   ),
   mutant(

@@ -8,11 +8,13 @@ import type { SqlDialect } from '../../ports/transaction.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import {
+  type Caller,
   type MergeColumns,
   type MergeRows,
   type Mysql2Client,
   queryLiterals,
   queryMergeRows,
+  sendAs,
 } from './mariadb-literals.ts'
 import { keySeparator } from './shard-key.ts'
 
@@ -26,6 +28,7 @@ export interface Statement {
   readonly literals?: readonly string[]
   /** In place of `literals`, for a merge on MariaDB or MySQL. */
   readonly merge?: MergeColumns
+  readonly caller?: Caller
 }
 
 export interface QueryResult {
@@ -100,14 +103,20 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     keyText: (columns) =>
       `CONVERT(CONCAT_WS('${keySeparator}', ${columns}) USING utf8mb4) COLLATE utf8mb4_bin`,
     insertMissing: (into) => `INSERT IGNORE INTO ${into}`,
-    async run(tx, { text: sql, values, literals, merge }) {
+    async run(tx, { text: sql, values, literals, merge, caller = {} }) {
       if (merge !== undefined) {
-        const { rows, ...rest } = await queryMergeRows(tx as Mysql2Client, sql, values, merge)
+        const { rows, ...rest } = await queryMergeRows(
+          tx as Mysql2Client,
+          sql,
+          values,
+          merge,
+          caller,
+        )
         return { rows, changed: 0, merge: rest }
       }
       if (literals !== undefined)
         return { rows: await queryLiterals(tx as Mysql2Client, sql, values), changed: 0 }
-      const [result] = await (tx as Mysql2Client).query({ sql, values, rowsAsArray: false })
+      const [result] = await sendAs(tx as Mysql2Client, caller, { sql, values, rowsAsArray: false })
       if (Array.isArray(result)) return { rows: result, changed: 0 }
       return { rows: [], changed: (result as { affectedRows: number }).affectedRows }
     },

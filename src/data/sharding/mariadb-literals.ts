@@ -6,11 +6,18 @@ import { ConfigurationError } from '../../errors.ts'
 
 export interface Mysql2Client {
   query(options: object): Promise<readonly [unknown, readonly Field[]]>
-  readonly config?: { readonly typeCast?: TypeCast | boolean }
+  execute: Mysql2Client['query']
+  unprepare(options: object): void
+  readonly config?: { readonly typeCast?: TypeCast | boolean; readonly rowsAsArray?: boolean }
 }
 
 type TypeCast = (
-  field: { readonly name: string; buffer(): Bytes | null },
+  field: {
+    readonly name: string
+    readonly type: string
+    readonly length: number
+    buffer(): Bytes | null
+  },
   next: () => unknown,
 ) => unknown
 
@@ -19,8 +26,35 @@ export interface MergeColumns {
   readonly literals: readonly string[]
   /** Those of them that may be a FLOAT, an ENUM or a SET, of which the server sends too little. */
   readonly inexact: readonly string[]
-  /** Columns that the client parses as it always does, under these names. */
-  readonly parsed: readonly { readonly column: string; readonly name: string }[]
+  /** Columns that the client parses as it always does, under these labels. */
+  readonly parsed: readonly {
+    readonly column: string
+    readonly label: string
+    /** Its position among the outputs. */
+    readonly at: number
+    /** A TINYINT(1), whose length a union loses. */
+    readonly isBoolean: boolean
+  }[]
+}
+
+/** How the caller of a pool wants its statement to be sent and its rows to be parsed. */
+export interface Caller {
+  readonly options?: { readonly typeCast?: TypeCast | boolean } | undefined
+  readonly isPrepared?: boolean | undefined
+  /** The text has rows in it, so it must not stay prepared. */
+  readonly isOneOff?: boolean
+}
+
+export async function sendAs(
+  client: Mysql2Client,
+  caller: Caller,
+  statement: object,
+): ReturnType<Mysql2Client['query']> {
+  const options = { ...caller.options, ...statement }
+  if (!caller.isPrepared) return client.query(options)
+  const result = await client.execute(options)
+  if (caller.isOneOff) client.unprepare(options)
+  return result
 }
 
 export interface MergeRows {
@@ -28,6 +62,9 @@ export interface MergeRows {
   readonly rows: readonly Record<string, string>[]
   /** For each row, the `parsed` columns. */
   readonly parsed: readonly (readonly unknown[])[]
+  readonly fields: readonly object[]
+  /** The client's own default. */
+  readonly rowsAsArray: boolean
   readonly ranked: readonly string[]
   /** The type of the literals of each column of integers, BIT or YEAR. */
   readonly integers: Readonly<Record<string, string | undefined>>
@@ -74,30 +111,64 @@ export async function queryLiterals(
   )
 }
 
+/** The binary protocol does not send these as text. */
+const packedTypes =
+  /^(TINY|SHORT|LONG|LONGLONG|INT24|YEAR|FLOAT|DOUBLE|DATE|DATETIME|TIMESTAMP|TIME)$/
+
+/** Each of the `literals` comes as its bytes, its collation, its number, and in the binary protocol its text. */
+function selectForMerge(
+  select: string,
+  { literals, inexact, parsed }: MergeColumns,
+  { isPrepared }: Caller,
+): string {
+  const asText = (value: string): string => (isPrepared ? `CAST(${value} AS BINARY)` : value)
+  const selected = [
+    ...parsed.map(({ column, label }) => `${column} AS \`${label.replaceAll('`', '``')}\``),
+    ...literals.flatMap((column) => [
+      `${column} AS ${column}_bytes`,
+      `collation(${column}) AS ${column}_collation`,
+      `${inexact.includes(column) ? asText(`${column} + 0`) : 'NULL'} AS ${column}_number`,
+      `${isPrepared ? asText(column) : 'NULL'} AS ${column}_text`,
+    ]),
+    'NULL AS holdfast_0_number', // the list must not be empty
+  ]
+  return `SELECT ${selected} FROM (${select}) AS found`
+}
+
+function castForMerge(client: Mysql2Client, { parsed }: MergeColumns, caller: Caller): TypeCast {
+  const userCast = caller.options?.typeCast ?? client.config?.typeCast
+  const booleans = parsed.filter(({ isBoolean }) => isBoolean).map(({ label }) => label)
+  return (field, next) => {
+    const isOurs = /^holdfast_\d+_[a-z]+$/.test(field.name)
+    if (isOurs || userCast === false) {
+      if (!caller.isPrepared || !packedTypes.test(field.type)) return field.buffer()
+      const value = next()
+      return isOurs ? null : value
+    }
+    if (typeof userCast !== 'function') return next()
+    return userCast(
+      field.type === 'TINY' && booleans.includes(field.name) ? { ...field, length: 1 } : field,
+      next,
+    )
+  }
+}
+
 export async function queryMergeRows(
   client: Mysql2Client,
   select: string,
   values: readonly unknown[],
-  { literals, inexact, parsed }: MergeColumns,
+  merge: MergeColumns,
+  caller: Caller,
 ): Promise<MergeRows> {
-  const selected = [
-    ...parsed.map(({ column, name }) => `${column} AS \`${name.replaceAll('`', '``')}\``),
-    ...literals.flatMap((column) => [
-      `${column} AS ${column}_bytes`,
-      `collation(${column}) AS ${column}_collation`,
-      `${inexact.includes(column) ? `${column} + 0` : 'NULL'} AS ${column}_number`,
-    ]),
-    '0 AS holdfast_0_number', // the list must not be empty
-  ]
-  const sql = `SELECT ${selected} FROM (${select}) AS found`
-  const userCast = client.config?.typeCast
-  const cast: TypeCast = (field, next) => {
-    if (userCast === false || /^holdfast_\d+_[a-z]+$/.test(field.name)) return field.buffer()
-    return typeof userCast === 'function' ? userCast(field, next) : next()
-  }
-  const [rawRows, fields] = await client.query({ sql, values, typeCast: cast, rowsAsArray: true })
+  const { literals, inexact, parsed } = merge
+  const [rawRows, fields] = await sendAs(client, caller, {
+    sql: selectForMerge(select, merge, caller),
+    values,
+    typeCast: castForMerge(client, merge, caller),
+    rowsAsArray: true,
+  })
   const columns = literals.map((name, index) => {
-    const at = parsed.length + index * 3
+    const at = parsed.length + index * 4
     const field = fields[at] as Field
     return { name, at, field, integer: widenedInteger(field) }
   })
@@ -107,7 +178,7 @@ export async function queryMergeRows(
   const rows = (rawRows as (Bytes | null)[][]).map((row) => {
     const result: Record<string, string> = {}
     for (const { name, at, field, integer } of columns) {
-      const bytes = (field.columnType === floatType && row[at + 2]) || row[at]
+      const bytes = (field.columnType === floatType && row[at + 2]) || (row[at] ?? row[at + 3])
       result[name] = integer
         ? `CAST(${digitsOf(field, bytes)} AS ${integer})`
         : inCollation(literal(field, bytes), row[at + 1])
@@ -119,6 +190,8 @@ export async function queryMergeRows(
   return {
     rows,
     parsed: (rawRows as unknown[][]).map((row) => row.slice(0, parsed.length)),
+    fields,
+    rowsAsArray: !!client.config?.rowsAsArray,
     ranked: ranked.map(({ name }) => name),
     integers: Object.fromEntries(columns.map(({ name, integer }) => [name, integer])),
   }

@@ -108,7 +108,6 @@ export function queryCases({ engine, databases, open, records }: Fixture): void 
       await shard(user).transaction((tx) => sql(tx, insertsOf(user)[0] ?? ''))
     const one = (tables: Tables): Select => ids(tables).limit(1)
     const refused: Record<string, (tables: Tables) => unknown> = {
-      'no shard key and no limit': ids,
       'shard key is undefined': (t) => one(t).where('user_id', '=', undefined),
       'shard key is "ann"; expected a whole number': (t) => one(t).where('user_id', '=', 'ann'),
       'a write': (t) => t.updateTable('orders').set({ user_id: 2 }).where('user_id', '=', 1),
@@ -119,10 +118,9 @@ export function queryCases({ engine, databases, open, records }: Fixture): void 
       'a join of items': (t) => one(t).innerJoin('items', 'order_id', 'id'),
       'the table users': (t) => t.selectFrom('users').selectAll(),
       'a window function': (t) => one(t).select(t.fn.countAll().over().as('n')),
-      'stddev()': (t) => one(t).select(t.fn('stddev', ['cents']).as('n')),
       'neither grouped nor aggregated': (t) => one(t).groupBy('city'),
       'DISTINCT with an order': (t) => one(t).distinct().orderBy('city'),
-      'offset plus limit': (t) => one(t).offset(3),
+      'offset of a query': (t) => one(t).offset(-1),
       'without execute()': (t) => one(t).execute(),
       'refused the statement': (t) => one(t).where('orders.missing', '=', 1),
     }

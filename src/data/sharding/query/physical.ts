@@ -10,7 +10,7 @@ import { outcomeOf } from '../../../errors.ts'
 import type { Router } from '../router.ts'
 import { canonicalKey } from '../shard-key.ts'
 import { type TableShards, tableIndex } from '../table-shards.ts'
-import type { QueryCatalog } from './names.ts'
+import type { QueryCatalog } from './logical-catalog.ts'
 import { equates, findKeys, type Route, type Source } from './route.ts'
 import { identifier, type Node, raw, reference } from './tree.ts'
 
@@ -31,6 +31,8 @@ export interface PhysicalPlan {
   /** Whether a source has several tables. Only then does `union` need the catalog. */
   readonly hasUnion: boolean
   union(catalog: QueryCatalog | undefined): Rewrite
+  /** Names one table for each source. */
+  readonly first: Rewrite
   /** `undefined` if the union is used instead. */
   readonly branches: readonly Rewrite[] | undefined
   /** Whether all joined rows of one shard key come from one branch. */
@@ -41,6 +43,7 @@ const branchesMax = 256
 const unchanged: PhysicalPlan = {
   hasUnion: false,
   union: () => (query) => query,
+  first: (query) => query,
   branches: undefined,
   keepsKeysTogether: true,
 }
@@ -59,6 +62,11 @@ export function planPhysical(route: Route, router: Router, isPostgres: boolean):
   return {
     hasUnion,
     union,
+    first: (query) =>
+      pruned.reduce(
+        (result, source) => withTable(result, source, aliasTable(source, source.indexes[0] ?? 0)),
+        query,
+      ),
     branches: isPostgres || !hasUnion ? undefined : planBranches(route, pruned),
     keepsKeysTogether: pruned.every(
       (source) =>
@@ -68,11 +76,29 @@ export function planPhysical(route: Route, router: Router, isPostgres: boolean):
   }
 }
 
-function pruneTables(route: Route, source: Source, shards: TableShards, router: Router): number[] {
+/** The physical tables of a source, as one table. @param route the query whose conditions hold for it. */
+export function physicalSource(
+  route: Pick<Route, 'query' | 'keys'>,
+  source: Source,
+  router: Router,
+  catalog: QueryCatalog,
+): Node | undefined {
+  const shards = router.set.tableShards.get(source.table)
+  if (shards === undefined) return undefined
+  const indexes = pruneTables(route, { ...source, keys: shards.keys }, shards, router)
+  return unionOf({ ...source, at: 0, shardKey: source.keys, shards, indexes }, catalog)
+}
+
+function pruneTables(
+  route: Pick<Route, 'query' | 'keys'>,
+  source: Source,
+  shards: TableShards,
+  router: Router,
+): number[] {
   const { inShardKey, names, table } = shards
   const keys =
     (inShardKey && route.keys?.map((key) => inShardKey.map((at) => key[at]))) ??
-    findKeys(route.query, [source])
+    findKeys(route.query.where?.where, [source])
   if (keys === undefined) return [...names.keys()]
   const kinds = router.tableKinds.get(table) ?? []
   try {

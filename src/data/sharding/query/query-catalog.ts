@@ -1,19 +1,22 @@
 /**
  * One cache of the catalog for `query()` and the pool. Each database is read on its own, so one that is down delays nobody.
  */
+
+import { outcomeOf } from '../../../errors.ts'
 import type { QueryResult, Statement } from '../dialects.ts'
 import type { ReadTarget } from '../pool/types.ts'
 import type { Router } from '../router.ts'
-import type { Shard } from '../shard.ts'
+import { type Shard, shardError } from '../shard.ts'
 import { getShard } from '../shard-map.ts'
 import { factsText, selectFacts } from './catalog-facts.ts'
 import { logicalCatalog, type QueryCatalog } from './logical-catalog.ts'
+import { unsupported } from './tree.ts'
 
 export type { QueryCatalog }
 
 export interface CatalogCache {
-  /** Returns the same object until the schema changes. Waits only at first and after `invalidate`. */
-  get(): Promise<QueryCatalog>
+  /** Returns the same object until the schema changes. Waits only at first and after `invalidate`, for the targets or else for any database. */
+  get(targets?: readonly ReadTarget[]): Promise<QueryCatalog>
   /** The catalog as these databases had it at most this long ago. Reads through the targets, so it is safe in a transaction. */
   current(targets: readonly ReadTarget[], ageMaxMs: number): Promise<QueryCatalog>
   invalidate(): void
@@ -29,10 +32,59 @@ export function catalogOf(router: Router): CatalogCache {
   return cache
 }
 
+/** A new column appears in `*` within twice this time. */
+const starFreshMs = 1_000
+
+/**
+ * Runs a read with the cached catalog, and again if that turns out to be stale.
+ * @param starred the tables whose `*` the read spells out. Their columns are checked while it runs.
+ */
+export async function withCatalog<Result>(
+  router: Router,
+  targets: readonly ReadTarget[],
+  starred: readonly string[],
+  read: (catalog: QueryCatalog) => Promise<Result>,
+): Promise<Result> {
+  const cache = catalogOf(router)
+  let catalog = await cache.get(targets)
+  for (;;) {
+    const assumed = catalog
+    try {
+      for (const table of starred) requireSettled(table, assumed)
+      if (starred.length === 0) return await read(assumed)
+      const [result, current] = await Promise.all([
+        read(assumed),
+        cache.current(targets, starFreshMs),
+      ])
+      if (current === assumed) return result
+      catalog = current
+    } catch (error) {
+      if (outcomeOf(shardError('', error)) !== 'invalid') throw error
+      // In a transaction that the error has aborted, this fails too.
+      catalog = await cache.current(targets, 0).catch(() => assumed)
+      if (catalog === assumed) throw error
+    }
+  }
+}
+
+function requireSettled(table: string, { renamed }: QueryCatalog): void {
+  if (!renamed.has(table)) return
+  throw unsupported(
+    `* of ${table}, whose physical tables differ in the columns ${renamed.get(table)?.join(' and ')}`,
+    'the names of other columns, until the migration has altered all tables',
+  )
+}
+
+const serialized = (catalog: QueryCatalog): string =>
+  JSON.stringify(Object.values(catalog).map((items) => [...items]))
+
 function createCache({ set, owners }: Router): CatalogCache {
   const { clock } = set.node.runtime
   const tables = [...set.tables.keys(), ...set.broadcast]
-  let known = new Map<string, { readonly text: string; readonly atMs: number }>()
+  let known = new Map<
+    string,
+    { readonly text: string; readonly atMs: number; isChecking?: boolean }
+  >()
   let catalog: QueryCatalog | undefined
   let loading: Promise<QueryCatalog> | undefined
   let refreshAtMs = 0
@@ -52,7 +104,8 @@ function createCache({ set, owners }: Router): CatalogCache {
     // What the other databases had before this change is no longer evidence.
     for (const [name, other] of known) if (before && other.atMs < atMs) known.delete(name)
     const facts = [...set.shards.keys()].map((name) => JSON.parse(known.get(name)?.text ?? '[]'))
-    catalog = logicalCatalog(set, shard.dialect.name, facts)
+    const next = logicalCatalog(set, shard.dialect.name, facts)
+    if (!catalog || serialized(next) !== serialized(catalog)) catalog = next
     return catalog
   }
 
@@ -67,29 +120,34 @@ function createCache({ set, owners }: Router): CatalogCache {
       })
   }
 
-  async function get(): Promise<QueryCatalog> {
+  async function get(targets?: readonly ReadTarget[]): Promise<QueryCatalog> {
+    if (!catalog && targets) {
+      refreshAtMs = clock.monotonicMs() + refreshMs
+      return current(targets, 0)
+    }
     if (catalog && clock.monotonicMs() < refreshAtMs) return catalog
     loading ??= load()
     loading.catch(() => {}) // the caller's own statement reports a database that is down
     return catalog ?? loading
   }
 
+  async function current(targets: readonly ReadTarget[], ageMaxMs: number): Promise<QueryCatalog> {
+    const nowMs = clock.monotonicMs()
+    async function check({ view: { shard }, use }: ReadTarget): Promise<void> {
+      const entry = known.get(shard.name)
+      if (entry && nowMs - entry.atMs < ageMaxMs) return
+      // Concurrent reads rely on this check, rather than each making its own.
+      if (entry && nowMs - entry.atMs < 2 * ageMaxMs && entry.isChecking) return
+      if (entry) entry.isChecking = true
+      await read(shard, nowMs, (statement) => use(async (tx) => shard.dialect.run(tx, statement)))
+    }
+    await Promise.all(targets.map(check))
+    return catalog ?? get()
+  }
+
   return {
     get,
-    async current(targets, ageMaxMs) {
-      const oldestMs = clock.monotonicMs() - ageMaxMs
-      const stale = targets.filter(
-        ({ view }) => !((known.get(view.shard.name)?.atMs ?? oldestMs) > oldestMs),
-      )
-      await Promise.all(
-        stale.map(({ view: { shard }, use }) =>
-          read(shard, oldestMs + ageMaxMs, (statement) =>
-            use(async (tx) => shard.dialect.run(tx, statement)),
-          ),
-        ),
-      )
-      return catalog ?? get()
-    },
+    current,
     invalidate() {
       known = new Map()
       catalog = undefined

@@ -4,7 +4,8 @@
  */
 import type { SelectQueryNode } from 'kysely'
 import type { Tables } from '../catalog.ts'
-import { columnOf, findBelow, is, type Node, unsupported } from './tree.ts'
+import type { ForeignKey } from './logical-catalog.ts'
+import { columnOf, findBelow, is, type Node, oneKey, unsupported } from './tree.ts'
 
 /** A table as the query names it. */
 export interface Source {
@@ -12,6 +13,8 @@ export interface Source {
   readonly table: string
   /** Empty for a broadcast table. */
   readonly keys: readonly string[]
+  /** A table of an enclosing query, which a column without a table may not mean. */
+  readonly isEnclosing?: boolean
 }
 
 export interface Route {
@@ -23,58 +26,58 @@ export interface Route {
   readonly keys: readonly (readonly unknown[])[] | undefined
 }
 
-const elsewhere = 'such SQL in shard(key).transaction()'
+export const elsewhere = 'such SQL in shard(key).transaction(), or through pool()'
 /** A query that names more keys goes to all shards. */
 const keysMax = 10_000
 
-const unroutable: ReadonlyMap<string, string> = new Map([
-  ['RawNode', 'raw SQL'],
+const nested: ReadonlyMap<string, string> = new Map([
   ['SelectQueryNode', 'a subquery'],
   ['WithNode', 'WITH'],
   ['SetOperationNode', 'a set operation'],
-  ['ExplainNode', 'EXPLAIN'],
 ])
 
-function isUnroutable(node: Node, parent: object): boolean {
-  if (!unroutable.has(node.kind)) return false
-  // Kysely keeps the direction of an order as raw SQL.
-  const isDirection = (parent as { direction?: Node }).direction === node
-  return !(isDirection && is(node, 'RawNode') && /^(asc|desc)$/.test(node.sqlFragments.join()))
+/** @throws {InvalidArgumentError} */
+export function requireRead(query: Node): asserts query is SelectQueryNode {
+  if (!is(query, 'SelectQueryNode')) throw unsupported('a write', elsewhere)
+  if (query.explain) throw unsupported('EXPLAIN', elsewhere)
+  if (query.endModifiers?.length) throw unsupported('a locking clause', elsewhere)
 }
 
-/** @throws {InvalidArgumentError} */
-export function routeQuery(query: Node, tables: Tables): Route {
-  if (!is(query, 'SelectQueryNode')) throw unsupported('a write', elsewhere)
-  const offending = findBelow(query, isUnroutable)
-  if (offending !== undefined) throw unsupported(`${unroutable.get(offending.kind)}`, elsewhere)
-  if (query.endModifiers?.length) throw unsupported('a locking clause', elsewhere)
+/** @param links the foreign keys along which a join stays in one shard. @throws {InvalidArgumentError} */
+export function routeQuery(
+  query: SelectQueryNode,
+  tables: Tables,
+  links: readonly ForeignKey[],
+): Route {
+  const offending = findBelow(query, ({ kind }) => nested.has(kind))
+  if (offending !== undefined)
+    throw unsupported(`${nested.get(offending.kind)}`, `${oneKey}, or through pool()`)
   const froms = query.from?.froms ?? []
   if (froms.length !== 1) throw unsupported(`${froms.length} tables after FROM`, 'one, and joins')
   const sources: [Source, ...Source[]] = [resolveSource(froms[0] as Node, tables)]
   for (const { joinType, table, on } of query.joins ?? []) {
     const joined = resolveSource(table, tables)
     const sharded = sources.filter(isSharded)
-    const isColocated =
-      sharded.length === 0 || joined.keys.every((_, at) => equates(on?.on, [joined], sharded, at))
+    const isColocated = sharded.length === 0 || sharesKey(on?.on, joined, sharded, links)
     if (!isColocated || (joinType !== 'InnerJoin' && joinType !== 'LeftJoin')) {
       throw unsupported(
         `a join of ${joined.table} that can cross shards`,
-        `an inner or left join${isSharded(joined) ? ` on the shard key ${joined.keys}` : ''}`,
+        `an inner or left join${isSharded(joined) ? ` on the shard key ${joined.keys} or along a foreign key` : ''}`,
       )
     }
     sources.push(joined)
   }
   const sharded = sources.filter(isSharded)
-  return { query, sources, anchor: sharded[0], keys: findKeys(query, sharded) }
+  return { query, sources, anchor: sharded[0], keys: findKeys(query.where?.where, sharded) }
 }
 
 const isSharded = ({ keys }: Source): boolean => keys.length > 0
 
-/** Returns a superset of the keys that these sources have in the query's rows, or `undefined` if any key is possible. */
-export function findKeys(query: SelectQueryNode, sources: Source[]): Route['keys'] {
+/** Returns a superset of the keys that these sources have where the condition holds, or `undefined` if any key is possible. */
+export function findKeys(condition: Node | undefined, sources: Source[]): Route['keys'] {
   let keys: (readonly unknown[])[] = [[]]
   for (const at of sources[0]?.keys.keys() ?? []) {
-    const values = findValues(query.where?.where, sources, at)
+    const values = findValues(condition, sources, at)?.filter((value) => value !== null)
     if (!values || values.length * keys.length > keysMax) return undefined
     const shorter = keys
     keys = []
@@ -83,7 +86,7 @@ export function findKeys(query: SelectQueryNode, sources: Source[]): Route['keys
   return keys
 }
 
-function resolveSource(node: Node, tables: Tables): Source {
+export function resolveSource(node: Node, tables: Tables): Source {
   const named = is(node, 'AliasNode') ? node.node : node
   if (!is(named, 'TableNode') || named.table.schema !== undefined) {
     throw unsupported('a schema or an expression as its source', 'the name of a table')
@@ -98,7 +101,38 @@ function resolveSource(node: Node, tables: Tables): Source {
 /** Returns whether the node is this column of the shard key in one of these tables. */
 export function isKey(node: Node, sources: readonly Source[], at: number): boolean {
   const { table, name } = columnOf(node) ?? {}
-  return sources.some(({ alias, keys }) => keys[at] === name && (table ?? alias) === alias)
+  if (name === undefined) return false
+  return sources.some(
+    ({ alias, keys, isEnclosing }) =>
+      keys[at] === name && (table === undefined ? !isEnclosing : table === alias),
+  )
+}
+
+/** Returns whether the condition gives the source the shard key of the others. */
+export function sharesKey(
+  condition: Node | undefined,
+  source: Source,
+  others: Source[],
+  links: readonly ForeignKey[],
+): boolean {
+  const follows = (child: Source, parent: Source): boolean =>
+    links.some(
+      (link) =>
+        link.table === child.table &&
+        link.parent === parent.table &&
+        link.columns.every((_, at) =>
+          equates(
+            condition,
+            [{ ...child, keys: link.columns }],
+            [{ ...parent, keys: link.parentColumns }],
+            at,
+          ),
+        ),
+    )
+  return (
+    source.keys.every((_, at) => equates(condition, [source], others, at)) ||
+    others.some((other) => follows(source, other) || follows(other, source))
+  )
 }
 
 export function equates(

@@ -1,24 +1,36 @@
 /**
- * Scatter-gather runs a query on the shards that it needs. A result counts only if its shard held the same buckets throughout
- * the query; otherwise the query runs again. A move therefore neither hides nor duplicates a row.
+ * Scatter-gather runs a query of Kysely on the shards that it needs, and merges their rows.
  */
 import type { SelectQueryNode, ValueNode } from 'kysely'
-import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
-import { textOf } from '../../../primitives/join/runner.ts'
-import type { QueryResult, Row, Statement } from '../dialects.ts'
-import { selectHead } from '../ownership.ts'
+import { outcomeOf } from '../../../errors.ts'
+import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import type { Row } from '../dialects.ts'
+import type { ReadScope, ReadTarget } from '../pool/types.ts'
+import { readShards } from '../reads/read-shards.ts'
 import type { Router, ShardView } from '../router.ts'
-import type { Steps } from '../shard.ts'
+import type { Shard } from '../shard.ts'
 import { canonicalKey } from '../shard-key.ts'
 import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
-import { type QueryCatalog, resolveNames } from './names.ts'
+import {
+  gather,
+  isBeyondMerge,
+  pickTarget,
+  queryShards,
+  runOne,
+  type Scatter,
+} from './merging/gather.ts'
+import { select } from './merging/select.ts'
+import { splitQuery } from './merging/split.ts'
+import { planUnmatched } from './merging/unmatched.ts'
+import { resolveNames } from './names.ts'
+import { routeOneKey } from './one-key.ts'
 import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physical.ts'
-import { catalogOf } from './query-catalog.ts'
-import { type Route, routeQuery } from './route.ts'
-import { type Split, splitQuery } from './split.ts'
+import { catalogOf, type QueryCatalog, withCatalog } from './query-catalog.ts'
+import { requireSelfContained } from './raw-sql.ts'
+import { isKey, type Route, requireRead, routeQuery } from './route.ts'
+import { groupDependents, keyLinks, starredTables } from './table-keys.ts'
 import { type Node, raw } from './tree.ts'
-import { planUnmatched } from './unmatched.ts'
 
 export type Query = (
   build: (tables: never) => unknown,
@@ -26,190 +38,145 @@ export type Query = (
 ) => Promise<readonly Row[]>
 
 interface Attempt {
+  readonly router: Router
+  readonly builder: Builder
   readonly route: Route
   readonly plan: PhysicalPlan
-  readonly signal: AbortSignal | undefined
-  readonly isRepeat: boolean
-  /** Set when the attempt first needs it. */
-  catalog?: QueryCatalog
+  readonly targets: readonly ReadTarget[]
+  readonly catalog: QueryCatalog
 }
 
 export function createScatterGather(router: Router, builder: Builder): Query {
-  const { name, logicalTables, broadcast, shards, rowsMax, timeoutMs, node } = router.set
+  const { logicalTables, broadcast, shards } = router.set
   const tables = new Map([...logicalTables, ...broadcast.map((table) => [table, []] as const)])
-  const isPostgres = [...shards.values()][0]?.dialect.name === 'postgres'
-  const { clock } = node.runtime
-  const bucketOf = (key: unknown): number => router.bucketOf(canonicalKey(key, router.kinds))
+  const dialect = ([...shards.values()][0] as Shard).dialect.name
+  const runWhole = async ([target]: readonly ReadTarget[], query: SelectQueryNode) =>
+    (await runOne(target as ReadTarget, builder.compile(query))).rows
 
-  async function getCatalog(attempt: Attempt): Promise<QueryCatalog> {
-    attempt.catalog ??= await catalogOf(router).get()
-    return attempt.catalog
+  function scopeOf({ anchor, keys }: Route): ReadScope {
+    if (anchor === undefined) return 'any'
+    return keys?.map((key) => canonicalKey(key, router.kinds)) ?? 'all'
   }
 
-  /** Runs the queries in one snapshot. Returns `undefined` if the view was stale. */
-  async function queryShard(
-    view: ShardView,
-    queries: readonly SelectQueryNode[],
-    { signal, isRepeat }: Attempt,
-    columns?: Split['columns'],
-  ): Promise<readonly QueryResult[] | undefined> {
-    const statements = queries.map((query) => ({ ...builder.compile(query), ...columns }))
-    // A snapshot costs more, but it lets a query finish even if it takes longer than the time between two moves.
-    if (isRepeat || statements.length > 1)
-      return view.shard.read(runAtVersion(view, statements, rowsMax), signal)
-    const results = [await view.shard.run(statements[0] as Statement, signal)]
-    const confirmed = router.confirm(view)
-    return confirmed === true || (await confirmed) ? results : undefined
+  function runRoute(route: Route, signal: AbortSignal | undefined): Promise<readonly Row[]> {
+    const plan = planPhysical(route, router, dialect === 'postgres')
+    return readShards(router, { signal })(scopeOf(route), (targets) => {
+      if (!plan.hasUnion && !spansKeys(route)) return runWhole(targets, plan.first(route.query))
+      return withCatalog(router, targets, starredTables(route.query, route.sources), (catalog) =>
+        execute({ router, builder, route, plan, targets, catalog }),
+      )
+    })
   }
 
-  /** Returns the results of each view, or `undefined` if one was stale. */
-  async function queryShards(
-    views: readonly ShardView[],
-    queriesFor: (view: ShardView, at: number) => readonly SelectQueryNode[],
-    attempt: Attempt,
-    columns?: Split['columns'],
-  ): Promise<(readonly QueryResult[])[] | undefined> {
-    const all = await Promise.all(
-      views.map((view, at) => queryShard(view, queriesFor(view, at), attempt, columns)),
-    )
-    if (!all.every((results) => results !== undefined)) return undefined
-    if (all.every((results) => rowCount(results) <= rowsMax)) return all
-    throw new LimitExceededError(
-      `a shard of "${name}" has more than ${rowsMax} rows or groups to merge; narrow the query, or raise rowsMax`,
-    )
-  }
-
-  async function gather(
-    views: readonly ShardView[],
-    branches: readonly Rewrite[],
-    attempt: Attempt,
-  ): Promise<readonly Row[] | undefined> {
-    const { route, plan, signal } = attempt
-    const { shard } = views[
-      Math.floor(node.runtime.random.fraction('shards') * views.length)
-    ] as ShardView
-    const { dialect } = shard
-    const catalog = await getCatalog(attempt)
-    const outer = route.keys?.length || views.length === 1 ? undefined : outerAnchor(route)
-    const split = splitQuery(
-      { ...route, query: (branches[0] as Rewrite)(route.query) },
-      resolveNames(route, catalog),
-      {
-        dialect: dialect.name,
-        end: requireMergeable(route, rowsMax),
-        rowsMax,
-        keepsKeysTogether: !outer && (branches.length === 1 || plan.keepsKeysTogether),
-      },
-    )
-    let assigned: readonly Rewrite[] = []
-    if (outer) {
-      const { probe, assign } = planUnmatched(route, outer, catalog, { dialect, rowsMax })
-      const probes = (view: ShardView) =>
-        branches.map((branch) => probe(branch(restrictToHeld(view, route))))
-      const matches = await queryShards(views, probes, attempt)
-      if (matches === undefined) return undefined
-      assigned = assign(matches.map((all) => all.flatMap(({ rows }) => rows.map(idOf))))
-    }
-    function partials(view: ShardView, at: number): SelectQueryNode[] {
-      const held = restrictToHeld(view, route)
-      const { from, joins, where } = assigned[at]?.(held) ?? held
-      const partial = { ...split.partial, from, joins, where } as SelectQueryNode
-      return branches.map((branch) => branch(partial))
-    }
-    const results = await queryShards(views, partials, attempt, split.columns)
-    if (results === undefined) return undefined
-    const final = split.final(results.flat())
-    return final.finish((await shard.run(builder.compile(final.query), signal)).rows)
-  }
-
-  /** Returns `undefined` if a view was stale. */
-  async function execute(views: readonly ShardView[], attempt: Attempt) {
-    const { route, plan } = attempt
+  function tryRoute(query: SelectQueryNode, catalog?: QueryCatalog): Route | Error {
     try {
-      if (plan.branches) return await gather(views, plan.branches, attempt)
+      return routeQuery(query, tables, catalog ? keyLinks(logicalTables, catalog) : [])
     } catch (error) {
-      if (!isBeyondMerge(error)) throw error
-    }
-    const view = views[0] as ShardView
-    const union = plan.union(plan.hasUnion ? await getCatalog(attempt) : undefined)
-    if (views.length > 1) return gather(views, [union], attempt)
-    return (await queryShard(view, [union(restrictToHeld(view, route))], attempt))?.[0]?.rows
-  }
-
-  /** A rejected query runs again if the tables have other columns than it assumed. */
-  async function executeWithCurrentColumns(
-    views: readonly ShardView[],
-    attempt: Attempt,
-  ): Promise<readonly Row[] | undefined> {
-    try {
-      return await execute(views, attempt)
-    } catch (error) {
-      const { catalog: assumed } = attempt
-      if (!assumed || !isHoldfastError(error) || error.code !== 'invalid-argument') throw error
-      const queried = views.map((view) => ({
-        view,
-        use: <Result>(work: (tx: unknown) => Promise<Result>) => view.shard.use(work, {}),
-      }))
-      const catalog = await catalogOf(router).current(queried, 0)
-      if (assumed === catalog) throw error
-      return executeWithCurrentColumns(views, { ...attempt, catalog })
+      if (outcomeOf(error) !== 'invalid') throw error
+      return error as Error
     }
   }
 
-  function bucketsOf({ anchor, keys }: Route): readonly number[] {
-    if (anchor === undefined) return router.allBuckets().slice(0, 1)
-    return keys?.length ? keys.map(bucketOf) : router.allBuckets()
-  }
-
-  async function runQuery(tree: Node, signal: AbortSignal | undefined): Promise<readonly Row[]> {
-    const route = routeQuery(tree, tables)
-    if (route.keys?.length !== 1) requireMergeable(route, rowsMax)
-    const plan = planPhysical(route, router, isPostgres)
-    const untilMs = clock.monotonicMs() + timeoutMs
-    for (let isRepeat = false; !isRepeat || clock.monotonicMs() < untilMs; isRepeat = true) {
-      const buckets = bucketsOf(route)
-      try {
-        const views =
-          (!isRepeat && router.cachedViews(buckets)) || (await router.locate(buckets, signal))
-        const rows = await executeWithCurrentColumns(views, { route, plan, signal, isRepeat })
-        if (rows !== undefined) return rows
-      } catch (error) {
-        const mayBeRetired =
-          isHoldfastError(error) && !['cancelled', 'limit-exceeded'].includes(error.code)
-        if (!mayBeRetired || !(await router.reload(error))) throw error
-      }
+  async function runQuery(query: Node, signal: AbortSignal | undefined): Promise<readonly Row[]> {
+    requireRead(query)
+    requireSelfContained(query, dialect)
+    // Most queries are routed without the catalog.
+    const plain = tryRoute(query)
+    if (!(plain instanceof Error)) return runRoute(plain, signal)
+    const known = await untilAborted(catalogOf(router).get(), signal)
+    const route = tryRoute(query, known)
+    if (!(route instanceof Error)) return runRoute(route, signal)
+    const confine = (catalog: QueryCatalog) => {
+      const confined = routeOneKey(query, { router, tables, catalog })
+      if (confined === undefined) throw route
+      return confined
     }
-    throw new DeadlineExceededError(
-      'not-applied',
-      `buckets of "${name}" kept moving for ${timeoutMs} ms`,
+    const { keys, starred } = confine(known)
+    return readShards(router, { signal })(keys, (targets) =>
+      withCatalog(router, targets, starred, (catalog) => runWhole(targets, confine(catalog).query)),
     )
   }
 
   return (build, signal) => builder.run(build, (tree) => runQuery(tree, signal))
 }
 
-const idOf = ({ id }: Row): string => textOf(id)
-const rowCount = (results: readonly QueryResult[]): number =>
-  results.reduce((count, { rows }) => count + rows.length, 0)
+const spansKeys = ({ anchor, keys }: Route): boolean =>
+  !!anchor && (keys === undefined || keys.length > 1)
 
-/** The branches cannot be merged, or have too many rows. A union leaves that work to the database. */
-const isBeyondMerge = (error: unknown): boolean =>
-  isHoldfastError(error) &&
-  error.cause === undefined &&
-  ['invalid-argument', 'limit-exceeded'].includes(error.code)
+async function execute(attempt: Attempt): Promise<readonly Row[]> {
+  const { route, plan, targets, catalog, builder } = attempt
+  try {
+    if (plan.branches) return await merge(attempt, plan.branches)
+  } catch (error) {
+    if (!isBeyondMerge(error)) throw error
+  }
+  const union = plan.union(catalog)
+  if (targets.length > 1) return merge(attempt, [union])
+  if (spansKeys(route)) requireMergeable(route, catalog)
+  const target = targets[0] as ReadTarget
+  const query = plan.hasUnion ? groupDependents(route.query, route.sources, catalog) : route.query
+  return (
+    await runOne(target, builder.compile(union(restrictToHeld(target.view, { ...route, query }))))
+  ).rows
+}
 
-/** It stops after the statement that exceeds `rowsMax`. */
-function* runAtVersion(
-  { shard, version }: ShardView,
-  statements: readonly Statement[],
-  rowsMax: number,
-): Steps<QueryResult[] | undefined> {
-  const { rows } = yield selectHead(shard)
-  if (Number(rows[0]?.version) !== version) return undefined
-  const results: QueryResult[] = []
-  for (const statement of statements)
-    if (rowCount(results) <= rowsMax) results.push(yield statement)
-  return results
+async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<readonly Row[]> {
+  const {
+    router: { set },
+    route,
+    plan,
+    targets,
+    catalog,
+    builder,
+  } = attempt
+  const { sources, anchor } = route
+  const { rowsMax } = set
+  const { dialect } = (targets[0] as ReadTarget).view.shard
+  const page = requireMergeable(route, catalog)
+  const outer = route.keys?.length || targets.length === 1 ? undefined : outerAnchor(route)
+  const keepsKeysTogether = branches.length === 1 || plan.keepsKeysTogether
+  const inner = sources.filter((_, at) => route.query.joins?.[at - 1]?.joinType !== 'LeftJoin')
+  const resolved = resolveNames(route, catalog)
+  const split = splitQuery(route.query, resolved, {
+    dialect: dialect.name,
+    page,
+    rowsMax,
+    isJoined: sources.length > 1,
+    isLocal: (nodes, ignoresNulls) =>
+      keepsKeysTogether &&
+      !!anchor?.keys.every((_, at) =>
+        nodes.some((node) => isKey(node, ignoresNulls ? sources : inner, at)),
+      ),
+  })
+  const scatter: Scatter = {
+    set,
+    targets,
+    compile: builder.compile,
+    branchesOf: (view) =>
+      branches.map((branch) => (query) => branch(restrictToHeld(view, { ...route, query }))),
+  }
+  const isWhole =
+    !outer && !route.query.groupBy && (branches.length === 1 || dialect.name === 'sqlite')
+  if (split.isConcatenation && isWhole && catalog.retyped.size === 0) {
+    const { selections } = select(resolved, {})
+    const query = { ...split.partial, selections } as SelectQueryNode
+    const results = await queryShards(scatter, (view) =>
+      scatter.branchesOf(view).map((branch) => branch(query)),
+    )
+    return results
+      .flat()
+      .flatMap(({ rows }) => rows)
+      .slice(page.start, page.end)
+  }
+  const results = await gather(
+    scatter,
+    split,
+    outer && planUnmatched(sources, outer, catalog, { dialect, rowsMax }),
+  )
+  const final = split.final(results, plan.first)
+  return final.finish(
+    final.rows ?? (await runOne(pickTarget(scatter), builder.compile(final.query))).rows,
+  )
 }
 
 /** The first sharded table, if it is on the right of a left join. */

@@ -35,6 +35,11 @@ export function is<Kind extends KnownNode['kind']>(
 
 export const isAggregate = (node: Node): boolean => is(node, 'AggregateFunctionNode')
 
+/** A value that only the shard of a row can compute. */
+export const isRowValue = ({ kind }: Node): boolean => kind === 'ReferenceNode'
+
+export const oneKey = 'that only in a query of one shard key'
+
 export function unsupported(feature: string, expected: string): InvalidArgumentError {
   return new InvalidArgumentError(`the query has ${feature}; expected ${expected}`)
 }
@@ -88,6 +93,12 @@ export function raw(fragments: readonly string[], ...parts: readonly (Node | str
   const parameters = parts.map((part) => (typeof part === 'string' ? raw([part]) : part))
   return { kind: 'RawNode', sqlFragments: fragments, parameters }
 }
+
+/** Raw SQL that stands for the user's own expression. */
+export const written = (node: K.RawNode): K.RawNode & { readonly isWritten: true } => ({
+  ...node,
+  isWritten: true,
+})
 
 const comparisons = /^(==?|<=?>?|>=?|!=|(not )?(in|between)|is( not)?( distinct from)?)$/
 

@@ -4,11 +4,12 @@
  * and the value is taken as the user's client parsed it from the shard.
  */
 import type { SelectQueryNode } from 'kysely'
-import { formatTuple, type QueryResult, type Row } from '../dialects.ts'
-import { type MergeColumns, rankColumn } from '../mariadb-literals.ts'
-import type { ResolvedClauses, ResolvedQuery } from './names.ts'
+import { formatTuple, type QueryResult, type Row } from '../../dialects.ts'
+import { type MergeColumns, rankColumn } from '../../mariadb-literals.ts'
+import type { ResolvedClauses, ResolvedQuery } from '../names.ts'
+import { contains, fingerprint, is, isAggregate, type Node, raw, rewrite } from '../tree.ts'
+import type { PartialColumns } from './partial-columns.ts'
 import { type FinalQuery, type OtherClauses, select } from './select.ts'
-import { contains, fingerprint, is, isAggregate, type Node, raw, rewrite } from './tree.ts'
 
 export interface MergePlan {
   readonly resolved: ResolvedQuery
@@ -17,16 +18,15 @@ export interface MergePlan {
   readonly regroups: boolean
   readonly isDistinct: boolean
   readonly isJoined: boolean
+  readonly needsRows: boolean
+  readonly isSubquery?: boolean
 }
 
 export interface MysqlMerge {
   readonly columns: MergeColumns
+  /** Whether a union of partial queries keeps what the merge needs of their types. */
+  readonly canUnite: boolean
   final(results: readonly QueryResult[], shape: SelectQueryNode, page: OtherClauses): FinalQuery
-}
-
-interface PartialColumns {
-  readonly nodes: readonly Node[]
-  name(node: Node): string
 }
 
 /** Where an output is found: in which partial column, and an expression for the number of the row. */
@@ -39,9 +39,14 @@ const rowNumber = 'holdfast_row'
 const inexactTypes = /^(float|enum|set)\b/
 /** Adding 0 to one of these is an error. */
 const notNumbers = /^(uuid|inet|geom|point|linestring|polygon|multi|vector)/
+/** Types that behave differently as literals. JSON is a LONGTEXT in MariaDB. */
+export const lostInLiterals =
+  /^(enum|set|bit|year|longtext|uuid|inet|geom|point|linestring|polygon|multi|vector)|zerofill/
+const lostInUnions = /^(bit|year|longtext|geom|point|linestring|polygon|multi|vector)|zerofill/
 
 function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Source | undefined {
   const { regroups, resolved, isDistinct } = plan
+  if (plan.isSubquery) return undefined
   if (!regroups) {
     // A server runs DISTINCT over one table as a GROUP BY, and then sends a BIT as a number.
     const isNumber =
@@ -51,7 +56,12 @@ function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Sourc
       /^bit\b/.test(resolved.typeOf(node) ?? '')
     return { column: columns.name(node) + (isNumber ? ' + 0' : ''), row: raw`${rowNumber}` }
   }
-  if (is(node, 'AggregateFunctionNode') && !node.distinct && /^(min|max)$/.test(node.func)) {
+  if (
+    is(node, 'AggregateFunctionNode') &&
+    !node.distinct &&
+    !plan.needsRows &&
+    /^(min|max)$/.test(node.func)
+  ) {
     // A union keeps MySQL's JSON, which `group_concat` would sort as text.
     if (contains(node, (part) => resolved.typeOf(part) === 'json')) return undefined
     const column = columns.name(node)
@@ -79,8 +89,10 @@ export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlM
   const inexact = literals.filter(
     (node) => mentions(node, inexactTypes) && !mentions(node, notNumbers),
   )
-  const picked = outputs.flatMap(({ name }, at) =>
-    sources[at] ? [{ name, at, ...sources[at] }] : [],
+  const picked = resolved.outputs.flatMap(({ name, label = name, node }, at) =>
+    sources[at]
+      ? [{ name, label, at, isBoolean: resolved.typeOf(node) === 'tinyint(1)', ...sources[at] }]
+      : [],
   )
   // Of two outputs with one name, the last one counts.
   const parsed = picked.filter(
@@ -88,11 +100,10 @@ export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlM
   )
   const names = literals.map(columns.name)
   return {
-    columns: {
-      literals: names,
-      inexact: inexact.map(columns.name),
-      parsed,
-    },
+    columns: { literals: names, inexact: inexact.map(columns.name), parsed },
+    canUnite:
+      !columns.nodes.some((node) => mentions(node, lostInUnions)) &&
+      !literals.some((node) => mentions(node, /^(enum|set)\b/)),
     final(results, shape, page) {
       const from = gatherRows(results, shape, names)
       const order = rankedOrder(plan, results[0]?.merge?.ranked ?? [])
@@ -143,8 +154,8 @@ function aggregatedHaving({ groups, having }: ResolvedClauses): Node | undefined
   const replace = (node: Node): Node | undefined => {
     if (!is(node, 'RawNode')) return undefined
     if (grouped.has(fingerprint(node))) return raw`min(${node})`
-    // Parentheses around what an alias stands for. All other raw SQL here is an aggregate.
-    return node.sqlFragments.join('') === '()' ? undefined : node
+    // All raw SQL of our own here is an aggregate.
+    return 'isWritten' in node ? undefined : node
   }
   return having && rewrite(having, replace)
 }

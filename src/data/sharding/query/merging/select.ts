@@ -2,13 +2,15 @@
  * Builds a SELECT from resolved clauses.
  */
 import type { SelectQueryNode } from 'kysely'
-import type { Row } from '../dialects.ts'
-import type { ResolvedClauses } from './names.ts'
-import { identifier } from './tree.ts'
+import type { Row } from '../../dialects.ts'
+import type { ResolvedClauses } from '../names.ts'
+import { identifier } from '../tree.ts'
 
 /** The query over the rows of all shards. */
 export interface FinalQuery {
   readonly query: SelectQueryNode
+  /** The rows of that query, if they are known without running it. */
+  readonly rows?: readonly Row[] | undefined
   /** From the rows of that query to those of the user's. */
   finish(rows: readonly Row[]): readonly Row[]
 }

@@ -3,13 +3,13 @@
  * it. So a first query finds where each row has a match, and only that database, or else the first, may keep it unmatched.
  */
 import type { SelectQueryNode } from 'kysely'
-import { tupleSql } from '../../resharding/rows/row-sql.ts'
-import type { Dialect } from '../dialects.ts'
-import type { QueryCatalog } from './names.ts'
-import { andWhere, joinNodes, type Rewrite } from './physical.ts'
-import type { Route, Source } from './route.ts'
+import { tupleSql } from '../../../resharding/rows/row-sql.ts'
+import type { Dialect } from '../../dialects.ts'
+import type { QueryCatalog } from '../logical-catalog.ts'
+import { andWhere, joinNodes, type Rewrite } from '../physical.ts'
+import type { Source } from '../route.ts'
+import { type Node, raw, reference } from '../tree.ts'
 import { select } from './select.ts'
-import { type Node, raw, reference } from './tree.ts'
 
 export interface UnmatchedPlan {
   /** From a query to one for the `id` of each row on the left that has a match. */
@@ -19,7 +19,7 @@ export interface UnmatchedPlan {
 }
 
 export function planUnmatched(
-  { sources }: Route,
+  sources: readonly Source[],
   anchor: Source,
   { tables, primaryKeys }: QueryCatalog,
   { dialect, rowsMax }: { readonly dialect: Dialect; readonly rowsMax: number },

@@ -2,8 +2,8 @@
  * SQLite's type affinity in a final query. A column converts what it is compared with, such as `'7'` to 7, but the
  * literals of a merge do not. A CAST has affinity too, and changes no value that already has its type.
  */
-import type { ResolvedQuery } from './names.ts'
-import { isComparison, type Node, raw } from './tree.ts'
+import type { ResolvedQuery } from '../names.ts'
+import { isComparison, type Node, raw } from '../tree.ts'
 
 /** By the rules of https://sqlite.org/datatype3.html, section 3.1. All numeric affinities compare alike. */
 function affinityOf(type: string): 'text' | 'numeric' | undefined {

@@ -1,0 +1,128 @@
+/**
+ * Prints the merger's nodes for the pool, in place of Kysely's compiler. The user's own SQL is in them as spans of its text.
+ */
+import type * as K from 'kysely'
+import type { Edit, Parameter, ParsedStatement, Span } from '../../sql/syntax/tree.ts'
+import type { Dialect, Statement } from '../dialects.ts'
+import { joinNodes } from '../query/physical.ts'
+import { columnOf, identifier, is, type Node, raw } from '../query/tree.ts'
+
+export interface Source {
+  readonly statement: ParsedStatement
+  readonly values: readonly unknown[]
+  readonly dialect: Dialect
+  /** They come before any edit inside them. */
+  readonly replacements: readonly (Span & { readonly node: Node })[]
+}
+
+/** What the pool adds to Kysely's nodes. */
+interface OwnNode extends Node {
+  readonly span?: Span
+  /** Printed in place of the node. */
+  readonly written?: Node
+  /** For all spans below. */
+  readonly edits?: readonly Edit[]
+  readonly index?: number
+}
+
+/** @param kind `ReferenceNode` if it is a value of the row. */
+export const spanNode = (
+  { start, end }: Span,
+  kind: 'ValueNode' | 'ReferenceNode' = 'ValueNode',
+): OwnNode => ({ kind, span: { start, end } })
+
+/** MySQL has a new parameter for each use of a value, so there equal values make equal nodes. */
+export const parameterNode = (
+  { values, dialect }: Source,
+  { index }: Parameter,
+): K.ValueNode & OwnNode => ({
+  kind: 'ValueNode',
+  value: values[index],
+  ...(dialect.name === 'postgres' && { index }),
+})
+
+const list = (nodes: readonly Node[] = []): Node | undefined =>
+  nodes[0] ? joinNodes(nodes, ', ') : undefined
+
+function selectSql(query: K.SelectQueryNode): Node {
+  const clauses = Object.entries({
+    '': query.with,
+    [query.frontModifiers?.length ? 'select distinct' : 'select']: list(
+      query.selections?.map(({ selection }) => selection),
+    ),
+    from: list(query.from?.froms),
+    where: query.where?.where,
+    'group by': list(query.groupBy?.items.map(({ groupBy }) => groupBy)),
+    having: query.having?.having,
+    'order by': list(
+      query.orderBy?.items.map(({ orderBy, direction }) => raw`${orderBy} ${direction ?? ''}`),
+    ),
+    limit: query.limit?.limit,
+    offset: query.offset?.offset,
+  }).filter(([, node]) => node)
+  return raw(
+    clauses.map(([keyword]) => ` ${keyword} `),
+    ...clauses.map(([, node]) => node as Node),
+  )
+}
+
+/** The same in simpler nodes. */
+function expand(node: Node): Node {
+  if (is(node, 'AliasNode')) return raw`${node.node} as ${node.alias}`
+  if (is(node, 'AggregateFunctionNode')) {
+    const filter = node.filter ? raw` filter (where ${node.filter.where})` : ''
+    return raw`${node.func}(${node.distinct ? 'distinct ' : ''}${list(node.aggregated) ?? ''})${filter}`
+  }
+  const column = columnOf(node)
+  return column ? raw`${identifier(column.table ?? '')}.${identifier(column.name)}` : raw`*`
+}
+
+export function print(source: Source, root: Node, rootEdits: readonly Edit[] = []): Statement {
+  const { statement, dialect, replacements } = source
+  const values: unknown[] = []
+  const numbers = new Map<number | Node, number>()
+
+  function placeholder(node: K.ValueNode & OwnNode): string {
+    const id = node.index ?? node
+    if (dialect.name === 'mysql' || !numbers.has(id)) numbers.set(id, values.push(node.value))
+    return dialect.name === 'mysql' ? '?' : `$${numbers.get(id)}`
+  }
+
+  function printSpan(span: Span, edits: readonly Edit[]): string {
+    const isInsertion = ({ start, end }: Span): number => Number(start === end)
+    const changes = [...replacements, ...edits, ...statement.parameters]
+      .filter(({ start, end }) => start >= span.start && end <= span.end)
+      .sort((a, b) => a.start - b.start || isInsertion(b) - isInsertion(a) || b.end - a.end)
+    let [text, offset, replacedTo] = ['', span.start, -1]
+    for (const change of changes) {
+      if (change.start < offset || change.end <= replacedTo) continue
+      text += statement.text.slice(offset, change.start)
+      text +=
+        'text' in change
+          ? change.text
+          : visit('node' in change ? change.node : parameterNode(source, change), edits)
+      offset = change.end
+      if ('node' in change) replacedTo = offset
+    }
+    return text + statement.text.slice(offset, span.end)
+  }
+
+  function visit(node: OwnNode, outer: readonly Edit[]): string {
+    const edits = node.edits ?? outer
+    if (node.span) return printSpan(node.span, edits)
+    if (node.written) return visit(node.written, edits)
+    if (is(node, 'ValueNode')) return placeholder(node)
+    if (is(node, 'IdentifierNode')) return dialect.quote(node.name)
+    if (is(node, 'SelectQueryNode'))
+      return visit(node === root ? selectSql(node) : raw`(${selectSql(node)})`, edits)
+    if (!is(node, 'RawNode')) return visit(expand(node), edits)
+    const { sqlFragments, parameters } = node
+    return sqlFragments.reduce(
+      (text, fragment, at) =>
+        text + fragment + (parameters[at] ? visit(parameters[at], edits) : ''),
+      '',
+    )
+  }
+
+  return { text: visit(root, rootEdits), values }
+}

@@ -1,0 +1,29 @@
+import { fingerprint, type Node } from '../tree.ts'
+
+/** The columns of the partial query. Each expression is there once. */
+export interface PartialColumns {
+  readonly nodes: readonly Node[]
+  readonly grouped: ReadonlySet<number>
+  /** Positions start at 1. Each of these three methods adds the expression if it is new. */
+  position(node: Node): number
+  name(node: Node): string
+  group(node: Node): string
+}
+
+export function createPartialColumns(): PartialColumns {
+  const nodes: Node[] = []
+  const positions = new Map<string | Node, number>()
+  const grouped = new Set<number>()
+  function position(node: Node): number {
+    const key = positions.has(node) ? node : fingerprint(node)
+    const at = positions.get(key) ?? nodes.push(node)
+    positions.set(key, at).set(node, at)
+    return at
+  }
+  const name = (node: Node): string => `holdfast_${position(node)}`
+  function group(node: Node): string {
+    grouped.add(position(node))
+    return name(node)
+  }
+  return { nodes, grouped, position, name, group }
+}

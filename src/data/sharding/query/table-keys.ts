@@ -1,0 +1,77 @@
+/**
+ * What the primary and foreign keys of the tables say about a query.
+ */
+import type { SelectQueryNode } from 'kysely'
+import type { Tables } from '../catalog.ts'
+import type { ForeignKey, QueryCatalog } from './logical-catalog.ts'
+import { columnOf, is, type Node, reference } from './tree.ts'
+
+export interface NamedTable {
+  readonly alias: string
+  readonly table: string
+}
+
+/** The foreign keys between rows of one shard key. One from another column to a shard key, such as `referrer_id`, is not. */
+export const keyLinks = (sharded: Tables, { foreignKeys }: QueryCatalog): ForeignKey[] =>
+  foreignKeys.filter(
+    ({ table, columns, parent, parentColumns }) =>
+      sharded.has(table) &&
+      sharded
+        .get(parent)
+        ?.every(
+          (key, at) =>
+            !parentColumns.includes(key) ||
+            columns[parentColumns.indexOf(key)] === sharded.get(table)?.[at],
+        ),
+  )
+
+const withoutEquality = /^(json|xml|point|line|lseg|box|path|polygon|circle)(\[\])?$/
+
+/** The columns of the tables whose primary key is grouped. Neither a union nor a merge knows that they depend on it. */
+export function dependentColumns(
+  groups: readonly Node[],
+  sources: readonly NamedTable[],
+  { tables, primaryKeys, invisible }: QueryCatalog,
+): Node[] {
+  const grouped = groups.map(columnOf)
+  return sources.flatMap(({ alias, table }) => {
+    const isGrouped = (name: string): boolean =>
+      grouped.some((column) => column?.name === name && (column.table ?? alias) === alias)
+    const key = primaryKeys.get(table) ?? []
+    if (key.length === 0 || !key.every(isGrouped)) return []
+    return (tables.get(table) ?? [])
+      .filter(
+        ({ name, type }) =>
+          !isGrouped(name) && !withoutEquality.test(type) && !invisible.has(`${table}.${name}`),
+      )
+      .map(({ name }) => reference(alias, name))
+  })
+}
+
+export function groupDependents(
+  query: SelectQueryNode,
+  sources: readonly NamedTable[],
+  catalog: QueryCatalog,
+): SelectQueryNode {
+  if (!query.groupBy) return query
+  const { items } = query.groupBy
+  const added = dependentColumns(
+    items.map(({ groupBy }) => groupBy),
+    sources,
+    catalog,
+  ).map((groupBy) => ({ kind: 'GroupByItemNode', groupBy }) as const)
+  return { ...query, groupBy: { kind: 'GroupByNode', items: [...items, ...added] } }
+}
+
+/** The tables of which the query selects all columns. */
+export function starredTables(
+  { selections = [] }: SelectQueryNode,
+  sources: readonly NamedTable[],
+): string[] {
+  const isStarOf = (node: Node, alias: string): boolean =>
+    node.kind === 'SelectAllNode' ||
+    (is(node, 'ReferenceNode') && !columnOf(node) && node.table?.table.identifier.name === alias)
+  return sources
+    .filter(({ alias }) => selections.some(({ selection }) => isStarOf(selection, alias)))
+    .map(({ table }) => table)
+}
