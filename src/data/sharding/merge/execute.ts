@@ -5,7 +5,7 @@ import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import type { ParsedStatement, Query } from '../../sql/syntax/tree.ts'
 import type { ReadRoute, ShardAccess } from '../pool/types.ts'
 import { isBeyondMerge, pickTarget } from '../query/merging/gather.ts'
-import { catalogOf, type QueryCatalog, withCatalog } from '../query/query-catalog.ts'
+import { type QueryCatalog, withCatalog } from '../query/query-catalog.ts'
 import { raw } from '../query/tree.ts'
 import { resolveClauses } from './clauses.ts'
 import { keepsRowsApart } from './locality.ts'
@@ -34,17 +34,18 @@ export function executeMerged(
   access: ShardAccess,
   statement: ParsedStatement<Query>,
   request: SqlRequest,
-  route: ReadRoute,
+  given: ReadRoute,
 ): Promise<SqlResult> {
   const { router } = access
   const { tree } = statement
   const { values } = request
-  return access.read(route.scope, async (targets) => {
+  return access.read(given.scope, (targets) => {
     const merger = pickTarget({ set: router.set, targets })
     const { dialect } = merger.view.shard
     const isPostgres = dialect.name === 'postgres'
-    const starred = starredTables(scopesOf(tree, await catalogOf(router).get(targets), isPostgres))
+    const starred = starredTables(scopesOf(tree, given.catalog, isPostgres))
     return withCatalog(router, targets, starred, async (catalog) => {
+      const route = catalog === given.catalog ? given : given.withCatalog(catalog)
       const scopes = scopesOf(tree, catalog, isPostgres)
       const { partitions, steps } = planMerge(
         tree,

@@ -3,7 +3,8 @@
  * tables, and the merger combines the rows of several shards.
  */
 import type { Send, SqlClient, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
-import type { Edit, Expression, TableReference } from '../../sql/syntax/tree.ts'
+import type { Edit, TableReference } from '../../sql/syntax/tree.ts'
+import type { QueryCatalog } from '../query/logical-catalog.ts'
 import type { Router, ShardView } from '../router.ts'
 import type { Steps } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
@@ -67,8 +68,8 @@ export interface ReadRoute {
   readonly scope: ReadScope
   /** Each reference to a sharded table. */
   readonly tables: ReadonlyMap<TableReference, RoutedTable>
-  /** Returns the position in the shard key if the expression is a key column, also through derived tables. */
-  keyPosition(expression: Expression): number | undefined
+  readonly catalog: QueryCatalog
+  withCatalog(catalog: QueryCatalog): ReadRoute
   /**
    * Edits that name the physical tables, and hide the rows of buckets that the view does not hold.
    * @param chosen one physical table for some references. The others read a union of theirs.
@@ -79,8 +80,4 @@ export interface ReadRoute {
 export interface RoutedTable {
   /** The physical tables that can have rows of the result. */
   readonly names: readonly string[]
-  /** References with the same number only combine rows of one shard key. */
-  readonly keyGroup: number
-  /** References with the same number only combine rows of physical tables with one index. */
-  readonly tableGroup: number
 }
