@@ -68,6 +68,11 @@ export {
   sealedCookie,
 } from './sessions/token-stores.ts'
 export type { ShardedTableOptions } from './sharding/definition.ts'
+export type {
+  EachDatabase,
+  ShardMigrationOptions,
+  ShardMigrations,
+} from './sharding/migrate/types.ts'
 export {
   byHash,
   byList,

@@ -12,6 +12,7 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
 import { replicate } from '../sharding/broadcast/replication.ts'
+import { settleMigrations } from '../sharding/migrate/recovery.ts'
 import { getShard, openMap, type ShardMap, type ShardSet, writeMap } from '../sharding/shard-map.ts'
 import { bucketFinder, type SplitPlan } from '../sharding/split-ranges.ts'
 import { type MoveResult, moveBuckets } from './mover.ts'
@@ -193,14 +194,24 @@ async function broadcastTo(
 
 async function claimMap(set: ShardSet, ownership: Owned, signal: AbortSignal): Promise<ShardMap> {
   const { map, version } = await openMap(set)
-  if (map.resharding === ownership.key) return map
+  const settle = () => settleMigrations(set, [...map.owners, ...goalOf(ownership.state)])
+  if (map.resharding === ownership.key) return settle().then(() => map)
   if (map.resharding !== undefined) throw new ConfigurationError(`${map.resharding} is under way`)
   const { goal, split } = ownership.state
   if (goal.length - (split?.parents.length ?? 0) !== map.owners.length)
     throw new ConfigurationError('another resharding has split ranges since this one began')
+  const position = await settle()
   await preflight(set, map, goalOf(ownership.state), split, signal)
   const claimed = { ...map, resharding: ownership.key }
   await replaceMap(set, ownership, claimed, version)
+  const isUnchanged = await settle().then(
+    (now) => now === position,
+    () => false,
+  ) // the next attempt reports the error
+  if (!isUnchanged) {
+    await replaceMap(set, ownership, map, (await openMap(set)).version)
+    throw new StoreBusyError('a migration may have changed the schema since it was checked')
+  }
   return claimed
 }
 

@@ -66,7 +66,7 @@ export function getShard({ shards, name: set }: ShardSet, name = ''): Shard {
 export const bucketsAt = (owners: readonly string[], name: string): number[] =>
   owners.flatMap((owner, bucket) => (owner === name ? [bucket] : []))
 
-async function findMap({ node, name }: ShardSet): Promise<StoredMap | undefined> {
+export async function findMap({ node, name }: ShardSet): Promise<StoredMap | undefined> {
   const record = await (await node.port('records')).get(space, name)
   if (record === undefined) return undefined
   const map: ShardMap = JSON.parse(record.value)
@@ -112,7 +112,7 @@ function requireSame(set: ShardSet, subject: string, configured: string, stored:
   )
 }
 
-function requirePlacement(set: ShardSet, first: string, splits: Splits | undefined): void {
+export function requirePlacement(set: ShardSet, first: string, splits: Splits | undefined): void {
   const { placement, rangesFor } = set.placement
   if (placement === first || splits?.placements.includes(placement)) return
   const advice = rangesFor ? '; to change ranges, pass them to resharding.run() first' : ''
@@ -121,15 +121,20 @@ function requirePlacement(set: ShardSet, first: string, splits: Splits | undefin
   )
 }
 
-/** Returns `undefined` if the map is already complete. */
-async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
+/** @returns the tables whose table shards are new. @throws {ConfigurationError} */
+export function requireSameDefinition(set: ShardSet, map: ShardMap): Promise<string[]> {
   requirePlacement(set, map.placement, map.splits)
   for (const [table, keys] of map.tables) {
     const configured = set.broadcast.includes(table) ? [] : (set.tables.get(table) ?? keys)
     requireSame(set, `key of ${table}`, String(configured) || noKey, String(keys) || noKey)
   }
+  return findChangedTables(set, map)
+}
+
+/** Returns `undefined` if the map is already complete. */
+async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
   const tables = [...new Map([...map.tables, ...set.tables])]
-  const changed = await findChangedTables(set, map)
+  const changed = await requireSameDefinition(set, map)
   if (map.isEnrolled && tables.length === map.tables.length && changed.length === 0)
     return undefined
   if (map.resharding !== undefined) {

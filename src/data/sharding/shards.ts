@@ -30,6 +30,8 @@ import { createBroadcastPart } from './broadcast/broadcast.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
 import { openShards } from './guard/start.ts'
+import { migrationMethods } from './migrate/methods.ts'
+import type { ShardMigrations } from './migrate/types.ts'
 import { requirePlacement, type ShardPlacement } from './placement.ts'
 import { createShardPool, type ShardPoolOptions } from './pool/pool.ts'
 import { loadBuilder } from './query/builder.ts'
@@ -107,7 +109,7 @@ export interface ShardDatabase<Tx> extends Database<Tx> {
   tables(name: string): readonly string[]
 }
 
-export interface Shards<Tx> {
+export interface Shards<Tx> extends ShardMigrations<Tx> {
   /**
    * A pool of pg or mysql2 for your ORM or SQL. Each statement gives what one database would give, or is refused with the reason
    * and the remedy.
@@ -239,6 +241,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
 
   const methods = (requireOpen: () => void): Shards<Tx> => ({
     resharding,
+    ...migrationMethods<Tx>(set, open, requireOpen),
     pool: (options) => createShardPool<Tx>(set, open, options),
     shard(key) {
       canonicalKey(key, anyText)

@@ -6,6 +6,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { sqlClients } from '../../sql/pool/clients.ts'
 import type { Send } from '../../sql/pool/types.ts'
 import type { SqlDialect } from '../../sql/syntax/tokens.ts'
+import type { Row } from '../dialects.ts'
 import { digestOf } from '../guard/settings.ts'
 import { connect } from '../pool/context.ts'
 import { createShard, runSteps, type Shard, shardError } from '../shard.ts'
@@ -21,10 +22,10 @@ type Use = <Result>(work: (tx: unknown) => Result | Promise<Result>) => Promise<
 const lockPollMs = 100
 const failedDatabases = new WeakMap<object, string>()
 
-export const engineOf = ({ shards }: ShardSet) =>
+export const engineOf = ({ shards }: ShardSet): SqlDialect =>
   ([...shards.values()][0] as Shard).dialect.name as SqlDialect
 
-export const ask = async (shard: Shard, text: string) =>
+export const ask = async (shard: Shard, text: string): Promise<readonly Row[]> =>
   (await shard.run({ text, values: [] })).rows
 
 export function connectedShard(shard: Shard, lend: Use): ConnectedShard {
@@ -71,7 +72,7 @@ export function withSpareConnections(set: ShardSet): ShardSet {
   return { ...set, shards: new Map([...set.shards.values()].map(spare)) }
 }
 
-export const sortedShards = ({ shards }: ShardSet) =>
+export const sortedShards = ({ shards }: ShardSet): Shard[] =>
   [...shards.keys()].sort().map((name) => shards.get(name) as Shard)
 
 /** Closes the connections afterwards, which ends whatever transactions, locks and settings the work has left. */
@@ -124,7 +125,7 @@ export async function lockAll(
   { node, name, timeoutMs }: ShardSet,
   shards: readonly Shard[],
   isInTransaction: boolean,
-) {
+): Promise<() => Promise<unknown>> {
   const unlocks: (() => Promise<unknown>)[] = []
   for (const shard of shards) {
     const key = lockName(shard)

@@ -2,6 +2,8 @@
  * Queries and writes between DDL. They use the migration's connections, so they see its schema, also before the first start.
  * No bucket moves during a migration, so they need no fence.
  */
+
+import { ConfigurationError } from '../../../errors.ts'
 import { sqlClients } from '../../sql/pool/clients.ts'
 import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { render } from '../../sql/syntax/render.ts'
@@ -13,36 +15,38 @@ import type { ReadShards, ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import { createRouter, type Router } from '../router.ts'
 import { executeStatement } from '../routing/execute.ts'
+import type { Shard } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 import { bucketsAt, type ShardSet } from '../shard-map.ts'
 import { writeBroadcast } from './broadcast.ts'
 import { engineOf } from './connections.ts'
 import { type Draft, requireDefaultDatabase } from './draft.ts'
-import { existingTables } from './schema.ts'
 
 type Statement = ParsedStatement<Query | Write>
 
+/** Empty while the table or its key is not complete. */
+async function findKinds(shard: Shard, table: string, keys: readonly string[]) {
+  return shard
+    .read(readKeyKinds(shard, new Map([[table, keys]]), []))
+    .catch((error: unknown) => (error instanceof ConfigurationError ? [] : Promise.reject(error)))
+}
+
+const firstTable = (set: ShardSet, table: string) => set.tableShards.get(table)?.names[0] ?? table
+
 async function readRouter(draft: Draft): Promise<Router> {
-  const { set, home, owners, splits } = draft
-  const existing = await existingTables(set, home)
-  const tables = new Map([...set.tables].filter(([name]) => existing.includes(name)))
-  const kinds = await home.read(readKeyKinds(home, tables, []))
+  const { home, owners, splits, members } = draft
+  const set = { ...draft.set, shards: new Map(members.map((shard) => [shard.name, shard])) }
+  let kinds = draft.map?.kinds ?? []
+  for (const [table, keys] of set.logicalTables)
+    if (kinds.length === 0) kinds = await findKinds(home, firstTable(set, table), keys)
   const tableShards = []
-  for (const { table, names, keys } of set.tableShards.values()) {
-    const first = new Map(
-      names
-        .slice(0, 1)
-        .filter((name) => tables.has(name))
-        .map((name) => [name, keys]),
-    )
+  for (const { table, names, keys } of set.tableShards.values())
     tableShards.push({
       table,
       names,
       rule: '',
-      kinds: await home.read(readKeyKinds(home, first, [], 'table key')),
+      kinds: await findKinds(home, firstTable(set, table), keys),
     })
-  }
-  const shards = new Map(draft.members.map((shard) => [shard.name, shard]))
   const map = {
     format: 1,
     placement: '',
@@ -51,9 +55,8 @@ async function readRouter(draft: Draft): Promise<Router> {
     tableShards,
     owners,
     isEnrolled: true,
-    ...(splits && { splits }),
   } as const
-  return createRouter({ ...set, shards }, { map, version: 0n })
+  return createRouter(set, { map: { ...map, ...(splits && { splits }) }, version: 0n })
 }
 
 function createAccess(draft: Draft, router: Router): ShardAccess {
@@ -160,11 +163,22 @@ export async function executeData(
   request: SqlRequest,
 ): Promise<SqlResult> {
   draft.requireNoResharding()
+  const { set, home } = draft
   draft.router ??= await readRouter(draft)
   const access = createAccess(draft, draft.router)
   const { userFunctions } = await catalogOf(draft.router).get()
   const requests = perTableRequests(draft, statement, request, userFunctions)
-  if (requests === undefined) return executeStatement(access, statement, request)
+  if (requests === undefined) {
+    const named = descendants(statement.tree).flatMap((node) =>
+      node.kind === 'table' ? node.name.name : [],
+    )
+    for (const [table, keys] of set.logicalTables)
+      if (named.includes(table))
+        await home.read(
+          readKeyKinds(home, new Map([[firstTable(set, table), keys]]), draft.router.kinds),
+        )
+    return executeStatement(access, statement, request)
+  }
   const results = []
   for (const shard of draft.holders)
     for (const part of requests) results.push(await draft.sender(shard)(part))

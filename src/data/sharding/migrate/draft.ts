@@ -5,13 +5,21 @@ import { unsupportedSql } from '../../sql/refusal.ts'
 import { findHoldings, isHeld } from '../ownership.ts'
 import type { Router } from '../router.ts'
 import type { Shard } from '../shard.ts'
-import { findMap, getShard, type ShardSet } from '../shard-map.ts'
+import {
+  findMap,
+  getShard,
+  requirePlacement,
+  requireSameDefinition,
+  type ShardMap,
+  type ShardSet,
+} from '../shard-map.ts'
 import { findSplits, type Splits } from '../split-ranges.ts'
 import type { ConnectedShard } from './connections.ts'
 import { type Change, recordApplied, type Step, writeRecord } from './journal.ts'
 import type { JournalState } from './recovery.ts'
 
 interface Layout {
+  readonly map: ShardMap | undefined
   readonly owners: readonly string[]
   readonly splits: Splits | undefined
   /** @throws {StoreBusyError} */
@@ -52,6 +60,7 @@ export async function readLayout(set: ShardSet, shards: readonly Shard[]): Promi
       else getShard(set, bucket.peer)
     }
     if (holdings && set.placement.rangesFor) splits ??= await findSplits(shard)
+    if (holdings) requirePlacement(set, holdings.placement, splits)
   }
   owners.forEach((name) => void getShard(set, name))
   function requireNoResharding(): void {
@@ -60,7 +69,7 @@ export async function readLayout(set: ShardSet, shards: readonly Shard[]): Promi
         `a resharding of "${set.name}" is under way; wait for its end, or cancel it`,
       )
   }
-  return { owners, splits, requireNoResharding }
+  return { map, owners, splits, requireNoResharding }
 }
 
 export async function openDraft(set: ShardSet, state: JournalState): Promise<Draft> {
@@ -74,6 +83,8 @@ export async function openDraft(set: ShardSet, state: JournalState): Promise<Dra
       )
     set.node.observer.event('shardMigrationSkipped', { name: set.name, database })
   }
+  const connected = { ...set, shards: new Map(members.map((shard) => [shard.name, shard])) }
+  if (layout.map) await requireSameDefinition(connected, layout.map)
   const steps: Step[] = []
   return {
     ...state,

@@ -47,7 +47,7 @@ interface Records {
 /** Fits MySQL's TEXT, because the JSON is ASCII. */
 const chunkLength = 60_000
 
-export const stepsFor = (steps: readonly Step[], { name }: Shard) =>
+export const stepsFor = (steps: readonly Step[], { name }: Shard): Step[] =>
   steps.filter(({ only = name, except }) => only === name && except !== name)
 
 /** Tags the parameters that JSON would change. */

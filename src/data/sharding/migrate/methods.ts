@@ -16,7 +16,6 @@ import {
 } from '../../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../../ports/options/signal-option.ts'
-import { lazyModule } from '../../../runtime/lazy-module.ts'
 import type { OpenOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureShardTables } from '../ownership.ts'
 import { catalogOf } from '../query/query-catalog.ts'
@@ -24,9 +23,8 @@ import type { Router } from '../router.ts'
 import { runSteps, type Shard, type Steps } from '../shard.ts'
 import { findMap, getShard, type ShardSet } from '../shard-map.ts'
 import { sortedShards, typedError } from './connections.ts'
+import { migrate } from './migrate.ts'
 import type { ShardMigrationOptions, ShardMigrations } from './types.ts'
-
-const loadMigrate = lazyModule(() => import('./migrate.ts'))
 
 const migrationNames = optionNames<ShardMigrationOptions>({
   id: true,
@@ -112,7 +110,6 @@ export function migrationMethods<Tx>(
         throw new CapabilityMissingError(
           'migrate() needs Postgres, MySQL or MariaDB; on SQLite, run the DDL with each()',
         )
-      const { migrate } = await loadMigrate()
       await migrate(set, sql, options)
         .catch((error: unknown) => Promise.reject(typedError(error)))
         .finally(invalidate)

@@ -100,7 +100,8 @@ export function reportProgress(
   })
 }
 
-export const wasRejected = (error: unknown) => !isHoldfastError(error) && !isConnectionLost(error)
+export const wasRejected = (error: unknown): boolean =>
+  !isHoldfastError(error) && !isConnectionLost(error)
 
 /** Continues where this database has stopped. */
 export async function applyChange(

@@ -16,16 +16,16 @@ import { dropInvalidIndex, readDdlContext } from './schema.ts'
 const hasKeyword = ({ tokens }: TokenizedStatement, keyword: string) =>
   tokens.some(({ key }) => key === keyword)
 
-export const isTransactional = (set: ShardSet, ddl: TokenizedStatement) =>
+export const isTransactional = (set: ShardSet, ddl: TokenizedStatement): boolean =>
   engineOf(set) === 'postgres' && !hasKeyword(ddl, 'concurrently')
 
 /** A new column's default, such as now(), can give each copy of a broadcast table other values. */
-export const mayChangeCopies = (set: ShardSet, ddl: TokenizedStatement) =>
+export const mayChangeCopies = (set: ShardSet, ddl: TokenizedStatement): boolean =>
   ddl.tokens[0]?.key === 'alter' &&
   hasKeyword(ddl, 'add') &&
   ddl.tokens.slice(2, 8).some(({ value }) => set.broadcast.includes(value))
 
-export const repairCopies = (draft: Draft) => writeBroadcast(draft, async () => {})
+export const repairCopies = (draft: Draft): Promise<void> => writeBroadcast(draft, async () => {})
 
 /** @param shard whose catalog resolves the names. */
 export async function expand(

@@ -91,10 +91,8 @@ function changeSettings(
     const lasting = [...values].filter(([name]) =>
       changes.some((one) => one.name === name && !one.isLocal),
     )
-    const { migration } = session
     progress.settings = merged(progress.settings, values)
-    progress.sessionSettings = merged(progress.sessionSettings, migration ? values : lasting)
-    if (migration) migration.sessionSettings = merged(migration.sessionSettings, lasting)
+    progress.sessionSettings = merged(progress.sessionSettings, lasting)
     return result
   })
 }
@@ -116,11 +114,6 @@ export async function executeBound(
     return session.transaction?.lastWriter?.send(request) ?? Promise.reject(lastValueError(facts))
   const home = requireDefault(session.context, `${calls[0]?.name}()`)
   if (effect === 'session lock') return executeSessionLock(session, facts, request)
-  if (effect === 'transaction lock' && session.migration)
-    throw unsupportedSql(
-      'After DDL, each statement of a transaction commits by itself',
-      'Take the lock before the DDL',
-    )
   return inTransaction(session, async (transaction) => {
     const local = await transaction.localOf(home)
     if (effect === 'next value') transaction.lastWriter = local
@@ -140,8 +133,7 @@ async function executeSessionLock(
   const { transaction } = session
   if (session.pinned === undefined) {
     const local = await transaction?.localOf(home)
-    const connection =
-      local?.connection ?? (await connect(set, home, session.migration !== undefined))
+    const connection = local?.connection ?? (await connect(set, home, false))
     session.pinned = { connection, locks: 0, isLost: false }
     if (local) local.connection = lendPinned(session.pinned)
   }

@@ -20,6 +20,9 @@ export interface PoolContext {
   readonly engine: 'postgres' | 'mysql'
   readonly client: SqlClient
   readonly isAtomic: boolean
+  readonly forMigrations: boolean
+  hasRunDdl?: boolean
+  journalCheck?: Promise<void> | undefined
   /** The default database, or else the first. */
   readonly home: Shard
   /** Buckets that the last fence found in a move. Their writes skip the attempt in one round trip. */

@@ -165,6 +165,10 @@ export class LocalTransaction {
     }
   }
 
+  beforeRelease(restore: () => Promise<unknown>): void {
+    this.#restores.push(restore)
+  }
+
   destroy(): void {
     this.#end(false)
   }

@@ -3,7 +3,7 @@
  */
 
 import { ClosedError } from '../../../errors.ts'
-import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
+import { requireBoolean, requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import { lazyModule } from '../../../runtime/lazy-module.ts'
 import { type OpenOnce, openOnce } from '../../../runtime/lifecycle/open-once.ts'
@@ -29,9 +29,19 @@ export interface ShardPoolOptions {
    * @defaultValue 10 for each database
    */
   readonly max?: number
+  /**
+   * Treats every statement on sharded or broadcast tables as part of a migration, also without DDL before it: it may change any
+   * number of keys, and waits for other migrations.
+   * @defaultValue false
+   */
+  readonly forMigrations?: boolean
 }
 
-const poolNames = optionNames<ShardPoolOptions>({ acrossShards: true, max: true })
+const poolNames = optionNames<ShardPoolOptions>({
+  acrossShards: true,
+  max: true,
+  forMigrations: true,
+})
 
 /** Programs without a pool load neither routing nor the merger. */
 const loadSession = lazyModule(() => import('./session.ts'))
@@ -65,7 +75,8 @@ export function createShardPool<Tx>(
   const { node, name } = set
   requireOptions('options', options)
   checkOptionNames(node, `the pool of the shards "${name}"`, options, poolNames)
-  const { acrossShards = 'refuse', max } = options
+  const { acrossShards = 'refuse', max, forMigrations = false } = options
+  requireBoolean('forMigrations', forMigrations)
   requireOneOf('acrossShards', acrossShards, ['refuse', 'atomic'])
   const shards = [...set.shards.values()]
   const databases = shards.map(({ database }) => database)
@@ -88,6 +99,7 @@ export function createShardPool<Tx>(
     engine,
     client,
     isAtomic,
+    forMigrations,
     home,
     movingBuckets: new Set(),
   }

@@ -8,6 +8,8 @@ import { noSettings } from '../../sql/pool/settings.ts'
 import type { PoolSession, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { Command, ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
+import { introspect, readsOnlyCatalog } from '../migrate/introspection.ts'
+import { completeCommit, executeInMigration } from '../migrate/pool.ts'
 import { executeStatement } from '../routing/execute.ts'
 import {
   lastValueError,
@@ -30,7 +32,7 @@ export function createSession(context: PoolContext): PoolSession {
   return {
     get status() {
       if (session.abortedBy) return 'failed'
-      return session.transaction || session.migration ? 'transaction' : 'idle'
+      return session.transaction ? 'transaction' : 'idle'
     },
     async execute(request) {
       isBusy = true
@@ -48,7 +50,6 @@ export function createSession(context: PoolContext): PoolSession {
       if (closing.signal.aborted) return
       closing.abort(new ClosedError('the connection is closed'))
       session.interrupt?.()
-      session.migration?.lockHolder?.destroy()
       if (isBusy) session.transaction?.destroy()
       else await session.transaction?.rollback()
       unpin(session, false)
@@ -60,8 +61,8 @@ export function createSession(context: PoolContext): PoolSession {
 const inTransaction = 1
 
 async function afterError(session: SessionState, error: unknown): Promise<void> {
-  const { transaction, migration, context } = session
-  if (context.engine === 'postgres' && (transaction || migration)) session.abortedBy ??= { error }
+  const { transaction, context } = session
+  if (context.engine === 'postgres' && transaction) session.abortedBy ??= { error }
   if (transaction === undefined) return
   const { errno } = Object(error)
   let hasEnded = errno === 1213
@@ -124,7 +125,7 @@ async function executeSeveral(
     for (const statement of statements) {
       const { tree, text, parameters } = statement
       if (tree.kind === 'transaction') isImplicit &&= tree.action === 'set'
-      else if (isPostgres && !session.transaction && !session.migration) {
+      else if (isPostgres && !session.transaction) {
         session.transaction = new PoolTransaction(session)
         isImplicit = true
       }
@@ -190,11 +191,16 @@ function executeCommand(
   if (kind === 'show' && !/^show\s+(count|warnings|errors)\b/i.test(text))
     return context.engine === 'postgres'
       ? sendTableless(session, request)
-      : sendUnsharded(session, request, false)
+      : readCatalog(session, request)
   throw unsupportedSql(
     `The pool cannot tell in which database this ${keyword.toUpperCase()} statement belongs`,
     'Run it in shard(key).transaction() or each(), or on the pool of one database',
   )
+}
+
+async function readCatalog(session: SessionState, request: SqlRequest): Promise<SqlResult> {
+  await completeCommit(session.context)
+  return introspect(session.context, request, (physical) => sendUnsharded(session, physical, false))
 }
 
 async function executeQuery(
@@ -207,17 +213,21 @@ async function executeQuery(
   const { tables, effect } = facts
   if (effect && tables.length === 0) return executeBound(session, facts, request)
   if (effect && !session.transaction?.lastWriter) throw lastValueError(facts)
+  if (readsOnlyCatalog(statement, session.context)) return readCatalog(session, request)
+  const isSharded = (name: string) => set.logicalTables.has(name) || set.broadcast.includes(name)
+  const isMigrating = session.context.forMigrations || session.isAfterDdl
+  if (session.transaction?.progress.migration || (isMigrating && tables.some(isSharded)))
+    return executeInMigration(session, statement, request)
   const router =
     open.current ??
     (await open().catch((error: unknown) => {
       // A migration runner uses its own tables before it has created the sharded ones.
-      const isSharded = (name: string) =>
-        set.logicalTables.has(name) || set.broadcast.includes(name)
       const isEarly = error instanceof ConfigurationError || outcomeOf(error) === 'invalid'
-      if (!isEarly || tables.some(isSharded)) throw error
+      if (!isEarly || (tables.some(isSharded) && !session.context.hasRunDdl)) throw error
     }))
   if (router)
     return executeStatement(new StatementAccess(session, router, facts), statement, request)
+  if (tables.some(isSharded)) return executeInMigration(session, statement, request)
   return sendUnsharded(session, request, facts.isWrite)
 }
 

@@ -5,6 +5,7 @@
 import { ClosedError } from '../../../errors.ts'
 import type { Settings } from '../../sql/pool/settings.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
+import type { Draft } from '../migrate/draft.ts'
 import type { Shard } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 import { branchIdOf, newTransactionId, requireBranches } from './commit/branches.ts'
@@ -19,14 +20,8 @@ export interface SessionState {
   readonly signal: AbortSignal
   settings: Settings
   transaction?: PoolTransaction | undefined
-  /** Takes the place of `transaction` after DDL on Postgres. */
-  migration?:
-    | {
-        readonly lockHolder: LocalTransaction | undefined
-        sessionSettings: Settings
-        hasCommitted: boolean
-      }
-    | undefined
+  /** MySQL: DDL has committed the transaction. Until the caller ends it, its statements belong to a migration. */
+  isAfterDdl?: boolean
   /** On Postgres, the first error of the open transaction. */
   abortedBy?: { readonly error: unknown } | undefined
   /** From SET TRANSACTION on MySQL. */
@@ -39,6 +34,12 @@ export interface SessionState {
 
 /** What a rollback to a savepoint restores. */
 interface Progress {
+  /** Set once it holds the locks of a migration. */
+  migration?: {
+    readonly draft: Draft
+    readonly stepCount: number
+    commit(inTwoPhases: () => Promise<void>): Promise<void>
+  }
   /** The key or kind of table that it is bound to, as messages name it. */
   boundTo?: string | undefined
   readonly keys: Map<string, { readonly key: CanonicalKey; readonly local: LocalTransaction }>
@@ -140,9 +141,9 @@ export class PoolTransaction {
   }
 
   async #connect(shard: Shard): Promise<Connection> {
-    const { pinned, migration } = this.session
+    const { pinned } = this.session
     if (pinned && shard === this.context.home) return lendPinned(pinned)
-    return connect(this.context.set, shard, Boolean(pinned ?? migration ?? this.first))
+    return connect(this.context.set, shard, Boolean(pinned ?? this.first))
   }
 
   async #replay(local: LocalTransaction): Promise<void> {

@@ -1,6 +1,13 @@
 /** The lexical rules of MySQL and MariaDB, without the SQL modes ANSI_QUOTES and NO_BACKSLASH_ESCAPES. */
 import { unsupportedSql } from '../refusal.ts'
-import { keywords, notUnderstood, splitStatements, type Token, type Tokenize } from './tokens.ts'
+import {
+  keywords,
+  type Lexer,
+  notUnderstood,
+  splitStatements,
+  type Token,
+  type Tokenize,
+} from './tokens.ts'
 
 /** The words that both servers reserve, and that could be mistaken for a column or alias. */
 const reserved =
@@ -92,6 +99,7 @@ function scan(text: string): Token[] {
     }
     const token = tokenAt(text, offset, tokens.at(-1))
     tokens.push(token.type === 'parameter' ? { ...token, value: String(parameters++) } : token)
+    if (token.key === ';') parameters = 0
     offset = token.end
   }
   return tokens
@@ -119,4 +127,4 @@ const tokenize: Tokenize = (text) => {
   })
 }
 
-export const mysqlLexer = { tokenize, scan }
+export const mysqlLexer: Lexer = { tokenize, scan }

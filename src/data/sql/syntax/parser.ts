@@ -9,7 +9,13 @@ import { readExpression } from './expressions.ts'
 import { mysqlLexer } from './mysql-tokens.ts'
 import { loadPostgresLexer } from './postgres-tokens.ts'
 import type { Reader } from './reader.ts'
-import { keywords, type SqlDialect, TokenCursor, type TokenizedStatement } from './tokens.ts'
+import {
+  keywords,
+  type Lexer,
+  type SqlDialect,
+  TokenCursor,
+  type TokenizedStatement,
+} from './tokens.ts'
 import type { Expression, Parameter, Parse, ParsedStatement, Query, Write } from './tree.ts'
 import { readQueryOrWrite } from './writes.ts'
 
@@ -55,8 +61,6 @@ export function parseStatement(
   return { text, tree: { ...readCommand(sql), start: 0, end: text.length }, parameters }
 }
 
-export type Lexer = typeof mysqlLexer
-
 export async function loadLexer(dialect: SqlDialect): Promise<Lexer> {
   return dialect === 'postgres' ? await loadPostgresLexer() : mysqlLexer
 }
@@ -84,7 +88,7 @@ function cachedParser(dialect: SqlDialect, lexer: Lexer): Parse {
   }
 }
 
-/** MySQL's parameters are numbered through the whole text, so each of its statements takes the same list of values. */
+/** MySQL's parameters are numbered from 0 in each statement. */
 export async function loadParser(dialect: SqlDialect): Promise<Parse> {
   parsers[dialect] ??= cachedParser(dialect, await loadLexer(dialect))
   return parsers[dialect]

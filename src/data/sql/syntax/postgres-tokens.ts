@@ -1,7 +1,7 @@
 /** Postgres's own grammar and scanner check a text, and divide it into statements and tokens. */
 import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
 import { unsupportedSql } from '../refusal.ts'
-import { notUnderstood, splitStatements, type Token, type Tokenize } from './tokens.ts'
+import { type Lexer, notUnderstood, splitStatements, type Token, type Tokenize } from './tokens.ts'
 
 type Library = typeof import('libpg-query')
 
@@ -86,7 +86,7 @@ function parseError(library: Library, error: unknown): Error {
       ),
       { cause: error },
     )
-  const position = String(error.sqlDetails.cursorPosition + 1)
+  const position = String((error.sqlDetails?.cursorPosition ?? 0) + 1)
   return Object.assign(new InvalidArgumentError(error.message), {
     code: '42601',
     severity: 'ERROR',
@@ -94,10 +94,7 @@ function parseError(library: Library, error: unknown): Error {
   })
 }
 
-export async function loadPostgresLexer(): Promise<{
-  tokenize: Tokenize
-  scan(text: string): Token[]
-}> {
+export async function loadPostgresLexer(): Promise<Lexer> {
   const library = await loadLibrary()
   const checked = <Result>(call: () => Result) => {
     try {

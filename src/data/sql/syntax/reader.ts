@@ -42,7 +42,7 @@ export function readItem(sql: Reader, above?: number): Item {
   return { start: sql.start, expression: sql.expression(above), end: sql.end }
 }
 
-export const readClause = (sql: Reader, keyword: string) =>
+export const readClause = (sql: Reader, keyword: string): Item | undefined =>
   sql.take(keyword) ? readItem(sql) : undefined
 
 export function readOrder(sql: Reader): OrderItem[] {

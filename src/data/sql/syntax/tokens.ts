@@ -30,9 +30,15 @@ export interface TokenizedStatement {
 
 export type Tokenize = (text: string) => TokenizedStatement[]
 
+export interface Lexer {
+  readonly tokenize: Tokenize
+  /** Does not check the grammar. */
+  scan(text: string): Token[]
+}
+
 export const keywords = (list: string): ReadonlySet<string> => new Set(list.split(/\s+/))
 
-export const isName = (token: Token) => token.type === 'word' || token.type === 'quoted'
+export const isName = (token: Token): boolean => token.type === 'word' || token.type === 'quoted'
 
 export function notUnderstood(text: string, offset: number): Error {
   // Only one word, because the text can contain private values.

@@ -55,7 +55,7 @@ export function tableAt(
   return { ...table, kind: definition.broadcast.includes(root) ? 'broadcast' : 'unsharded' }
 }
 
-export const isSplit = ({ name, physical }: NamedTable) => physical[0] !== name
+export const isSplit = ({ name, physical }: NamedTable): boolean => physical[0] !== name
 
 export function skipIfExists(sql: TokenCursor): void {
   if (!sql.take('if', 'not', 'exists')) sql.take('if', 'exists')

@@ -1,6 +1,6 @@
 /** Expands the DDL inside a DO block, with which Drizzle and Sequelize ignore objects that exist already. */
 import { unsupportedSql } from '../../../sql/refusal.ts'
-import type { Lexer } from '../../../sql/syntax/parser.ts'
+import type { Lexer } from '../../../sql/syntax/tokens.ts'
 import { isName, keywords, type Token, TokenCursor } from '../../../sql/syntax/tokens.ts'
 import type { Span } from '../../../sql/syntax/tree.ts'
 import { type DdlContext, edited, type PhysicalDdl } from './context.ts'

@@ -70,8 +70,7 @@ function sendAlone(
   return shard.use(send, { signal, isForPool: true, isAutocommit: true })
 }
 
-const holdsNothing = ({ transaction, pinned, migration }: SessionState) =>
-  !(transaction || pinned || migration?.lockHolder)
+const holdsNothing = ({ transaction, pinned }: SessionState) => !(transaction || pinned)
 
 export function sendUnsharded(
   session: SessionState,

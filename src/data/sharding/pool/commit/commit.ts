@@ -20,7 +20,8 @@ export async function commit(transaction: PoolTransaction): Promise<void> {
     // A lock that was lost with its connection has not protected the writes.
     if (lockHolder && !progress.writers.has(lockHolder)) await lockHolder.run('SELECT 1')
     await progress.broadcast?.verify()
-    if (another) await commitInTwoPhases(transaction)
+    if (progress.migration) await progress.migration.commit(() => commitInTwoPhases(transaction))
+    else if (another) await commitInTwoPhases(transaction)
     else if (writer) await commitOne(writer)
   } catch (error) {
     await transaction.rollback()

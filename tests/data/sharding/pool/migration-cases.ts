@@ -1,0 +1,60 @@
+import { expect, it } from 'vitest'
+import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
+import { type PoolFixture, rowsOf } from './fixture.ts'
+
+export function migrationCases(fixture: PoolFixture): void {
+  it('builds empty databases once, and then runs the transaction of a runner', async () => {
+    const { shop, node, open, real, tablesWith } = await emptyShop(
+      fixture.engine,
+      fixture.serverUrl,
+    )
+    await Promise.all([shop, open().shop].map((one) => one.migrate(schema, { id: 'first' })))
+    await node.start()
+    expect(await tablesWith('body')).toEqual(['a.notes'])
+    const products = 'SELECT concat(id, made) AS made FROM products ORDER BY id'
+    expect(await rowsOf(real.b, products)).toEqual(await rowsOf(real.a, products))
+
+    const pool = shop.pool()
+    const run = (...texts) =>
+      fixture.withConnection(pool, async (connection) => {
+        for (const text of texts) await connection.query(text)
+      })
+    const change = [
+      'BEGIN',
+      "INSERT INTO notes VALUES ('second')",
+      'ALTER TABLE orders ADD twice int',
+      'UPDATE orders SET twice = 2 * orders.cents',
+    ]
+    if (fixture.engine === 'postgres') await run(...change, 'ROLLBACK')
+    await run(...change, 'ALTER TABLE orders DROP CONSTRAINT positive', 'COMMIT')
+    expect(await tablesWith('twice')).toEqual(allOrders)
+    expect(await rowsOf(pool, 'SELECT twice FROM orders WHERE user_id = 7')).toEqual([
+      { twice: 14 },
+    ])
+    expect(await rowsOf(pool, 'SELECT body FROM notes')).toHaveLength(1)
+  })
+
+  it.each([
+    ['ALTER TABLE notes ADD FOREIGN KEY (id) REFERENCES users (id)', /would cross databases/],
+    [
+      'ALTER TABLE order_items ADD FOREIGN KEY (id) REFERENCES orders (id)',
+      /would cross table shards/,
+    ],
+    ['ALTER TABLE orders DROP COLUMN user_id', /placed by user_id/],
+    ['ALTER TABLE users RENAME TO people', /renamed/],
+    ['CREATE TABLE backup AS SELECT * FROM users', /move between databases/],
+    ['CREATE TEMPORARY TABLE scratch (id int)', /temporary/],
+  ])('refuses %s', (text, reason) => fixture.refused(text, reason))
+
+  it('says where each() has committed', async () => {
+    const tables = ['orders_0', 'orders_1']
+    expect(await fixture.shop.each((_, database) => database.tables('orders'))).toEqual({
+      a: tables,
+      b: tables,
+    })
+    await expect(fixture.shop.each((tx) => tx.query('DELETE FROM notes'))).rejects.toMatchObject({
+      outcome: 'unknown',
+      details: { committedIn: 'a' },
+    })
+  })
+}
