@@ -31,7 +31,7 @@ export class LocalTransaction {
   /** Is not newer than its snapshot. */
   view: ShardView | undefined
   /** Buckets on which it has a shared lock. */
-  readonly lockedBuckets = new Set<number>()
+  readonly lockedBuckets: Set<number> = new Set()
   hasReadShards = false
   hasGuard = false
   lockWaitMs: number | undefined

@@ -6,7 +6,16 @@ import type { Call, ParsedStatement } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import type { ShardSet } from '../shard-map.ts'
 
-const effectPatterns = {
+type Effect =
+  | 'setting'
+  | 'session lock'
+  | 'transaction lock'
+  | 'last value'
+  | 'next value'
+  | 'notification'
+  | 'refused'
+
+const effectPatterns: Record<Effect, RegExp> = {
   setting: /^set_config$/,
   'session lock':
     /^(pg_(try_)?advisory_(un)?lock(_shared|_all)?|get_lock|release_lock|release_all_locks|is_(free|used)_lock)$/,
@@ -17,7 +26,6 @@ const effectPatterns = {
   refused:
     /^(found_rows|row_count|setval|setseed|pg_export_snapshot|pg_(cancel|terminate)_backend)$/,
 }
-export type Effect = keyof typeof effectPatterns
 
 export interface StatementFacts {
   readonly tables: readonly string[]

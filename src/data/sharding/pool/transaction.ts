@@ -75,7 +75,7 @@ export class PoolTransaction {
   readonly session: SessionState
   readonly context: PoolContext
   /** In the order in which they began. The first stores the decision of a two-phase commit. */
-  readonly locals = new Map<Shard, LocalTransaction>()
+  readonly locals: Map<Shard, LocalTransaction> = new Map()
   characteristics: Characteristics
   progress: Progress
   /** Set once it has a branch that can be prepared. */
