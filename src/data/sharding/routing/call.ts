@@ -42,7 +42,7 @@ export function queryPrimaries(
   access: ShardAccess,
   scope: ReadScope,
   requestFor: (view: ShardView) => SqlRequest,
-  read = access.readPrimary,
+  read: ShardAccess['read'] = access.readPrimary,
 ): Promise<SqlResult> {
   return read(scope, async (targets) => {
     const requests = targets.map(({ view }) => requestFor(view))
