@@ -42,7 +42,11 @@ export function wholeSpan(reference: TableReference): Span {
   }
 }
 
-export function namesOf(plan: Plan, values: readonly unknown[], keys?: Keys) {
+export function namesOf(
+  plan: Plan,
+  values: readonly unknown[],
+  keys?: Keys,
+): Map<TableReference, readonly string[]> {
   const names = new Map<TableReference, readonly string[]>()
   for (const use of plan.sharded) {
     const own = tablesOf(plan.schema, use, values, keys)

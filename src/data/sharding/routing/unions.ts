@@ -46,7 +46,7 @@ export function moveLocks(
   { locking, statement, schema }: Plan,
   unions: Unions,
   isDropped: boolean,
-) {
+): { locks: Map<TableReference, string>; edits: Edit[] } {
   const locks = new Map<TableReference, string>()
   const edits: Edit[] = []
   for (const query of locking) {

@@ -99,7 +99,12 @@ export function withAliases(
 }
 
 /** USING and NATURAL merge pairs of columns. */
-export function joinNamespaces({ fold }: Schema, join: Join, left: Namespace, right: Namespace) {
+export function joinNamespaces(
+  { fold }: Schema,
+  join: Join,
+  left: Namespace,
+  right: Namespace,
+): { namespace: Namespace; pairs: (readonly [Term | undefined, Term | undefined])[] } {
   const both = concatenate(left, right)
   if (join.using === undefined) return { namespace: both, pairs: [] }
   const names =
@@ -118,7 +123,11 @@ export function joinNamespaces({ fold }: Schema, join: Join, left: Namespace, ri
   return { namespace, pairs }
 }
 
-export function tableRelation(schema: Schema, reference: TableReference, region: Region) {
+export function tableRelation(
+  schema: Schema,
+  reference: TableReference,
+  region: Region,
+): Required<NamedRelation> {
   const table = reference.name.name
   const kind = tableKind(schema, reference)
   const source: Source = { reference, table, kind, region, columns: [] }

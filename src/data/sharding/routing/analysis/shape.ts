@@ -24,7 +24,10 @@ export const isAggregate = ({ catalog }: Schema, node: SyntaxNode): boolean =>
   node.window === undefined &&
   (catalog.aggregates.has(node.name) || /^json_(array|object)agg$/.test(node.name))
 
-export function shapeOf(schema: Schema, select: Select) {
+export function shapeOf(
+  schema: Schema,
+  select: Select,
+): Record<'isGrouped' | 'isBarrier' | 'needsInput', boolean> {
   const projection = projectionOf(select)
   const calls = projection.flatMap(ownCalls)
   const isGrouped =
