@@ -22,7 +22,7 @@ function comparable(_: string, value) {
 
 const causeOf = (error) => error.driverError ?? error.original ?? error.cause
 const isRefusal = (error) =>
-  error !== undefined && (error.outcome === 'invalid' || isRefusal(causeOf(error)))
+  error !== undefined && (error.code === 'invalid-argument' || isRefusal(causeOf(error)))
 
 async function attempt(call) {
   try {

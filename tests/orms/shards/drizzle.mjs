@@ -159,7 +159,7 @@ const reads = (db, { users, orders, items, products }) => ({
           db
             .select()
             .from(orders)
-            .where(and(eq(orders.user_id, users.id), gt(orders.cents, 800))),
+            .where(and(eq(orders.user_id, users.id), gt(orders.cents, 730))),
         ),
       )
       .orderBy(users.id),

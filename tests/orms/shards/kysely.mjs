@@ -46,7 +46,7 @@ function reads(db) {
       .where('orders.id', 'is', null),
     'in a subquery': users
       .selectAll()
-      .where('id', 'in', orders.select('user_id').where('cents', '>', 800))
+      .where('id', 'in', orders.select('user_id').where('cents', '>', 730))
       .orderBy('id'),
     'scalar subquery': users
       .select([

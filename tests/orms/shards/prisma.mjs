@@ -91,7 +91,7 @@ const reads = ({ user, order, item, product }) => ({
     }),
   search: () =>
     user.findMany({ where: { OR: [{ name: { contains: 'r 2' } }, { name: null }] }, orderBy }),
-  some: () => user.findMany({ where: { orders: { some: { cents: { gt: 800 } } } }, orderBy }),
+  some: () => user.findMany({ where: { orders: { some: { cents: { gt: 730 } } } }, orderBy }),
   every: () => order.findMany({ where: { items: { every: { product_id: { gt: 2 } } } }, orderBy }),
   'filter by parent': () =>
     item.findMany({ where: { order: { user: { email: 'u2@example.com' } } }, orderBy }),

@@ -95,7 +95,7 @@ const reads = ([users, orders, items], { In, IsNull, Like, MoreThan }) => ({
       skip: 2,
       take: 5,
     }),
-  'filter by child': () => users.find({ where: { orders: { cents: MoreThan(800) } }, order }),
+  'filter by child': () => users.find({ where: { orders: { cents: MoreThan(730) } }, order }),
   dates: () => orders.countBy({ created_at: MoreThan(new Date('2024-02-14')) }),
   'exists by key': () => orders.existsBy({ user_id: 8 }),
   exists: () => users.existsBy({ email: 'u5@example.com' }),

@@ -1,6 +1,7 @@
 /**
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
+import { nameCustomTypes } from './custom-types.ts'
 import type { SqlClient, SqlRequest, SqlResult } from './types.ts'
 
 interface PgResult {
@@ -41,7 +42,10 @@ function statementName(text: string): string | undefined {
 const postgres: SqlClient = {
   send(connection, { text, values, options }) {
     const name = options?.name ? statementName(text) : undefined
-    return (connection as Connection).query({ ...options, name, text, values })
+    const sent = (connection as Connection).query({ ...options, name, text, values })
+    if (!options?.namesTypes) return sent
+    const send = (next: SqlRequest) => postgres.send(connection, next)
+    return sent.then((result) => nameCustomTypes(connection as object, send, result))
   },
   rowsOf: (result) => (result as PgResult).rows,
   withRows: (result, rows) => copyWith(result, { rows, rowCount: rows.length }),

@@ -79,6 +79,35 @@ function pgCases(fixture: PoolFixture): void {
     }
   })
 
+  it('finds the parser of a type whose OID differs between the databases', async () => {
+    const schema = [
+      "CREATE TYPE role AS ENUM ('buyer', 'seller')",
+      'CREATE TABLE roles (id int PRIMARY KEY, roles role[])',
+    ]
+    const { same, withConnection, usersIn } = await fixture.open({
+      schema,
+      tableShards: 0,
+      shards: { tables: { roles: 'id' } },
+    })
+    await same((pool) =>
+      withConnection(pool, async (client) => {
+        const [{ typarray }] = await rowsOf(
+          client,
+          "SELECT typarray FROM pg_type WHERE typname = 'role'",
+        )
+        client.setTypeParser(typarray, (text) => text.slice(1, -1).split(','))
+        const answers = []
+        for (const [id] of [usersIn.a, usersIn.b]) {
+          answers.push(
+            await rowsOf(client, "INSERT INTO roles VALUES ($1, '{buyer}') RETURNING *", [id]),
+          )
+          answers.push(await rowsOf(client, 'SELECT * FROM roles WHERE id = $1', [id]))
+        }
+        return [answers, await rowsOf(client, 'SELECT * FROM roles ORDER BY id')]
+      }),
+    )
+  })
+
   it('runs a named statement on several physical tables', async () => {
     const statement = { name: 'order', text: 'SELECT * FROM orders WHERE user_id = 2 AND id = $1' }
     for (const id of [21, 22, 23])

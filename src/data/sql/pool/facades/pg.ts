@@ -6,6 +6,7 @@ import type * as Pg from 'pg'
 import { InvalidArgumentError } from '../../../../errors.ts'
 import { shownValue } from '../../../../ports/arguments.ts'
 import { unsupportedSql } from '../../refusal.ts'
+import { executeWithParsers, type TypeParsers } from '../custom-types.ts'
 import type { SessionQueue } from '../sessions.ts'
 import {
   type Callback,
@@ -19,9 +20,6 @@ import {
 
 type PoolClass = new (options: object) => object
 type Parser = (value: never) => unknown
-interface TypeParsers {
-  getTypeParser(oid: number, format?: string): Parser
-}
 
 const loadPg = () => loadClient<typeof Pg>('pg')
 const connectionOptions = ['types', 'binary', 'query_timeout']
@@ -41,6 +39,7 @@ class SessionClient extends EventEmitter {
   readonly #config: Options
   readonly #defaults: Record<string, unknown>
   readonly #realTypes: unknown
+  readonly #oids = new Map<string, number>()
 
   constructor(context: FacadeContext, config: Options) {
     super()
@@ -87,7 +86,9 @@ class SessionClient extends EventEmitter {
         throw new InvalidArgumentError(
           `values of the query are a ${typeof values}; expected an array`,
         )
-      return session.execute({ text, values, options })
+      const request = { text, values, options }
+      if (config.types || !options.types) return session.execute(request)
+      return executeWithParsers(session, request, options.types as TypeParsers, this.#oids)
     })
     return promiseOrCallback(
       result.finally(() => this._queryQueue.shift()),
