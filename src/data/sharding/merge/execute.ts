@@ -15,7 +15,7 @@ import { spanNode } from './printer.ts'
 import { fieldsOf, mergeResult, send } from './result.ts'
 import { resolveScopes, type Scopes } from './scopes.ts'
 import { planBranches, type Run, shapeEdits, splitStep } from './step.ts'
-import { pinKeys, stageRows } from './subqueries.ts'
+import { findMatches, pinKeys, stageRows } from './subqueries.ts'
 
 const resolved = new WeakMap<Query, Scopes>()
 
@@ -71,9 +71,9 @@ export function executeMerged(
       for (const step of steps) {
         const { select, goal } = step
         if (goal === 'result') return runResult(run, step)
-        const node = await (goal === 'rows' ? stageRows : pinKeys)(run, step)
+        const node = await { rows: stageRows, keys: pinKeys, matches: findMatches }[goal](run, step)
         replacements.push({ start: select.start, end: select.end, node })
-        if (goal === 'rows') staged.add(select)
+        if (goal !== 'keys') staged.add(select)
       }
       return send(run, merger, wholeText(run), shapeEdits(run))
     })

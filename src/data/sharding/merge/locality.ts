@@ -247,6 +247,19 @@ function findInSubquery(
     : { node: query, subquery: query }
 }
 
+/** The broadcast table to which alone a subquery is correlated, if any shard can find rows of that subquery by itself. */
+export function testedBroadcast(partitions: Partitions, query: Query): Relation | undefined {
+  const relations = descendants(query).flatMap(
+    (node) => partitions.scopes.bindings.get(node)?.relation ?? [],
+  )
+  const [outer, other] = new Set(relations.filter(({ select }) => !isInside(select, query)))
+  if (!outer?.table || other || outer.isOptional || isPartitioned(partitions, outer.item))
+    return undefined
+  return isPartitioned(partitions, query) && !findInDerived(partitions, query, false)
+    ? outer
+    : undefined
+}
+
 /** @param isFilter whether null counts as false here. */
 function findInExpression(
   partitions: Partitions,
@@ -259,6 +272,12 @@ function findInExpression(
   const operator = node.kind === 'operation' ? node.operator : ''
   const children = childrenOf(node)
   const [tested, list] = children as readonly Expression[]
+  if (
+    operator === 'exists' &&
+    tested?.kind === 'subquery' &&
+    testedBroadcast(partitions, tested.query)
+  )
+    return { node, subquery: tested.query }
   if (operator === 'in' && tested && list?.kind === 'subquery' && children.length === 2) {
     const { query } = list
     const columns = operandsOf(tested, 'row').map((part) => scopes.bindings.get(part))

@@ -3,12 +3,13 @@
  * not correlated. Any other obstacle is a refusal.
  */
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Item, Join, Query, Select } from '../../sql/syntax/tree.ts'
-import { descendants, type SyntaxNode } from '../../sql/syntax/walk.ts'
+import type { FromItem, Item, Join, Query, Select } from '../../sql/syntax/tree.ts'
+import { descendants, joinedItems, type SyntaxNode } from '../../sql/syntax/walk.ts'
 import type { Page } from '../query/merging/split.ts'
 import { anchorOf, findInCorrelated, findObstacle, isCorrelated } from './locality.ts'
 import { isPartitioned, type Partitioning, type Partitions, tablesIn } from './partitions.ts'
 import {
+  bindColumn,
   isAggregateCall,
   isInside,
   isQuery,
@@ -24,9 +25,10 @@ export interface Step {
   readonly page: Page
   /**
    * `rows` replaces a subquery by its merged rows. `keys` replaces the LIMIT of a derived table by the primary keys of that page,
-   * so that the rows stay in their shards and can be joined there.
+   * so that the rows stay in their shards and can be joined there. `matches` replaces the subquery of an EXISTS by the primary
+   * keys of the broadcast rows for which it holds.
    */
-  readonly goal: 'result' | 'rows' | 'keys'
+  readonly goal: 'result' | 'rows' | 'keys' | 'matches'
   /** The left join from broadcast tables that anchors the rows, if it is one. */
   readonly outerJoin: Join | undefined
 }
@@ -82,7 +84,7 @@ export function planMerge(
       page = { ...page, end: Math.min(page.end, page.start + 1) }
     steps.delete(select)
     steps.set(select, { select, page, goal, outerJoin })
-    if (goal === 'rows') staged.add(select)
+    if (goal === 'rows' || goal === 'matches') staged.add(select)
   }
 
   function plan(query: Query, goal: Step['goal']): void {
@@ -101,7 +103,8 @@ export function planMerge(
           'Start from a sharded table and join on the shard key or along a foreign key, or use two queries',
         )
       }
-      plan(subquery, node === subquery && canPin(partitions, subquery) ? 'keys' : 'rows')
+      if (isCorrelated(scopes, subquery)) addStep(subquery as Select, 'matches')
+      else plan(subquery, node === subquery && canPin(partitions, subquery) ? 'keys' : 'rows')
     }
   }
 
@@ -124,7 +127,7 @@ function prove(partitions: Partitions, query: Query) {
   if (query.kind !== 'select') return { obstacle: findInCorrelated(partitions, query, new Set()) }
   const outerJoin = findOuterJoin(partitions, query)
   const anchor = outerJoin
-    ? partitions.scopes.relations.get(outerJoin.right)
+    ? partitions.scopes.relations.get(leftmost(outerJoin.right))
     : anchorOf(partitions, query)
   return { obstacle: findObstacle(partitions, query, anchor ? [anchor] : []), outerJoin }
 }
@@ -139,11 +142,27 @@ function findOuterJoin(partitions: Partitions, select: Select): Join | undefined
   )
     join = join.left
   if (join?.kind !== 'join' || join.type !== 'left' || !join.on) return undefined
-  if (join.right.kind !== 'table' || !partitions.has(join.right)) return undefined
-  const { right } = join
-  const relations = relationsOf(partitions.scopes, select)
-  const before = relations.slice(0, relations.findIndex(({ item }) => item === right) + 1)
-  return before.every(({ table }) => table) ? join : undefined
+  const anchor = leftmost(join.right)
+  if (anchor.kind !== 'table' || !partitions.has(anchor)) return undefined
+  const { scopes } = partitions
+  const items = [...joinedItems(join.left), anchor]
+  return items.every((item) => tableBehind(scopes, scopes.relations.get(item) as Relation))
+    ? join
+    : undefined
+}
+
+export const leftmost = (item: FromItem): FromItem =>
+  item.kind === 'join' && /inner|left/.test(item.type) ? leftmost(item.left) : item
+
+/** The table whose primary key tells the rows of the relation apart, or an empty name. */
+export function tableBehind(scopes: Scopes, relation: Relation): string {
+  const { body } = relation
+  if (body?.kind !== 'select' || !hasPlainRows(scopes, body)) return relation.table
+  const [{ table } = relation, other] = relationsOf(scopes, body)
+  const hasKey = scopes.catalog.primaryKeys
+    .get(table)
+    ?.every((name) => bindColumn(scopes, relation, name)?.source?.name === name)
+  return hasKey && !other ? table : ''
 }
 
 const hasPlainRows = (scopes: Scopes, select: Select): boolean =>

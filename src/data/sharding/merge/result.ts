@@ -9,8 +9,8 @@ import type { ReadTarget } from '../pool/types.ts'
 import { type Node, raw } from '../query/tree.ts'
 import type { Clauses } from './clauses.ts'
 import { refusal, type Step } from './plan.ts'
-import { print, spanNode } from './printer.ts'
-import { callerOf, gatherStep, type Run, shapeEdits, withOf } from './step.ts'
+import { print } from './printer.ts'
+import { callerOf, gatherStep, type Run, shapeEdits, standalone } from './step.ts'
 
 interface Field {
   readonly name: string
@@ -57,8 +57,7 @@ export async function outputNames(run: Run, select: Select): Promise<string[]> {
     return (isText ? expression.value : run.statement.text.slice(start, end)).slice(0, 255)
   }
   if (run.dialect.name === 'mysql' || results.every(nameOf)) return results.map(nameOf)
-  const common = select.with ? undefined : withOf(run, select)
-  const empty = raw`${common ? spanNode(common) : ''} select * from (${spanNode(select)}) as named limit 0`
+  const empty = raw`select * from (${standalone(run, select)}) as named limit 0`
   const fields = fieldsOf(await send(run, run.merger, empty, shapeEdits(run)))
   for (const [at, { item }] of results.entries())
     if (item) described.set(item, fields[at]?.name ?? '')

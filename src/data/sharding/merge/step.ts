@@ -13,12 +13,12 @@ import type { FinalQuery } from '../query/merging/select.ts'
 import { type Split, splitQuery } from '../query/merging/split.ts'
 import { planUnmatched, type UnmatchedPlan } from '../query/merging/unmatched.ts'
 import { joinNodes } from '../query/physical.ts'
-import { raw } from '../query/tree.ts'
+import { type Node, raw } from '../query/tree.ts'
 import type { ShardView } from '../router.ts'
 import type { Clauses } from './clauses.ts'
 import { anchorOf, findObstacle } from './locality.ts'
 import { byTable, isPartitioned, locates, type Partitions, tablesIn } from './partitions.ts'
-import { refusal, type Step } from './plan.ts'
+import { leftmost, refusal, type Step, tableBehind } from './plan.ts'
 import { print, type Source, spanNode } from './printer.ts'
 import { isInside, relationsOf } from './scopes.ts'
 
@@ -94,7 +94,7 @@ export function planBranches(run: Run, { select, outerJoin }: Step): Branches | 
 }
 
 /** The WITH clause that the SELECT needs when it runs alone. */
-export function withOf({ statement, partitions }: Run, select: Select): Query['with'] {
+function withOf({ statement, partitions }: Run, select: Select): Query['with'] {
   const outside = descendants(select)
     .flatMap((node) => partitions.scopes.relations.get(node)?.body ?? [])
     .filter((body) => !isInside(body, select))
@@ -109,6 +109,11 @@ export function withOf({ statement, partitions }: Run, select: Select): Query['w
     )
   const own = top.tables[earlier.length]
   return own ? { ...top, end: statement.text.lastIndexOf(')', own.name.start) + 1 } : top
+}
+
+export function standalone(run: Run, select: Select): Node {
+  const common = withOf(run, select)
+  return raw`${common && !select.with ? spanNode(common) : ''} ${spanNode(select)}`
 }
 
 export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Partitions): Split {
@@ -140,9 +145,12 @@ function planOuterJoin(run: Run, { select, outerJoin }: Step): UnmatchedPlan | u
   const { logicalTables, rowsMax } = run.access.router.set
   const sources = relationsOf(scopes, select).map((relation) => ({
     ...relation,
+    table: tableBehind(scopes, relation),
     keys: logicalTables.get(relation.table) ?? [],
   }))
-  const anchor = sources.find(({ item }) => item === outerJoin.right) as (typeof sources)[number]
+  const anchor = sources.find(
+    ({ item }) => item === leftmost(outerJoin.right),
+  ) as (typeof sources)[number]
   const { probe, assign } = planUnmatched(sources, anchor, scopes.catalog, {
     dialect: run.dialect,
     rowsMax,

@@ -1,16 +1,19 @@
 /**
  * The steps before a query. Each returns the SQL that takes the place of a subquery.
  */
-import { runOne } from '../query/merging/gather.ts'
+import type { Row } from '../dialects.ts'
+import { queryShards, runOne } from '../query/merging/gather.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
+import { select } from '../query/merging/select.ts'
 import { joinNodes } from '../query/physical.ts'
 import { identifier, type Node, raw, reference } from '../query/tree.ts'
 import { type Clauses, resolveClauses } from './clauses.ts'
+import { testedBroadcast } from './locality.ts'
 import { refusal, type Step } from './plan.ts'
 import { print, spanNode } from './printer.ts'
 import { outputNames } from './result.ts'
-import { relationsOf } from './scopes.ts'
-import { gatherStep, type Run } from './step.ts'
+import { type Relation, relationsOf } from './scopes.ts'
+import { gatherStep, type Run, standalone } from './step.ts'
 
 export async function stageRows(run: Run, step: Step): Promise<Node> {
   const clauses = resolveClauses(run, run.partitions, step.select)
@@ -44,36 +47,67 @@ function requireExactColumns(
     )
 }
 
-export async function pinKeys(run: Run, step: Step): Promise<Node> {
-  const { select } = step
-  const { scopes } = run.partitions
-  const { logicalTables } = run.access.router.set
-  const outputs = relationsOf(scopes, select)
-    .flatMap(({ alias, table }) => {
-      const names = new Set([
-        ...(scopes.catalog.primaryKeys.get(table) ?? []),
-        ...(logicalTables.get(table) ?? []),
-      ])
-      return [...names].map((name) => reference(alias, name))
-    })
-    .map((node, at) => ({ name: `holdfast_out_${at}`, node }))
-  const { final } = await gatherStep(run, step, {
-    ...resolveClauses(run, run.partitions, select),
-    outputs,
-  })
-  const { rows } = await runOne(run.merger, {
-    ...print(run, final.query),
-    literals: outputs.map(({ name }) => name),
-  })
-  const matches = rows.map((row) => {
-    const parts = outputs.map(
-      ({ name, node }) =>
-        raw`${node} ${/^NULL/.test(String(row[name])) ? 'is null' : `= ${row[name]}`}`,
+type Outputs = Clauses['outputs']
+
+function keyOutputs({ access, partitions }: Run, relations: readonly Relation[]): Outputs {
+  const keysOf = (table: string) => [
+    ...(partitions.scopes.catalog.primaryKeys.get(table) ?? []),
+    ...(access.router.set.logicalTables.get(table) ?? []),
+  ]
+  return relations
+    .flatMap(({ alias, table }) =>
+      [...new Set(keysOf(table))].map((name) => reference(alias, name)),
     )
-    return joinNodes(parts, ' and ')
-  })
-  const head = spanNode({ start: select.start, end: select.from?.end ?? select.end })
-  const order = select.order.map((item) => raw`${spanNode(item)} ${item.direction}`)
-  const tail = order[0] ? raw` order by ${joinNodes(order, ', ')}` : ''
-  return raw`${head} where (${select.where ? spanNode(select.where) : '1 = 1'}) and (${joinNodes([raw`1 = 0`, ...matches], ' or ')})${tail}`
+    .map((node, at) => ({ name: `holdfast_out_${at}`, node }))
+}
+
+/** @param rows of literals. */
+function isAmong(outputs: Outputs, rows: readonly Row[]): Node {
+  const test = (literal: unknown): string =>
+    /^NULL/.test(String(literal)) ? 'is null' : `= ${literal}`
+  const matches = rows.map((row) =>
+    joinNodes(
+      outputs.map(({ name, node }) => raw`${node} ${test(row[name])}`),
+      ' and ',
+    ),
+  )
+  return raw`(${joinNodes([raw`1 = 0`, ...matches], ' or ')})`
+}
+
+export async function pinKeys(run: Run, step: Step): Promise<Node> {
+  const { start, end, from, where, order } = step.select
+  const outputs = keyOutputs(run, relationsOf(run.partitions.scopes, step.select))
+  const clauses = resolveClauses(run, run.partitions, step.select)
+  const { final } = await gatherStep(run, step, { ...clauses, outputs })
+  const literals = outputs.map(({ name }) => name)
+  const { rows } = await runOne(run.merger, { ...print(run, final.query), literals })
+  const terms = order.map((item) => raw`${spanNode(item)} ${item.direction}`)
+  return raw`${spanNode({ start, end: from?.end ?? end })}
+    where (${where ? spanNode(where) : '1 = 1'}) and ${isAmong(outputs, rows)}
+    ${terms[0] ? raw`order by ${joinNodes(terms, ', ')}` : ''}`
+}
+
+export async function findMatches(run: Run, step: Step): Promise<Node> {
+  const { access, targets, route, partitions } = run
+  const { set } = access.router
+  const tested = testedBroadcast(partitions, step.select) as Relation
+  const outputs = keyOutputs(run, [tested])
+  const query = select(
+    { outputs, groups: [], having: undefined, order: [] },
+    {
+      from: {
+        kind: 'FromNode',
+        froms: [raw`${identifier(tested.table)} as ${identifier(tested.alias)}`],
+      },
+      where: { kind: 'WhereNode', where: raw`exists (${standalone(run, step.select)})` },
+      limit: { kind: 'LimitNode', limit: raw`${String(set.rowsMax + 1)}` },
+    },
+  )
+  const results = await queryShards(
+    { set, targets, compile: (node, view) => print(run, node, route.edits(view)) },
+    () => [query],
+    { literals: outputs.map(({ name }) => name) },
+  )
+  const rows = results.flat().flatMap((result) => result.rows)
+  return raw`select 1 ${run.dialect.name === 'mysql' ? 'from dual' : ''} where ${isAmong(outputs, rows)}`
 }

@@ -5,7 +5,7 @@
  * materializes a union and changes its types, and SQLite uses no index for the order of most. There each table gets a query
  * of its own, a branch, and their rows are merged like those of several databases.
  */
-import type { JoinNode, SelectQueryNode } from 'kysely'
+import type { JoinNode, RawNode, SelectQueryNode } from 'kysely'
 import { outcomeOf } from '../../../errors.ts'
 import type { Router } from '../router.ts'
 import { canonicalKey } from '../shard-key.ts'
@@ -180,8 +180,11 @@ export function andWhere(query: SelectQueryNode, condition: Node): SelectQueryNo
   return { ...query, where: { kind: 'WhereNode', where } }
 }
 
-export const joinNodes = (nodes: readonly Node[], separator: string): Node =>
-  raw(['', ...nodes.slice(1).map(() => separator), ''], ...nodes)
+export const joinNodes = (nodes: readonly Node[], separator: string): RawNode => ({
+  kind: 'RawNode',
+  sqlFragments: ['', ...nodes.slice(1).map(() => separator), ''],
+  parameters: nodes,
+})
 
 const aliasTable = ({ alias, shards }: PrunedSource, index: number): Node =>
   raw`${identifier(shards.names[index] ?? '')} as ${identifier(alias)}`

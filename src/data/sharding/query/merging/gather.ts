@@ -40,7 +40,7 @@ function* runAll(statements: readonly Statement[], rowsMax: number): Steps<Query
 
 /** The queries of one database run in one snapshot. */
 export async function queryShards(
-  { set: { name, rowsMax }, targets, compile }: Scatter,
+  { set: { name, rowsMax }, targets, compile }: Omit<Scatter, 'branchesOf'>,
   queriesFor: (view: ShardView, at: number) => readonly SelectQueryNode[],
   columns?: Split['columns'],
 ): Promise<QueryResult[][]> {
