@@ -23,6 +23,10 @@ const shown = (rows: readonly unknown[]): string[] =>
       .replace(/'-1\.0+'/g, "'-1'"),
   )
 
+const failure = (error: unknown): string[] => [errorText(error)]
+/** The pool refuses some uses of the types that MySQL's literals and unions lose. */
+const refusals = /in one expression with an aggregate|An ENUM or SET column loses/
+
 /** `HOLDFAST_SEEDS` sets the number of schemas. */
 export const schemaSeeds = (count: number): number[] =>
   Array.from({ length: Number(process.env.HOLDFAST_SEEDS ?? count) }, (_, at) => at + 1)
@@ -36,7 +40,7 @@ export async function expectEqualToOneDatabase(
   const names = ['a', 'b', 'c'].slice(0, 2 + (seed % 2))
   const { whole, ...parts } = await databases(['whole', ...names], ...schema.statements)
   if (whole === undefined) throw new Error('the control database is missing')
-  const { shard, query } = open({
+  const { shard, query, pool } = open({
     databases: parts,
     placement: byHash({ buckets: 16 }),
     tables: { orders: 'owner', items: 'owner' },
@@ -47,7 +51,7 @@ export async function expectEqualToOneDatabase(
       await Promise.all([whole.ask(insert), shard(key).transaction((tx) => sql(tx, insert))])
     }
   }
-  await expectSameResults({ engine, schema, seed, whole, query }, seed * 1_000, queries)
+  await expectSameResults({ engine, schema, seed, whole, query, pool }, seed * 1_000, queries)
 }
 
 export interface Comparison {
@@ -56,37 +60,52 @@ export interface Comparison {
   readonly seed: number
   readonly whole: Connected
   readonly query: Shards<unknown>['query']
+  readonly pool: Shards<unknown>['pool']
   readonly hasBroadcast?: boolean
 }
 
 export async function expectSameResults(
-  { engine, schema, seed, whole, query, hasBroadcast }: Comparison,
+  { engine, schema, seed, whole, query, pool, hasBroadcast }: Comparison,
   first: number,
   queries: number,
 ): Promise<void> {
   const differences: string[] = []
-  let withRows = 0
+  const pooled = engine === 'sqlite' ? undefined : pool()
+  let [withRows, refused] = [0, 0]
   for (let at = first; at < first + queries; at++) {
     let plain = { sql: '', parameters: [] as readonly unknown[] }
     const found = await query((tables: Tables) => {
       const built = generatedQuery(tables, schema, engine, at, hasBroadcast)
       plain = built.compile()
       return built
-    }).then(shown, (error: unknown) => [errorText(error)])
+    }).then(shown, failure)
     // A query that one database rejects, such as for an overflow, has no right answer.
     const expected = await whole.ask(plain.sql, plain.parameters).then(shown, () => undefined)
     if (expected === undefined) continue
     if (expected.length > 0) withRows += 1
-    const row = [...expected, undefined].findIndex((text, index) => text !== found[index])
-    if (row < 0) continue
-    differences.push(
-      `query ${at}: ${plain.sql} ${JSON.stringify(plain.parameters)}\n  one database, row ${row}: ${expected[row]}\n  shards: ${found[row]}`,
-    )
+    const answers = {
+      'query()': found,
+      'pool()': await (pooled &&
+        sql(pooled, plain.sql, [...plain.parameters]).then(shown, failure)),
+    }
+    for (const [way, rows] of Object.entries(answers)) {
+      const row = rows
+        ? [...expected, undefined].findIndex((text, index) => text !== rows[index])
+        : -1
+      if (row < 0) continue
+      if (way === 'pool()' && refusals.test(rows[0])) refused += 1
+      else
+        differences.push(
+          `query ${at}: ${plain.sql} ${JSON.stringify(plain.parameters)}\n  one database, row ${row}: ${expected[row]}\n  ${way}: ${rows[row] ?? rows[0]}`,
+        )
+    }
   }
+  await pooled?.end()
   const types = schema.columns.map(({ name, sql }) => `${name} ${sql}`).join(', ')
   expect(
     differences.length,
     `schema ${seed}: ${types}\n${differences.slice(0, 3).join('\n')}\n`,
   ).toBe(0)
+  if (queries > 20) expect(refused).toBeLessThan(queries / 5)
   if (queries > 20) expect(withRows).toBeGreaterThan(queries / 3)
 }

@@ -59,8 +59,8 @@ export async function expectTableShardsEqual(
       }
     }
   }
-  const { query } = open({ ...definition, databases: { a, b, c } })
-  const comparison = { engine, schema, seed, whole, query, hasBroadcast: true }
+  const { query, pool } = open({ ...definition, databases: { a, b, c } })
+  const comparison = { engine, schema, seed, whole, query, pool, hasBroadcast: true }
   let next = seed * 1_000
   const compare = (count: number): Promise<void> => {
     next += count
