@@ -26,6 +26,7 @@ import { ServicePage } from './services/service.tsx'
 import { Services } from './services/services.tsx'
 import { ConfigurationPage } from './settings/configurations.tsx'
 import { Settings } from './settings/settings.tsx'
+import { Shards } from './shards/shards.tsx'
 import { TracePage } from './traces/trace.tsx'
 import { Traces } from './traces/traces.tsx'
 import { TransactionPage } from './transactions/transaction.tsx'
@@ -57,6 +58,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],
+  shards: [Shards],
   compute: [Compute],
   traces: [Traces, TracePage],
   releases: [Releases],

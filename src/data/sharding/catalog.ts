@@ -159,10 +159,20 @@ export const keysPerPage = 1_000
 /** The next keys of a table, in the order of its index. @throws {ConfigurationError} a row has no valid key. */
 export async function readKeys(
   shard: Shard,
-  [table, keys]: readonly [string, readonly string[]],
+  table: readonly [string, readonly string[]],
   kinds: readonly KeyKind[],
   after?: CanonicalKey,
 ): Promise<readonly CanonicalKey[]> {
+  return (await readKeyPage(shard, table, kinds, { after })).map(({ key }) => key)
+}
+
+/** With `isCounted`, each key has the number of its rows, for which the database cannot skip through the index. */
+export async function readKeyPage(
+  shard: Shard,
+  [table, keys]: readonly [string, readonly string[]],
+  kinds: readonly KeyKind[],
+  { after, isCounted }: { readonly after: CanonicalKey | undefined; readonly isCounted?: true },
+): Promise<readonly { readonly key: CanonicalKey; readonly count: number }[]> {
   const { quote, keyText, name: dialect } = shard.dialect
   const columns = keys.map(quote)
   const values: unknown[] = []
@@ -174,15 +184,18 @@ export async function readKeys(
       .join(' AND '),
   )
   const select = (where: string): string =>
-    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)} FROM ${quote(table)}
-     WHERE ${where} GROUP BY ${columns} ORDER BY ${columns} LIMIT ${keysPerPage}`
+    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)}${isCounted ? ', count(*) AS size' : ''}
+     FROM ${quote(table)} WHERE ${where} GROUP BY ${columns} ORDER BY ${columns} LIMIT ${keysPerPage}`
   // Postgres sorts nulls last, where no comparison reaches them.
   const nulls = `(${select(columns.map((column) => `${column} IS NULL`).join(' OR '))}) UNION ALL`
   const first = dialect === 'postgres' ? `${nulls} (${select('1 = 1')})` : select('1 = 1')
   const text = later ? select(`${from} AND (${later.join(' OR ')})`) : first
   const { rows } = await shard.run(shard.sql(text, ...values))
   try {
-    return rows.map((row) => canonicalKey(Object.values(row), kinds))
+    return rows.map(({ size = 0, ...parts }) => ({
+      key: canonicalKey(Object.values(parts), kinds),
+      count: Number(size),
+    }))
   } catch (cause) {
     throw new ConfigurationError(`in ${table} of "${shard.name}", a ${errorMessage(cause)}`, {
       cause,

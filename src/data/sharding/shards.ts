@@ -40,7 +40,8 @@ import { requireDatabases, requireMoverDatabases, serversOf } from './reads/data
 import { createRouter, type Router } from './router.ts'
 import { createShard, type Shard } from './shard.ts'
 import { canonicalKey, type ShardKey } from './shard-key.ts'
-import { bucketsAt, type ShardSet } from './shard-map.ts'
+import type { ShardSet } from './shard-map.ts'
+import { publishShards } from './status/publish.ts'
 import { tableName } from './table-shards.ts'
 
 export interface ShardsOptions<Tx> {
@@ -296,13 +297,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
     (requireOpen) => ({ methods: methods(requireOpen) }),
     open,
   )
-  const unpublish = node.observer.snapshot(`shards/${name}`, async () => {
-    const opened = await open.attempt
-    const owners = opened?.allBuckets().map((bucket) => opened.owners[bucket] ?? '') ?? []
-    const buckets = [...set.shards.keys()].map((shard) => [shard, bucketsAt(owners, shard).length])
-    return { name, placement: set.placement.placement, buckets: Object.fromEntries(buckets) }
-  })
-  part.signal.addEventListener('abort', unpublish)
+  publishShards(set, open, resharding, part.signal)
   return part
 }
 

@@ -27,6 +27,7 @@ const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   locks: { published: ['locks', 'waiters', 'raft/'] },
   services: { published: ['rpc', 'serving/', 'discovery/', 'policies/', 'limits/', 'caches/'] },
   routes: { published: ['gateway/'] },
+  shards: { published: ['shards/'] },
   compute: { published: ['jobs/', 'aggregations/', 'workloads'] },
   traces: { published: ['traces/'] },
   logs: { published: ['logs/'] },

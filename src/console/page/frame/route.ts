@@ -29,6 +29,7 @@ export interface NavItem {
     | 'routes'
     | 'services'
     | 'settings'
+    | 'shards'
     | 'traces'
   readonly name: string
   /** Pressed after `g`. */
@@ -51,6 +52,7 @@ export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
   { page: 'services', name: 'Services', key: 's' },
   { page: 'routes', name: 'Routes', key: 'e' },
+  { page: 'shards', name: 'Shards', key: 'd' },
   { page: 'compute', name: 'Compute', key: 'm' },
   { page: 'traces', name: 'Traces', key: 't' },
   { page: 'logs', name: 'Logs', key: 'g' },
