@@ -41,6 +41,7 @@ export {
   type ReadWriteSplit,
   type ReadWriteSplitOptions,
   readWriteSplit,
+  type SplitPoolOptions,
 } from './read-write-split/read-write-split.ts'
 export type { Replication } from './replication/replicated-database.ts'
 export { type ReplicationOptions, replication } from './replication/replication.ts'

@@ -32,6 +32,15 @@ export function ofReplicas(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
       waiting({ atLeast: notYet(optional(only('v1'))) }),
     ]),
     'readWriteSplit().position': row(split.position, () => []),
+    'readWriteSplit().advanceTo': row(split.advanceTo, () => [only('v1')]),
+    'readWriteSplit().pool': row(split.pool, () => [
+      optional(
+        options({
+          readYourWrites: optional({ good: false, legal: ['true'] }),
+          max: optional(only(1)),
+        }),
+      ),
+    ]),
     replication: row(replication, () => [
       only(node),
       name(),

@@ -23,12 +23,12 @@ export function formatPosition(position: Position): string {
 }
 
 /** @throws {InvalidArgumentError} */
-export function parsePosition(text: string): Position {
+export function parsePosition(text: string, subject = 'atLeast'): Position {
   if (typeof text === 'string' && /^v1(\.\w{1,10}-\d{1,20}){0,100}$/.test(text)) {
     return parseCounters(text.split('.').slice(1))
   }
   throw new InvalidArgumentError(
-    `atLeast is ${shownValue(text)}; expected a position that write() gave`,
+    `${subject} is ${shownValue(text)}; expected a position that write() gave`,
   )
 }
 

@@ -6,6 +6,7 @@
  */
 
 import {
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireList,
@@ -20,6 +21,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { createDrainingLifecycle, trackInFlight } from '../replication/in-flight.ts'
 import { requireServer, reserveConnection } from '../replication/reserved-connection.ts'
+import { createPool, type SqlPool } from '../sql/pool/pool.ts'
 import {
   formatPosition,
   mariadbPositions,
@@ -31,7 +33,8 @@ import {
 } from './position.ts'
 import { createReadRouter } from './reads.ts'
 import { type PoolSettings, probeTimeoutMs, ReplicaPool } from './replica-pool.ts'
-import { createReplicaReads, replicaReadsOf } from './replica-reads.ts'
+import { createReplicaReads, type ReplicaReads, replicaReadsOf } from './replica-reads.ts'
+import { SplitSession } from './split-session.ts'
 
 export interface ReadWriteSplitOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
@@ -71,7 +74,29 @@ export interface ReadWriteSplit<Tx> extends Running {
   ): Promise<Result>
   /** Includes all that was written or read so far. As `atLeast` of the next read, it makes reads monotonic. */
   position(): Promise<string>
+  /**
+   * A pool of pg or mysql2 for any ORM. Reads outside a transaction go to a replica, and all else to the primary.
+   * It needs the package `libpg-query` on Postgres, and `@polyglot-sql/sdk` on MySQL and MariaDB.
+   */
+  pool(options?: SplitPoolOptions): SqlPool<Tx>
+  /** Makes later reads of pools and shards include a position from another process. */
+  advanceTo(position: string): void
 }
+
+export interface SplitPoolOptions {
+  /**
+   * Whether a read sees every earlier write that this process made through the split.
+   * @defaultValue true
+   */
+  readonly readYourWrites?: boolean
+  /**
+   * The maximum number of connections that the pool lends. 1 to 10_000.
+   * @defaultValue 10 for each server
+   */
+  readonly max?: number
+}
+
+const poolNames = optionNames<SplitPoolOptions>({ readYourWrites: true, max: true })
 
 const splitNames = optionNames<ReadWriteSplitOptions<unknown>>(
   { primary: true, replicas: true, lagMaxMs: true, weights: true, primaryReadsMax: true },
@@ -120,6 +145,17 @@ export function readWriteSplit<Tx>(
   )
 }
 
+function createSplitPool<Tx>(
+  node: HoldfastNode,
+  { primary, replicas }: PoolSettings<Tx>,
+  reads: ReplicaReads,
+  { readYourWrites = true, max }: SplitPoolOptions = {},
+): SqlPool<Tx> {
+  requireBoolean('readYourWrites', readYourWrites)
+  const openSession = () => new SplitSession(reads, readYourWrites)
+  return createPool({ node, databases: [primary, ...replicas], max, openSession })
+}
+
 function createSplitPart<Tx>(
   node: HoldfastNode,
   settings: PoolSettings<Tx>,
@@ -136,14 +172,7 @@ function createSplitPart<Tx>(
   const subject = `the read-write split "${name}"`
   const callSubject = `a call of ${subject}`
   const calls = trackInFlight(subject)
-  const unpublish = observer.snapshot(`replicas/${name}`, () => {
-    const nowMs = runtime.clock.monotonicMs()
-    return pool.replicas.map(({ name, lag }) => ({
-      name,
-      isUsable: lag.isUsable(nowMs),
-      lagMs: Number.isFinite(lag.freshAtMs) ? Math.round(nowMs - lag.freshAtMs) : null,
-    }))
-  })
+  const unpublish = observer.snapshot(`replicas/${name}`, () => pool.describe())
 
   /** Never fails: a write that has committed must not look as if it had not. */
   function readPosition(): Promise<Position> {
@@ -163,12 +192,18 @@ function createSplitPart<Tx>(
   const split: ReadWriteSplit<Tx> & Part = {
     start: () => pool.open(),
     position: () => calls.run(undefined, position),
+    pool(options) {
+      requireOptions('options', options)
+      checkOptionNames(node, callSubject, options, poolNames)
+      return createSplitPool(node, settings, reads, options)
+    },
+    advanceTo: (text) => reads.advanceTo(parsePosition(text, 'position')),
     async write(work, options) {
       requireFunction('work', work)
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
       return calls.run(options?.signal, async (signal) => {
-        const result = await primary.transaction(work, { signal })
+        const result = await primary.transaction(work, { signal }).finally(reads.noteWrite)
         return { result, position: await position() }
       })
     },

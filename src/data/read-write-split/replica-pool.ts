@@ -97,6 +97,15 @@ export class ReplicaPool<Tx> {
     })
   }
 
+  describe(): object[] {
+    const nowMs = this.#node.runtime.clock.monotonicMs()
+    return this.replicas.map(({ name, lag }) => ({
+      name,
+      isUsable: lag.isUsable(nowMs),
+      lagMs: Number.isFinite(lag.freshAtMs) ? Math.round(nowMs - lag.freshAtMs) : null,
+    }))
+  }
+
   close(): void {
     this.#isClosed = true
     for (const stop of this.#stops) stop.abort()

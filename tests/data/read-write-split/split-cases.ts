@@ -5,6 +5,7 @@ import type { HoldfastNode } from '../../../src/ports/node.ts'
 import type { Database } from '../../../src/ports/transaction.ts'
 import type { EngineServer } from '../../../src/testing/engines/index.ts'
 import { eventually, insert } from '../replication/fixture.ts'
+import { expectPoolSplitting, expectShardReplicas } from './pool-cases.ts'
 
 interface Pair<Tx> {
   readonly node: HoldfastNode
@@ -53,6 +54,9 @@ export async function expectSplitting<Tx extends { query(text: string): Promise<
   expect(await after('SELECT id FROM orders FOR UPDATE')).toEqual([onPrimary, 2])
   expect(await after('INSERT INTO orders VALUES (3)')).toEqual([onPrimary, 3])
   await expect(after('SELECT missing FROM orders')).rejects.toThrow('missing')
+
+  await expectPoolSplitting(pair)
+  await expectShardReplicas(pair)
 
   // RW-5: the replica freezes in the middle of a read.
   let isPaused = false

@@ -15,7 +15,10 @@ async function look(tx: PgTransaction): Promise<unknown[]> {
 engineSuiteWith(describe, { controlled: true })('postgres', 'read-write splitting', () => {
   it('RW-1, RW-2, RW-3, RW-5: positions, lag and failures, as an ordinary user', async () => {
     const { node, server, sql } = await fixture()
-    await sql('a', 'CREATE USER shop; GRANT ALL ON orders TO shop')
+    await sql(
+      'a',
+      'CREATE USER shop; GRANT ALL ON orders TO shop; GRANT ALL ON SCHEMA public TO shop',
+    )
     const as = (name: string) => databaseAt(server(name).url.replace('postgres@', 'shop@'))
     await expectSplitting({
       node: node(),

@@ -1,0 +1,182 @@
+/**
+ * One connection of a read-write split's pool. Reads borrow a connection of a replica. Everything else runs unchanged on the
+ * primary, whose connection the session keeps while that has a transaction, a lock or other state.
+ */
+import { ClosedError, outcomeOf } from '../../errors.ts'
+import type { DatabaseSession } from '../../ports/transaction.ts'
+import { shardError } from '../sharding/shard.ts'
+import { sqlClients } from '../sql/pool/clients.ts'
+import {
+  applySettings,
+  changesOfSet,
+  evaluateSettings,
+  noSettings,
+  type Settings,
+  withSettings,
+} from '../sql/pool/settings.ts'
+import type { PoolSession, SqlRequest, SqlResult } from '../sql/pool/types.ts'
+import { unsupportedSql } from '../sql/refusal.ts'
+import { loadParser } from '../sql/syntax/parser.ts'
+import type { Parse, ParsedStatement } from '../sql/syntax/tree.ts'
+import type { ReplicaReads } from './replica-reads.ts'
+import { kindOf, kindOfCommand, type StatementKind } from './statement-kind.ts'
+
+interface Held extends DatabaseSession<unknown> {
+  restore?: () => Promise<unknown>
+  isInTransaction: boolean
+  isStateful: boolean
+  locks: number
+}
+
+export class SplitSession implements PoolSession {
+  readonly #reads: ReplicaReads
+  readonly #engine: 'postgres' | 'mysql'
+  readonly #allowsStale: boolean
+  readonly #closed = new AbortController()
+  #parse: Parse | undefined
+  #settings: Settings = noSettings
+  #held: Held | undefined
+
+  constructor(reads: ReplicaReads, readYourWrites: boolean) {
+    this.#reads = reads
+    this.#engine = reads.primary.dialect === 'postgres' ? 'postgres' : 'mysql'
+    this.#allowsStale = !readYourWrites
+  }
+
+  get status(): PoolSession['status'] {
+    return this.#held?.isInTransaction ? 'transaction' : 'idle'
+  }
+
+  readonly execute = async (request: SqlRequest): Promise<SqlResult> => {
+    this.#parse ??= await loadParser(this.#engine)
+    const statements = orUndefined(() => this.#parse?.(request.text))
+    const kinds = statements?.map(kindOf) ?? [kindOfCommand(request.text)]
+    if (kinds.includes('listen'))
+      throw unsupportedSql('This pool delivers no notifications', "Use the primary's own pool")
+    if (this.#held === undefined && statements !== undefined) {
+      if (kinds.every((kind) => kind === 'read' || kind === 'call'))
+        return this.#read(request, kinds.includes('call'))
+      if (kinds[0] === 'follow-up') {
+        throw unsupportedSql(
+          'The statement depends on the connection of an earlier one',
+          'Run both in a transaction, or use RETURNING or the insertId of the result',
+        )
+      }
+      const names = kinds.every((kind) => kind === 'setting') && this.#namesOf(statements)
+      if (names && !names.includes('all')) return this.#set(request, names)
+    }
+    return this.#onPrimary((held) => this.#write(held, request, kinds))
+  }
+
+  async close(): Promise<void> {
+    this.#closed.abort()
+    this.#release(false)
+  }
+
+  #send(connection: unknown, request: SqlRequest): Promise<SqlResult> {
+    return sqlClients[this.#engine].send(connection, request)
+  }
+
+  #read(request: SqlRequest, mayWrite: boolean): Promise<SqlResult> {
+    const send = async (connection: unknown): Promise<SqlResult> => {
+      // A replica of MySQL accepts the writes of a privileged user.
+      if (!mayWrite || this.#engine === 'postgres') return this.#send(connection, request)
+      await this.#send(connection, { text: 'START TRANSACTION READ ONLY', values: [] })
+      const result = await this.#send(connection, request)
+      await this.#send(connection, { text: 'COMMIT', values: [] })
+      return result
+    }
+    return this.#reads.read({
+      signal: this.#closed.signal,
+      allowsStale: this.#allowsStale,
+      onReplica: async (connection) => ({
+        result: await withSettings(this.#engine, connection, this.#settings, () =>
+          send(connection),
+        ),
+      }),
+      onPrimary: () =>
+        this.#onPrimary((held) =>
+          mayWrite ? this.#write(held, request, []) : this.#send(held.tx, request),
+        ),
+    })
+  }
+
+  /** Returns `undefined` if the settings cannot be carried to other connections. */
+  #namesOf(statements: readonly ParsedStatement[]): string[] | undefined {
+    const changes = orUndefined(() => statements.flatMap((one) => changesOfSet(this.#engine, one)))
+    return changes?.length ? changes.map(({ name }) => name) : undefined
+  }
+
+  #set(request: SqlRequest, names: readonly string[]): Promise<SqlResult> {
+    return this.#onPrimary(async ({ tx }) => {
+      const options = { names, isInTransaction: false }
+      const { result, values } = await evaluateSettings(this.#engine, tx, request, options)
+      this.#settings = new Map([...this.#settings, ...values])
+      return result
+    })
+  }
+
+  async #write(held: Held, request: SqlRequest, kinds: readonly StatementKind[]) {
+    const isAlone = kinds.length === 1
+    const keepsState = kinds.some(
+      (kind) => kind === 'stateful' || kind === 'setting' || (kind === 'lock' && !isAlone),
+    )
+    const ends = kinds.lastIndexOf('end') > kinds.lastIndexOf('begin')
+    // A text of several statements can fail halfway, and a failed COMMIT ends its transaction too.
+    held.isStateful ||= keepsState && !isAlone
+    held.isInTransaction = isAlone
+      ? held.isInTransaction && !ends
+      : held.isInTransaction || kinds.includes('begin')
+    const result = await this.#send(held.tx, request).finally(this.#reads.noteWrite)
+    held.isStateful ||= keepsState
+    held.isInTransaction = !ends && (held.isInTransaction || kinds.includes('begin'))
+    if (isAlone && (kinds[0] === 'lock' || kinds[0] === 'unlock')) {
+      const [answer] = Object.values(sqlClients[this.#engine].rowsOf(result)[0] ?? {})
+      if (!/^(f|false|0|null)$/.test(String(answer))) held.locks += kinds[0] === 'lock' ? 1 : -1
+    }
+    return result
+  }
+
+  async #onPrimary(work: (held: Held) => Promise<SqlResult>): Promise<SqlResult> {
+    const state = { isInTransaction: false, isStateful: false, locks: 0 }
+    const held: Held = this.#held ?? { ...(await this.#reads.primary.session()), ...state }
+    this.#held = held
+    let isClean = true
+    try {
+      if (this.#closed.signal.aborted) throw new ClosedError('the connection was closed')
+      held.restore ??= await applySettings(this.#engine, held.tx, this.#settings)
+      return await work(held)
+    } catch (error) {
+      isClean = outcomeOf(shardError('', error)) === 'invalid'
+      throw error
+    } finally {
+      if (!held.isInTransaction) await this.#releaseUnlessNeeded(held, isClean)
+    }
+  }
+
+  async #releaseUnlessNeeded(held: Held, isClean: boolean): Promise<void> {
+    if (!held.isStateful && held.locks <= 0)
+      this.#release(isClean && held.restore !== undefined && (await succeeds(held.restore())))
+    else if (!isClean && !(await succeeds(held.ask('SELECT 1')))) this.#release(false)
+  }
+
+  #release(isClean: boolean): void {
+    this.#held?.release(isClean)
+    this.#held = undefined
+  }
+}
+
+const succeeds = (work: Promise<unknown>): Promise<boolean> =>
+  work.then(
+    () => true,
+    () => false,
+  )
+
+/** What Holdfast does not understand is for the primary to run or reject. */
+function orUndefined<Result>(understand: () => Result): Result | undefined {
+  try {
+    return understand()
+  } catch {
+    return undefined
+  }
+}
