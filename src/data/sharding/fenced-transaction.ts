@@ -144,6 +144,8 @@ export async function fencedTransaction<Result>(
       } catch (error) {
         if (hasBegun || !(error instanceof Refused)) throw error
         await pause.whileFrozen(shard, bucket)
+      } finally {
+        shard.replicas?.noteWrite()
       }
     } catch (error) {
       if (hasBegun) throw guardError(error)

@@ -144,7 +144,8 @@ export function createShard(
     use: (work, options) =>
       options.isForPool ? lend(database, work, options) : withConnection(work, options.signal),
     read: transaction('REPEATABLE READ'),
-    write: transaction('READ COMMITTED'),
+    write: (steps, signal) =>
+      transaction('READ COMMITTED')(steps, signal).finally(identity.replicas?.noteWrite),
   }
 }
 

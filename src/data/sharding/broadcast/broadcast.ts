@@ -83,6 +83,7 @@ export async function copyCommitted(
   source: Shard,
   signal?: AbortSignal,
 ): Promise<void> {
+  source.replicas?.noteWrite()
   await replicate(set, source, signal).catch((cause: unknown) => {
     throw new OutcomeUnknownError(
       `the broadcast has committed in "${source.name}", but not every database has it yet (${errorMessage(cause)}); do not repeat it: a started process completes the copy`,

@@ -97,6 +97,7 @@ export async function withConnections<Result>(
     return await work(shards)
   } finally {
     for (const release of releases) release(false)
+    for (const { replicas } of set.shards.values()) replicas?.noteWrite()
   }
 }
 

@@ -72,6 +72,7 @@ async function inEachDatabase<Result>(
     }
     results[shard.name] = await shard.database
       .transaction(checked, signal && { signal })
+      .finally(shard.replicas?.noteWrite)
       .catch((cause: unknown) => {
         const committedIn = Object.keys(results).join(', ')
         if (committedIn === '') throw cause
