@@ -40,7 +40,7 @@ const inexactTypes = /^(float|enum|set)\b/
 /** Adding 0 to one of these is an error. */
 const notNumbers = /^(uuid|inet|geom|point|linestring|polygon|multi|vector)/
 /** Types that behave differently as literals. JSON is a LONGTEXT in MariaDB. */
-export const lostInLiterals =
+export const lostInLiterals: RegExp =
   /^(enum|set|bit|year|longtext|uuid|inet|geom|point|linestring|polygon|multi|vector)|zerofill/
 const lostInUnions = /^(bit|year|longtext|geom|point|linestring|polygon|multi|vector)|zerofill/
 
