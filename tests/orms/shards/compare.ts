@@ -28,7 +28,7 @@ async function attempt(call) {
   try {
     return { answer: JSON.parse(JSON.stringify([await call()], comparable)) }
   } catch (error) {
-    const { code, constraint, table, message } = causeOf(error) ?? error
+    const { code, constraint, table, detail, message = detail } = causeOf(error) ?? error
     // MySQL names the database, which differs.
     const text = message.replace(/pool_\w{8}/g, 'shop')
     return { error, answer: { name: error.name, code, constraint, table, text } }

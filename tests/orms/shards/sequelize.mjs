@@ -93,6 +93,14 @@ const writes = ({ User, Order, Product, Note }) => ({
     Order.bulkCreate([14, 15, 16].map((id) => ({ ...row(id, 1), status: "it's ?" }))),
   'bulk upsert': () => Order.bulkCreate([row(21, 2), row(24, 2)], { updateOnDuplicate: ['cents'] }),
   findOrCreate: () => User.findOrCreate({ where: { email: 'f' }, defaults: { id: 12 } }),
+  'error: findOrCreate with a taken id': () =>
+    Order.findOrCreate({ where: { cents: -1 }, defaults: { id: 11, user_id: 1 } }),
+  'findOrCreate twice at once': async () => {
+    const both = await Promise.all(
+      [1, 2].map(() => User.findOrCreate({ where: { id: 14 }, defaults: { email: '$1' } })),
+    )
+    return both.map(([{ email }, isNew]) => [email, isNew]).sort()
+  },
   'update by id': () => Order.update({ cents: 5 }, { where: { id: 31 } }),
   'update by key': () => Order.update({ status: 'paid' }, { where: { user_id: 3 } }),
   'save of a loaded entity': async () => (await Order.findByPk(32)).set({ cents: 1 }).save(),

@@ -18,6 +18,7 @@ import {
   sendTableless,
   sendUnsharded,
 } from './access/access.ts'
+import { executeCaughtInsert, findCaughtInsert } from './caught-insert.ts'
 import { executeBound, executeSet, resetAll, unpin } from './connection-state.ts'
 import type { PoolContext } from './context.ts'
 import { endTransaction, executeControl, executeDdl } from './control.ts'
@@ -93,6 +94,8 @@ async function executeText(session: SessionState, request: SqlRequest): Promise<
   const { set, parser, client } = session.context
   const own = findOwnTable(set, request.text)
   if (own) return executeOwn(session, own, request)
+  const text = session.transaction && findCaughtInsert(request.text)
+  if (text) return executeCaughtInsert((part) => executeText(session, part), { ...request, text })
   const statements = (parser.current ?? (await parser()))(request.text)
   const [first, second] = statements
   if (first === undefined) return client.empty('')

@@ -8,6 +8,7 @@ import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import type { RoutedCall } from './call.ts'
 import { checkDefinitions } from './definitions.ts'
+import { executeLookup } from './lookup.ts'
 import { rewritten } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
 import { executeRead } from './read.ts'
@@ -32,7 +33,8 @@ export async function executeStatement(
   const hidden = plan.views[0] || plan.functions[0] ? await checkDefinitions(call) : 'none'
   if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
   const changes = plan.targets.size > 0 || plan.locking.length > 0
-  if (plan.sharded.length > 0) return changes ? executeFenced(call) : executeRead(call)
+  if (plan.sharded.length > 0)
+    return changes ? executeFenced(call) : (executeLookup(call) ?? executeRead(call))
   if (plan.sources.some(({ kind }) => kind === 'broadcast'))
     return changes ? access.broadcast(asWritten(call)) : executeRead(call)
   return changes ? executeUnsharded(call, true) : access.tableless(request)
