@@ -77,6 +77,8 @@ export interface DurableView<End> {
   }[]
   /** Why it is parked. */
   readonly reason?: string
+  /** For a TCC or commit that is parked or `mixed`: the outcome that its unfinished steps need. */
+  readonly decision?: 'committed' | 'rolled-back'
   readonly end?: End
 }
 

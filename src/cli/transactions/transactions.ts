@@ -77,9 +77,10 @@ export function show(target: NodeTarget & { readonly json: boolean }, id: string
   return withRecords(target, async (node) => {
     const views = await findTransactions(node, id)
     for (const view of views) {
+      const decision = view.decision ? [`  decision: ${view.decision}`] : []
       const lines = target.json
         ? [JSON.stringify(view)]
-        : [formatHeadline(view), ...view.steps.map(formatStep)]
+        : [formatHeadline(view), ...view.steps.map(formatStep), ...decision]
       for (const line of lines) print(line)
     }
     return views.length > 0 ? 0 : warn(`no transaction has the id ${shownValue(id)}`, 1)

@@ -160,7 +160,10 @@ export function createStoredWork(
       requireOneOf('action', action, actions)
       const target = validateTarget(source, request)
       const { ids, filter, signal, reason } = target
-      const detail = target.input === undefined ? (signal?.name ?? reason) : 'with an edited input'
+      const detail =
+        target.input === undefined
+          ? (signal?.name ?? reason ?? target.step)
+          : 'with an edited input'
       const finish = await log.begin({ user, action, kind, name, ids, filter, detail })
       const result = await source.act(name, action, target).catch(async (error: unknown) => {
         await finish(
@@ -199,7 +202,8 @@ function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
   if (filter !== undefined) requireFilter(kind, source, filter)
   if (filter?.status === anyStatus)
     throw new InvalidArgumentError('the action is on all statuses; expected one status')
-  const { countMax } = request
+  const { countMax, step } = request
+  if (step !== undefined) requireKey('step', step)
   if (countMax !== undefined) requireInteger('countMax', countMax, 1, Number.MAX_SAFE_INTEGER)
   if (after !== undefined) requireText('after', after, cursorLengthMax)
   if (action === 'signal') requireKey('name of the signal', signal?.name as string)
@@ -208,6 +212,7 @@ function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
     after,
     countMax,
     input,
+    step,
     reason: needsReason ? reason : undefined,
     filter: filter && {
       status: filter.status,

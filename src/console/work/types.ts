@@ -145,6 +145,8 @@ export interface WorkDetail extends WorkEntry {
   readonly logs?: readonly WorkLogLine[] | undefined
   readonly difference?: RunDifference | undefined
   readonly streams?: RunStreams<WorkValue> | undefined
+  /** The step of a transaction that `skip` would skip. */
+  readonly parkedStep?: string | undefined
   /** The signals that it waits for now, to suggest to the operator. */
   readonly signals?: readonly string[] | undefined
   /** What the operator should know, such as why it is parked, or that a list was cut. */
@@ -227,6 +229,8 @@ export interface WorkTarget {
   readonly countMax?: number | undefined
   /** For `roll-back` and `force`: 1 to 500 characters. */
   readonly reason?: string | undefined
+  /** For `skip` of a transaction: only if it is still parked at this step. */
+  readonly step?: string | undefined
   /** For `run-again` of one id: replaces its input. */
   readonly input?: unknown
   /** For `reschedule`: at least one of the two. */

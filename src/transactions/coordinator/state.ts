@@ -232,10 +232,11 @@ export function toCommitView(
         : { ...step, error: error.message, ...(error.stack && { errorStack: error.stack }) },
     )
   const end = toEnd(state, outcome, read)
-  if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end }
+  const decision = outcome && outcome.status !== end?.status && { decision: outcome.status }
+  if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end, ...decision }
   const parked = isBlocked(stored) ? state?.blocked : state?.parked
   if (parked === undefined) return { name, id: idOf(key), status: 'running', steps }
-  return { name, id: idOf(key), status: 'parked', steps, reason: parked.reason }
+  return { name, id: idOf(key), status: 'parked', steps, reason: parked.reason, ...decision }
 }
 
 export function commitListing(

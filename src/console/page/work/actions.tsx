@@ -25,6 +25,8 @@ interface Subject {
   readonly what?: string
   /** Additional text for the dialog. */
   readonly note?: string
+  /** The step that the operator sees, for `skip`. */
+  readonly step?: string | undefined
   /** Suggestions for `signal`. */
   readonly signals?: readonly string[] | undefined
   /** The input as JSON, to edit for `run-again`. */
@@ -133,7 +135,8 @@ async function confirmAction(
   const { kind, target, what, note = '', signals = [], input = '' } = subject
   if (isImmediate(target, action)) return {}
   const { verb, effect, isHard = false } = actionLabels[action]
-  const title = `${verb} ${what}?`
+  const step = action === 'skip' ? subject.step : undefined
+  const title = step === undefined ? `${verb} ${what}?` : `${verb} ${step} of ${what}?`
   const say = `${kinds[kind].effects?.[action] ?? effect}\n\n${note}`.trim()
   const isEdited = action === 'run-again' && input !== ''
   if (isEdited || action === 'signal' || action === 'force' || action === 'roll-back') {
@@ -143,7 +146,9 @@ async function confirmAction(
   }
   const word = isHard && target.filter !== undefined ? { word: action } : {}
   const label = action === 'cancel' ? 'Yes, cancel' : verb
-  return (await showDialog({ title, say, verb: label, hard: isHard, ...word })) ? {} : undefined
+  return (await showDialog({ title, say, verb: label, hard: isHard, ...word }))
+    ? { step }
+    : undefined
 }
 
 /** @returns whether it ended without a failure. */

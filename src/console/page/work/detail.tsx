@@ -51,6 +51,7 @@ export function EntryPage(props: {
               what={`${one} ${id}`}
               actions={detail.actions}
               signals={detail.signals}
+              step={detail.parkedStep}
               input={input && 'json' in input ? jsonText(input.json) : undefined}
               done={(action) => action === 'discard' && location.replace(list)}
             />

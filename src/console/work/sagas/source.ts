@@ -15,7 +15,7 @@ import { applyEach, applyInBatches } from '../batches.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
 import { findStore } from '../stores.ts'
-import type { WorkAction, WorkSource, WorkStatus } from '../types.ts'
+import type { WorkAction, WorkSource, WorkStatus, WorkTarget } from '../types.ts'
 import { toDetail, toEntry, transactionFamilies } from './views.ts'
 
 const statuses: readonly WorkStatus[] = [
@@ -50,7 +50,7 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     name: string,
     id: string,
     action: WorkAction,
-    reason: string | undefined,
+    { reason, step }: WorkTarget,
   ): Promise<boolean> {
     const decision = await read(name, id)
     // Also keeps `cancel` from storing a tombstone for an id that was never used.
@@ -62,7 +62,7 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
         name,
         id,
         reason,
-        step: Object(decision.state).parked?.step,
+        step: step ?? Object(decision.state).parked?.step,
       })
     }
     if (!decision.key.startsWith(sagaPrefix))
@@ -98,7 +98,7 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
       ])
       return applyInBatches(target, {
         list: (query) => source.list(name, query),
-        apply: (ids) => applyEach(ids, (id) => apply(name, id, action, target.reason)),
+        apply: (ids) => applyEach(ids, (id) => apply(name, id, action, target)),
       })
     },
   }

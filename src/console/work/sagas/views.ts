@@ -133,9 +133,10 @@ export function toEntry(stored: StoredDecision): WorkEntry {
   const view = family.toView(stored)
   const { status, atMs } = family.listingOf(stored)
   const { timeline } = family.describe(stored)
-  const current = timeline.findLast((step) =>
-    ['running', 'waiting', 'failed', 'refused'].includes(step.status),
-  )
+  const parkedStep = status === 'parked' && Object(stored.state).parked?.step
+  const current =
+    timeline.findLast(({ label }) => label === parkedStep) ??
+    timeline.findLast((step) => ['running', 'waiting', 'failed', 'refused'].includes(step.status))
   const at = current && `at ${current.type} ${current.label}`
   const summary = status === 'committed' ? undefined : at
   const error = reasonOf(view)?.split('\n')[0]
@@ -157,11 +158,13 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const { way: protocol, timeline, parkedActions, canCancel, canForce } = family.describe(stored)
   const { status, atMs } = entry
   const { epoch, owner, requests } = stored
-  const { version, startedAtMs, traceparent, steps = [] } = Object(stored.state)
-  const reason = reasonOf(family.toView(stored))
+  const { version, startedAtMs, traceparent, parked, steps = [] } = Object(stored.state)
+  const view = family.toView(stored)
+  const reason = reasonOf(view)
   const hasEnded = status !== 'running' && status !== 'parked'
   const facts: (WorkFact | false)[] = [
     { label: 'Kind', text: version === undefined ? protocol : `${protocol}, version ${version}` },
+    view.decision !== undefined && { label: 'Decision', text: view.decision },
     startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
     status !== 'running' && atMs !== undefined && { label: hasEnded ? 'Ended' : 'Parked', atMs },
     hasEnded &&
@@ -188,7 +191,15 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   ]
   const runningActions: WorkAction[] = canForce ? ['force'] : canCancel ? ['cancel'] : []
   const actions = status === 'parked' ? parkedActions : hasEnded ? [] : runningActions
-  return { ...entry, actions, facts: facts.filter((fact) => fact !== false), timeline, notes }
+  const parkedStep = actions.includes('skip') ? parked?.step : undefined
+  return {
+    ...entry,
+    actions,
+    parkedStep,
+    facts: facts.filter((fact) => fact !== false),
+    timeline,
+    notes,
+  }
 }
 
 const reasonLabels: Readonly<Record<string, string>> = {
