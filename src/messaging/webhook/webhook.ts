@@ -21,6 +21,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { parseMaybeAsync, type SchemaOption } from '../../ports/schema.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
+import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
@@ -28,6 +29,7 @@ import {
   listParked,
   type ParkedDecisions,
   redriveParked,
+  redriveRequest,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
 import type { Decision, Decisions } from '../../primitives/decision/types.ts'
@@ -301,10 +303,11 @@ function createWebhook(
   }
 }
 
-function toView({ state, outcome }: WebhookDecision): WebhookView | undefined {
+function toView({ state, outcome, requests }: WebhookDecision): WebhookView | undefined {
   if (state === null) return undefined
   const { attempts, answer: responseStatus, reason } = state
-  const status = outcome ?? (reason === undefined ? 'waiting' : 'given-up')
+  const isWaiting = reason === undefined || requests.some(({ id }) => id === redriveRequest)
+  const status = outcome ?? (isWaiting ? 'waiting' : 'given-up')
   return { status, attempts, ...(responseStatus === undefined ? {} : { answer: responseStatus }) }
 }
 
@@ -314,6 +317,7 @@ function requireSame(
   sent: { to: string; data: string; id: string },
 ): void {
   const before: { readonly data?: unknown } = state === null ? {} : JSON.parse(state.body)
-  if (state?.to === sent.to && JSON.stringify(before.data) === sent.data) return
+  const canonical = (data: unknown) => canonicalJson('payload', data, Number.POSITIVE_INFINITY)
+  if (state?.to === sent.to && canonical(before.data) === canonical(JSON.parse(sent.data))) return
   throw new KeyReusedError(`webhook "${sent.id}" was sent before with another payload or receiver`)
 }
