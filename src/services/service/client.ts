@@ -295,8 +295,9 @@ function clientPart<P extends Procedures>(
         calls.end()
       }
     }
-    // `remoteBranch` shows the name as its address.
-    return [procedure, Object.defineProperty(method, 'name', { value: procedure })] as const
+    // `remoteBranch` takes the name as its address.
+    Object.defineProperty(method, 'name', { value: `${service.name}/${procedure}` })
+    return [procedure, method] as const
   })
 
   return {

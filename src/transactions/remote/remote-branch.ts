@@ -5,14 +5,18 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
   InvalidArgumentError,
+  isRefusal,
   OutcomeUnknownError,
+  outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
 import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { optionNames, unknownOptions } from '../../ports/options/option-names.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type {
+  BranchCaller,
   BranchOperation,
   BranchResponse,
   RemoteBranch,
@@ -114,13 +118,35 @@ function transportOf(target: string | object): Transport {
   )
 }
 
+/** The input as it would arrive over HTTP. */
+function sentInput(
+  caller: BranchCaller,
+  address: string,
+  { operation, input }: BranchCall,
+): unknown {
+  const body = toBody(input)
+  if (operation === 'try' || operation === 'action')
+    checkJson(caller, `the input of ${address}`, input, body)
+  return fromBody(body)
+}
+
 function rpcTransport(address: string, method: Method<unknown, unknown>): Transport {
+  const callMethod: typeof method = async (call, options) => {
+    try {
+      return await method(call, options)
+    } catch (cause) {
+      if (!isRefusal(cause)) throw cause
+      // A branch responds with its refusal. A thrown one is an interceptor's, and says nothing about earlier attempts.
+      const Failure = outcomeOf(cause) === 'unknown' ? OutcomeUnknownError : UnavailableError
+      throw new Failure(`${address} rejected the call: ${cause.message}`, { cause })
+    }
+  }
   return {
     addressOf: () => address,
-    async send(_caller, { signal, ...call }, headers) {
+    async send(caller, { signal, ...call }, headers) {
       const timeoutMs = Math.min(Math.ceil(call.timeoutMs), 3_600_000)
-      const input = fromBody(toBody(call.input))
-      const response = await method(
+      const input = sentInput(caller, address, call)
+      const response = await callMethod(
         { ...call, input },
         { timeoutMs, headers, ...(signal && { signal }) },
       )
@@ -136,11 +162,11 @@ function rpcTransport(address: string, method: Method<unknown, unknown>): Transp
 function localTransport({ name, rpc }: LocalBranch<unknown, unknown>): Transport {
   return {
     addressOf: () => `local:${name}`,
-    send({ runtime }, { signal, ...call }, headers) {
+    send(caller, { signal, ...call }, headers) {
       const { timeoutMs } = call
-      const input = fromBody(toBody(call.input))
+      const input = sentInput(caller, `local:${name}`, call)
       const response = new Promise<BranchResponse>((resolve, reject) => {
-        const timer = runtime.timers.schedule(timeoutMs, () =>
+        const timer = caller.runtime.timers.schedule(timeoutMs, () =>
           reject(new Error(`waited ${timeoutMs} ms`)),
         )
         rpc({ ...call, input }, { timeoutMs, headers })

@@ -24,7 +24,8 @@ export function tccParticipants(steps: readonly TccHandlers[], round: Round): Pa
   async function reserve(index: number): Promise<void> {
     let returned: unknown
     const ending = await round.vote(index, 'try', async (context) => {
-      returned = handlersOf(index).try(await round.inputOf(index), context)
+      // A query builder of Knex or Drizzle runs again each time it is awaited.
+      returned = Promise.resolve(handlersOf(index).try(await round.inputOf(index), context))
       return returned
     })
     const step = round.step(index)

@@ -31,7 +31,7 @@ const call = (target: unknown, method: string, ...values: unknown[]) =>
   Reflect.apply(Reflect.get(target as object, method), target, values) as Calls &
     PromiseLike<unknown>
 
-/** Holdfast's own time limit replaces Prisma's five seconds. */
+/** Holdfast's own time limit replaces Prisma's: five seconds for the work, and two for a connection. */
 const dayMs = 86_400_000
 
 const prismaLevel = (isolation: string | undefined): string | undefined =>
@@ -53,7 +53,7 @@ function detectOrm(orm: object): OrmTransactions | undefined {
     const run: OrmTransactions['run'] = (work, { isolation, signal }) =>
       call(orm, '$transaction', work, {
         isolationLevel: prismaLevel(isolation),
-        ...(signal && { timeout: dayMs }),
+        ...(signal && { timeout: dayMs, maxWait: dayMs }),
       })
     return { dialect: prismaDialect(orm), refusesLateStatements: true, run }
   }
