@@ -80,7 +80,7 @@ export function show(target: NodeTarget & { readonly json: boolean }, id: string
       const decision = view.decision ? [`  decision: ${view.decision}`] : []
       const lines = target.json
         ? [JSON.stringify(view)]
-        : [formatHeadline(view), ...view.steps.map(formatStep), ...decision]
+        : [formatHeadline(view), ...decision, ...view.steps.map(formatStep)]
       for (const line of lines) print(line)
     }
     return views.length > 0 ? 0 : warn(`no transaction has the id ${shownValue(id)}`, 1)
