@@ -153,6 +153,20 @@ function castForMerge(client: Mysql2Client, { parsed }: MergeColumns, caller: Ca
   }
 }
 
+/** For a final query. The caller's `typeCast` sees only the columns that have a label, since the others are row numbers. */
+export function castComputed(
+  client: Mysql2Client,
+  caller: Caller,
+  labels: ReadonlyMap<string, string>,
+): TypeCast | boolean {
+  const userCast = caller.options?.typeCast ?? client.config?.typeCast ?? true
+  if (typeof userCast !== 'function') return userCast
+  return (field, next) => {
+    const name = labels.get(field.name)
+    return name === undefined ? next() : userCast({ ...field, name }, next)
+  }
+}
+
 export async function queryMergeRows(
   client: Mysql2Client,
   select: string,

@@ -61,6 +61,9 @@ export const node: Section = {
   shardGuardMissing: warn(
     '{name}: the guard against misplaced writes could not be installed in "{database}" ({reason}); {remedy}',
   ),
+  shardColumnTypesDiffered: warn(
+    '{name}: the physical tables differ in the type of {column}, so a query of several gives their common type; finish the migration',
+  ),
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingUnclaimed: warn(

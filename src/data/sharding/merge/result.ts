@@ -4,7 +4,7 @@
 import type { SqlResult } from '../../sql/pool/types.ts'
 import type { Edit, Select } from '../../sql/syntax/tree.ts'
 import type { Row } from '../dialects.ts'
-import { type Mysql2Client, sendAs } from '../mariadb-literals.ts'
+import { castComputed, type Mysql2Client, sendAs } from '../mariadb-literals.ts'
 import type { ReadTarget } from '../pool/types.ts'
 import { type Node, raw } from '../query/tree.ts'
 import type { Clauses } from './clauses.ts'
@@ -88,13 +88,20 @@ async function mergeOnMysql(
     node,
   }))
   const { split, results, final } = await gatherStep(run, step, { ...clauses, outputs })
+  const parsed = split.columns.merge?.parsed ?? []
+  const labels = new Map(
+    outputs.flatMap(({ name, label }, at) =>
+      parsed.some((column) => column.at === at) ? [] : [[name, label]],
+    ),
+  )
   function runFinal(connection: unknown) {
     const { text: sql, values } = print(run, final.query, shapeEdits(run))
     const caller = { options, isPrepared: isPrepared && values.length > 0, isOneOff: true }
-    return sendAs(connection as Mysql2Client, caller, { sql, values, rowsAsArray: false })
+    const client = connection as Mysql2Client
+    const typeCast = castComputed(client, caller, labels)
+    return sendAs(client, caller, { sql, values, typeCast, rowsAsArray: false })
   }
   const [found, computed] = final.rows ? [final.rows, []] : await run.merger.use(runFinal)
-  const parsed = split.columns.merge?.parsed ?? []
   const fields = names.map((name, at) => {
     const index = parsed.findIndex((column) => column.at === at)
     const field = (results[0]?.merge?.fields[index] ?? computed[at]) as object

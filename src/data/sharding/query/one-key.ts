@@ -9,7 +9,7 @@ import { type CanonicalKey, canonicalKey, keyText } from '../shard-key.ts'
 import type { QueryCatalog } from './logical-catalog.ts'
 import { physicalSource } from './physical.ts'
 import { findKeys, requireRead, resolveSource, type Source, sharesKey } from './route.ts'
-import { groupDependents, keyLinks, starredTables } from './table-keys.ts'
+import { groupDependents, keyLinks, requireOrderInUnion, starredTables } from './table-keys.ts'
 import { is, type Node, raw, rewrite } from './tree.ts'
 
 interface Context {
@@ -29,14 +29,17 @@ interface OneKeyRoute {
 interface Findings {
   readonly keys: Map<string, CanonicalKey>
   readonly starred: string[]
+  /** The tables with table shards. */
+  readonly split: string[]
   isConfined: boolean
 }
 
 /** Returns `undefined` if the query can read rows of several keys. */
 export function routeOneKey(tree: SelectQueryNode, context: Context): OneKeyRoute | undefined {
-  const found: Findings = { keys: new Map(), starred: [], isConfined: true }
+  const found: Findings = { keys: new Map(), starred: [], split: [], isConfined: true }
   const query = visit(tree, [], context, found)
   if (!found.isConfined || found.keys.size > 1) return undefined
+  requireOrderInUnion(tree, found.split, context.catalog)
   return { query, keys: [...found.keys.values()], starred: found.starred }
 }
 
@@ -77,8 +80,11 @@ function visit(
   }))
   found.starred.push(...starredTables(query, sources))
   const route = { query, keys: [...found.keys.values()] }
-  const hasUnion = sources.some(({ table }) => router.set.tableShards.has(table))
-  const grouped = hasUnion ? groupDependents(query, sources, catalog) : query
+  const split = sources
+    .map(({ table }) => table)
+    .filter((table) => router.set.tableShards.has(table))
+  found.split.push(...split)
+  const grouped = split[0] ? groupDependents(query, sources, catalog) : query
   return rewrite(grouped, (node) => {
     if (node !== grouped && is(node, 'SelectQueryNode'))
       return visit(node, confined, context, found)

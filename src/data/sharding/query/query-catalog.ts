@@ -105,6 +105,9 @@ function createCache({ set, owners }: Router): CatalogCache {
     for (const [name, other] of known) if (before && other.atMs < atMs) known.delete(name)
     const facts = [...set.shards.keys()].map((name) => JSON.parse(known.get(name)?.text ?? '[]'))
     const next = logicalCatalog(set, shard.dialect.name, facts)
+    for (const column of next.retyped)
+      if (!catalog?.retyped.has(column))
+        set.node.observer.event('shardColumnTypesDiffered', { name: set.name, column })
     if (!catalog || serialized(next) !== serialized(catalog)) catalog = next
     return catalog
   }

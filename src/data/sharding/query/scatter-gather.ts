@@ -29,7 +29,7 @@ import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physi
 import { catalogOf, type QueryCatalog, withCatalog } from './query-catalog.ts'
 import { requireSelfContained } from './raw-sql.ts'
 import { isKey, type Route, requireRead, routeQuery } from './route.ts'
-import { groupDependents, keyLinks, starredTables } from './table-keys.ts'
+import { groupDependents, keyLinks, requireOrderInUnion, starredTables } from './table-keys.ts'
 import { type Node, raw } from './tree.ts'
 
 export type Query = (
@@ -111,6 +111,10 @@ async function execute(attempt: Attempt): Promise<readonly Row[]> {
     if (!isBeyondMerge(error)) throw error
   }
   const union = plan.union(catalog)
+  const split = route.sources
+    .map(({ table }) => table)
+    .filter((table) => attempt.router.set.tableShards.has(table))
+  if (plan.hasUnion) requireOrderInUnion(route.query, split, catalog)
   if (targets.length > 1) return merge(attempt, [union])
   if (spansKeys(route)) requireMergeable(route, catalog)
   const target = targets[0] as ReadTarget

@@ -4,7 +4,7 @@
 import type { SelectQueryNode } from 'kysely'
 import type { Tables } from '../catalog.ts'
 import type { ForeignKey, QueryCatalog } from './logical-catalog.ts'
-import { columnOf, is, type Node, reference } from './tree.ts'
+import { columnOf, findBelow, is, type Node, reference, unsupported } from './tree.ts'
 
 export interface NamedTable {
   readonly alias: string
@@ -74,4 +74,28 @@ export function starredTables(
   return sources
     .filter(({ alias }) => selections.some(({ selection }) => isStarOf(selection, alias)))
     .map(({ table }) => table)
+}
+
+/** MySQL sorts an ENUM or a SET by position, but a union of physical tables turns it into text. @throws {InvalidArgumentError} */
+export function requireOrderInUnion(
+  query: SelectQueryNode,
+  tables: readonly string[],
+  catalog: QueryCatalog,
+): void {
+  const columns = tables.flatMap((table) => catalog.tables.get(table) ?? [])
+  const names = new Set<unknown>(
+    columns.filter(({ type }) => /^(enum|set)\(/.test(type)).map(({ name }) => name),
+  )
+  const isRanked = (node: Node): boolean => names.has(columnOf(node)?.name)
+  if (names.size === 0) return
+  findBelow(query, (node) => {
+    if (is(node, 'AliasNode') && is(node.alias, 'IdentifierNode') && isRanked(node.node))
+      names.add(node.alias.name)
+    return false
+  })
+  if (findBelow(query, (node) => is(node, 'OrderByItemNode') && isRanked(node.orderBy)))
+    throw unsupported(
+      'an order by an ENUM or SET over a union of physical tables',
+      'such SQL through pool()',
+    )
 }

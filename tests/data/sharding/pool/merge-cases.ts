@@ -1,6 +1,6 @@
 /** Queries over several shard keys, through the pool and through `query()`. */
 import { sql } from 'kysely'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { type PoolFixture, rowsOf } from './fixture.ts'
 
 /** One statement a line. Each `?` is 2. */
@@ -173,11 +173,35 @@ export function mergeCases(fixture: PoolFixture): void {
       await expect(fixture.shop.query(build)).rejects.toThrow(/subquery/)
   })
 
+  it('sends one statement to each database for a page, and one more to sort it', async () => {
+    const prototype = await fixture.withConnection(fixture.real.a, Object.getPrototypeOf)
+    const spy = vi.spyOn(prototype, 'query')
+    onTestFinished(() => spy.mockRestore())
+    async function count(read) {
+      await read()
+      spy.mockClear()
+      await read()
+      const texts = spy.mock.calls.map(([sent]) => sent.text ?? sent.sql ?? sent)
+      return texts.filter((text) => /cents/.test(text)).length
+    }
+    const page = (t) => orders(t).select('cents').limit(10)
+    expect(await count(() => fixture.shop.query((t) => page(t).orderBy('id')))).toBe(3)
+    expect(await count(() => fixture.shop.query(page))).toBe(2)
+    expect(
+      await count(() => fixture.pool.query('SELECT cents FROM orders ORDER BY id LIMIT 10')),
+    ).toBe(3)
+    expect(await count(() => fixture.pool.query('SELECT cents FROM orders LIMIT 10'))).toBe(2)
+  })
+
   it('merges exactly, or names the column, while tables are altered one by one', async () => {
-    const { real, shop, pool, usersIn } = await fixture.open({ shards: { rowsMax: 2 } })
+    const { real, shop, pool, usersIn } = await fixture.open({ shards: { rowsMax: 5 } })
     const total = (func) => (t) => orders(t).select(func(t.fn).as('n'))
     const number = async (build) => Number((await shop.query(build))[0].n)
-    expect(await number(total((fn) => fn.count('user_id').distinct()))).toBe(7)
+    for (const id of [9, 10, 11])
+      await pool.query(`INSERT INTO users (id, email) VALUES (${id}, '')`)
+    expect(
+      await number((t) => t.selectFrom('users').select(t.fn.count('id').distinct().as('n'))),
+    ).toBe(11)
     const sum = total((fn) => fn.sum('cents'))
     const before = await number(sum)
     await real.b.query(
