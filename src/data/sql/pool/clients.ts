@@ -44,8 +44,7 @@ const postgres: SqlClient = {
     const name = options?.name ? statementName(text) : undefined
     const sent = (connection as Connection).query({ ...options, name, text, values })
     if (!options?.namesTypes) return sent
-    const send = (next: SqlRequest) => postgres.send(connection, next)
-    return sent.then((result) => nameCustomTypes(connection as object, send, result))
+    return sent.then((result) => nameCustomTypes(connection as Connection, result))
   },
   rowsOf: (result) => (result as PgResult).rows,
   withRows: (result, rows) => copyWith(result, { rows, rowCount: rows.length }),

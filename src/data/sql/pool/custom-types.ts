@@ -43,10 +43,10 @@ async function lookUp(send: Send, text: string, value: unknown): Promise<string 
 
 /** Names the custom types of a result. It asks each connection once for each type. */
 export async function nameCustomTypes(
-  connection: object,
-  send: Send,
+  connection: { query(statement: object): Promise<SqlResult> },
   result: SqlResult,
 ): Promise<SqlResult> {
+  const send: Send = ({ text, values, options }) => connection.query({ ...options, text, values })
   for (const field of resultsOf(result).flatMap(({ fields }) => fields.filter(isCustom))) {
     const names = namesByConnection.get(connection) ?? new Map()
     namesByConnection.set(connection, names)

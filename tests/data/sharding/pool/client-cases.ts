@@ -40,7 +40,7 @@ export function clientCases(fixture: PoolFixture): void {
   it('works over URLs before the start, and rolls back when the node stops', async () => {
     const node = holdfast({
       namespace: fixture.node.namespace,
-      otherwise: sqlite(':memory:'),
+      otherwise: sqlite(`${fixture.folder}/other.db`),
       observe: [],
     })
     onTestFinished(() => node.stop())
@@ -160,8 +160,9 @@ function mysql2Cases(fixture: PoolFixture): void {
     { dateStrings: true },
     { typeCast: (field, next) => `${field.name}:${next()}` },
   ])('honours %o', async (options) => {
-    for (const scope of scopes) {
-      const sql = `SELECT id, created_at FROM orders ${scope} ORDER BY cents LIMIT 3`
+    // A merge refuses nestTables.
+    for (const scope of options.nestTables ? scopes.slice(0, 1) : scopes) {
+      const sql = `SELECT created_at, sum(cents) AS total FROM orders ${scope} GROUP BY 1 ORDER BY 1 LIMIT 3`
       for (const method of ['query', 'execute'])
         await fixture.same(({ pool }) => promisify(pool[method]).call(pool, { sql, ...options }))
     }

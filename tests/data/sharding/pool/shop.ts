@@ -167,6 +167,7 @@ export async function openShop(engine: Engine, serverUrl: string, options: ShopO
     node,
     shop,
     definition,
+    folder,
     reset,
     tables,
     twin: twin.pool,

@@ -3,6 +3,7 @@
  * written, and the caller takes the ordinary path.
  */
 import { textLiteral } from '../../../resharding/rows/row-sql.ts'
+import { nameCustomTypes } from '../../../sql/pool/custom-types.ts'
 import { type Settings, settingsSql, withSettings } from '../../../sql/pool/settings.ts'
 import type { SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { advisoryKey } from '../../fenced-transaction.ts'
@@ -92,7 +93,7 @@ function pipelined(
       if (!client.connection?.parse || !Query?.prototype.prepare) return resolve(undefined)
       let pending = before.length
       function callback(error: unknown, result: SqlResult): void {
-        if (!error) resolve(result)
+        if (!error) resolve(request.options?.namesTypes ? nameCustomTypes(client, result) : result)
         else if (pending > 0 && !isConnectionLost(error)) resolve(undefined)
         else reject(error)
       }
