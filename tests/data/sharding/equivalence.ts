@@ -2,6 +2,7 @@
  * The property: a generated query over shards gives the values and types that one database with all rows gives.
  */
 import { inspect } from 'node:util'
+import { format } from 'mysql2'
 import { expect } from 'vitest'
 import { byHash, type Shards } from '../../../src/data/index.ts'
 import { errorText } from '../../../src/errors/describe-error.ts'
@@ -83,21 +84,23 @@ export async function expectSameResults(
     const expected = await whole.ask(plain.sql, plain.parameters).then(shown, () => undefined)
     if (expected === undefined) continue
     if (expected.length > 0) withRows += 1
-    const answers = {
-      'query()': found,
-      'pool()': await (pooled &&
-        sql(pooled, plain.sql, [...plain.parameters]).then(shown, failure)),
+    const answers = [{ way: 'query()', rows: found, expected }]
+    if (pooled) {
+      // Every other query of mysql2 uses the binary protocol.
+      const ask = (client) =>
+        engine !== 'postgres' && at % 2
+          ? client.execute(format(plain.sql, [...plain.parameters])).then(([rows]) => rows)
+          : sql(client, plain.sql, [...plain.parameters])
+      const rows = await ask(pooled).then(shown, failure)
+      if (refusals.test(rows[0])) refused += 1
+      else answers.push({ way: 'pool()', rows, expected: shown(await whole.transaction(ask)) })
     }
-    for (const [way, rows] of Object.entries(answers)) {
-      const row = rows
-        ? [...expected, undefined].findIndex((text, index) => text !== rows[index])
-        : -1
+    for (const { way, rows, expected } of answers) {
+      const row = [...expected, undefined].findIndex((text, index) => text !== rows[index])
       if (row < 0) continue
-      if (way === 'pool()' && refusals.test(rows[0])) refused += 1
-      else
-        differences.push(
-          `query ${at}: ${plain.sql} ${JSON.stringify(plain.parameters)}\n  one database, row ${row}: ${expected[row]}\n  ${way}: ${rows[row] ?? rows[0]}`,
-        )
+      differences.push(
+        `query ${at}: ${plain.sql} ${JSON.stringify(plain.parameters)}\n  one database, row ${row}: ${expected[row]}\n  ${way}: ${rows[row]}`,
+      )
     }
   }
   await pooled?.end()
