@@ -49,14 +49,6 @@ function toColumns(rows: readonly Row[]): Column[] {
   }))
 }
 
-/** The names of the columns that all of these tables have. */
-export function* readCommonColumns(shard: Shard, tables: readonly string[]): Steps<string[]> {
-  const each = tables.map(() => `SELECT name FROM (${columnsSql[shard.dialect.name]}) AS own`)
-  const text = `SELECT name FROM (${each.join(' UNION ALL ')}) AS listed GROUP BY name HAVING count(*) = ${tables.length}`
-  return (yield shard.sql(text, ...tables)).rows.map(({ name }) => String(name))
-}
-
-/** Takes one round trip, because a resharding calls it while writes pause. */
 export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
   const catalog = new Map<string, Column[]>()
   const names = [...tables.keys()]

@@ -8,7 +8,7 @@ import { isDecomposable } from '../query/merging/aggregates.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
 import { type ResolvedQuery, withDependentGroups } from '../query/names.ts'
 import { columnOf, fingerprint, type Node, raw, reference, written } from '../query/tree.ts'
-import { isCorrelated } from './locality.ts'
+import { isCorrelated, keepsRowsApart, windowsOf } from './locality.ts'
 import { isPartitioned, type Partitions } from './partitions.ts'
 import { refusal } from './plan.ts'
 import { parameterNode, type Source, spanNode } from './printer.ts'
@@ -23,6 +23,7 @@ import {
 } from './scopes.ts'
 
 export interface Clauses extends ResolvedQuery {
+  readonly distinctOn: readonly Node[] | undefined
   bindingOf(node: Node): Binding | undefined
 }
 
@@ -77,7 +78,7 @@ function createConverter(source: Source, partitions: Partitions) {
   function convertHole(hole: Hole, rule: AliasRule): Node {
     if (hole.kind === 'parameter') return parameterNode(source, hole)
     if (hole.kind === 'call') {
-      if (hole.window) throw refusal('a window function')
+      if (hole.window) return rowValue(hole, undefined)
       return isAggregateCall(scopes, hole)
         ? convertAggregate(hole)
         : slice(hole, childrenOf(hole).flatMap(holesOf), rule)
@@ -113,18 +114,8 @@ function createConverter(source: Source, partitions: Partitions) {
   return { convert, types }
 }
 
-/** The outputs have the names of the result, which can be empty or repeated. */
-export function resolveClauses(source: Source, partitions: Partitions, select: Select): Clauses {
-  const { scopes } = partitions
-  const { bindings, isPostgres } = scopes
-  const { convert, types } = createConverter(source, partitions)
-  const relations = relationsOf(scopes, select)
-  const results = requireMergeable(source, scopes, select)
-  const outputs = results.map(({ name, item, binding }) => ({
-    name,
-    node: item ? convert(item) : reference(binding?.relation.alias ?? '', name),
-  }))
-
+function aliasRules(scopes: Scopes, select: Select, outputs: Clauses['outputs']) {
+  const { bindings } = scopes
   const anyAlias: AliasRule = (node) => {
     const name = node.kind === 'column' && node.path.length === 1 && node.path[0]?.name
     const named = outputs.filter((output) => name && scopes.isSame(output.name, name))
@@ -140,6 +131,23 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
     )
       ? undefined
       : anyAlias(node)
+
+  return { anyAlias, columnFirst, groupFirst }
+}
+
+/** The outputs have the names of the result, which can be empty or repeated. */
+export function resolveClauses(source: Source, partitions: Partitions, select: Select): Clauses {
+  const { scopes } = partitions
+  const { isPostgres } = scopes
+  const { convert, types } = createConverter(source, partitions)
+  const relations = relationsOf(scopes, select)
+  const results = requireMergeable(source, partitions, select)
+  const outputs = results.map(({ name, item, binding }) => ({
+    name,
+    node: item ? convert(item) : reference(binding?.relation.alias ?? '', name),
+  }))
+
+  const { anyAlias, columnFirst, groupFirst } = aliasRules(scopes, select, outputs)
 
   function convertTerm(item: Item, rule: AliasRule): Node {
     const { expression } = item
@@ -167,13 +175,28 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
     })),
     typeOf: (node) => types.get(node) ?? bindingOf(node)?.type,
   }
-  return { ...withDependentGroups(resolved, relations, scopes.catalog), bindingOf }
+  const { distinct } = select
+  const distinctOn =
+    typeof distinct === 'boolean' ? undefined : distinct.map((item) => convertTerm(item, anyAlias))
+  return { ...withDependentGroups(resolved, relations, scopes.catalog), bindingOf, distinctOn }
 }
 
-function requireMergeable(source: Source, scopes: Scopes, select: Select): readonly ResultColumn[] {
+function requireMergeable(
+  source: Source,
+  partitions: Partitions,
+  select: Select,
+): readonly ResultColumn[] {
   const { extras, distinct, outputs, order, having } = select
   if (extras[0]) throw refusal(extras[0].name.toUpperCase())
-  if (typeof distinct !== 'boolean') throw refusal('DISTINCT ON')
+  const { scopes } = partitions
+  if (
+    (typeof distinct !== 'boolean' || windowsOf(select)[0]) &&
+    !keepsRowsApart(partitions, select)
+  )
+    throw refusal(
+      'a window or DISTINCT ON that spans shards',
+      'Partition it by the shard key, or name one shard key',
+    )
   const results = scopes.results.get(select)
   if (
     !results?.length ||

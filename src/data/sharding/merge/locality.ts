@@ -2,7 +2,15 @@
  * Proves that each row of a SELECT, before it is grouped or paged, comes from one partition. The first partitioned relation
  * anchors the row. Every other one, and every subquery, must be tied by equalities to a relation that is already local.
  */
-import type { Expression, FromItem, Item, Join, Query, Select } from '../../sql/syntax/tree.ts'
+import type {
+  Call,
+  Expression,
+  FromItem,
+  Item,
+  Join,
+  Query,
+  Select,
+} from '../../sql/syntax/tree.ts'
 import { childrenOf, descendants, joinedItems, type SyntaxNode } from '../../sql/syntax/walk.ts'
 import {
   areColocated,
@@ -39,6 +47,11 @@ interface Block {
 export const isCorrelated = ({ bindings }: Scopes, query: Query): boolean =>
   descendants(query).some((node) => !isInside(bindings.get(node)?.relation.select ?? query, query))
 
+export const windowsOf = (select: Select): Call[] =>
+  resultParts(select)
+    .filter((node) => node.kind === 'call')
+    .filter(({ window }) => window)
+
 /** Whether the query gives the same rows if each partition runs it alone, provided that its rows are local. Ignores paging. */
 export function keepsRowsApart(
   partitions: Partitions,
@@ -48,7 +61,13 @@ export function keepsRowsApart(
   const { scopes } = partitions
   const { groups, distinct, extras, having } = select
   const parts = resultParts(select)
-  if (extras.length > 0 || parts.some((node) => node.kind === 'call' && node.window)) return false
+  const spans = ({ partition = [] }: Call): boolean =>
+    !locates(
+      partitions,
+      partition.map((node) => scopes.bindings.get(node)),
+      false,
+    )
+  if (extras.length > 0 || windowsOf(select).some(spans)) return false
   const results = scopes.results.get(select) ?? []
   const columnsOf = (items: readonly Item[]) =>
     items.map(({ expression }) => scopes.bindings.get(expression))

@@ -45,11 +45,11 @@ const list = (nodes: readonly Node[] = []): Node | undefined =>
   nodes[0] ? joinNodes(nodes, ', ') : undefined
 
 function selectSql(query: K.SelectQueryNode): Node {
+  const on = list(query.distinctOn)
+  const distinct = on ? raw`distinct on (${on})` : query.frontModifiers?.length ? 'distinct' : ''
   const clauses = Object.entries({
     '': query.with,
-    [query.frontModifiers?.length ? 'select distinct' : 'select']: list(
-      query.selections?.map(({ selection }) => selection),
-    ),
+    select: raw`${distinct} ${list(query.selections?.map(({ selection }) => selection)) ?? ''}`,
     from: list(query.from?.froms),
     where: query.where?.where,
     'group by': list(query.groupBy?.items.map(({ groupBy }) => groupBy)),

@@ -16,7 +16,7 @@ import { joinNodes } from '../query/physical.ts'
 import { type Node, raw } from '../query/tree.ts'
 import type { ShardView } from '../router.ts'
 import type { Clauses } from './clauses.ts'
-import { anchorOf, findObstacle } from './locality.ts'
+import { anchorOf, findObstacle, keepsRowsApart, windowsOf } from './locality.ts'
 import { byTable, isPartitioned, locates, type Partitions, tablesIn } from './partitions.ts'
 import { leftmost, refusal, type Step, tableBehind } from './plan.ts'
 import { print, type Source, spanNode } from './printer.ts'
@@ -82,6 +82,7 @@ export function planBranches(run: Run, { select, outerJoin }: Step): Branches | 
   const partitions = { ...run.partitions, ...byTable(router, route) }
   const anchor = anchorOf(partitions, select)
   if (!anchor || findObstacle(partitions, select, [anchor])) return undefined
+  if (windowsOf(select)[0] && !keepsRowsApart(partitions, select)) return undefined
   const tables = tablesIn(partitions, select)
   const namesOf = ({ name }: TableReference) => router.set.tableShards.get(name.name)?.names ?? []
   const indexes = tablesIn(partitions, anchor.item).flatMap(
@@ -122,7 +123,8 @@ export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Parti
   const common = withOf(run, select)
   const query = {
     with: common && spanNode(common),
-    frontModifiers: distinct ? [{ modifier: 'Distinct' }] : undefined,
+    distinctOn: clauses.distinctOn,
+    frontModifiers: distinct === true ? [{ modifier: 'Distinct' }] : undefined,
     from: from && { froms: [spanNode(from)] },
     where: where && { where: spanNode(where) },
   }

@@ -13,10 +13,12 @@ import type { Call, Expression, Identifier, Item } from './tree.ts'
 /** Their first argument is a keyword, which the tree has as a string. */
 const keywordFirst = keywords('timestampadd timestampdiff get_format')
 
-export function readWindow(sql: Reader): Expression[] {
+/** @param partition receives the expressions of PARTITION BY. */
+export function readWindow(sql: Reader, partition: Expression[] = []): Expression[] {
   return sql.parenthesized(() => {
     if (!sql.atAny('partition', 'order', 'rows', 'range', 'groups', ')')) sql.name()
     const operands = sql.take('partition', 'by') ? sql.list(() => sql.expression()) : []
+    partition.push(...operands)
     for (const { expression } of readOrder(sql)) operands.push(expression)
     if (!sql.takeAny('rows', 'range', 'groups')) return operands
     sql.take('between')
@@ -77,10 +79,11 @@ export function readCall(sql: Reader, path: readonly Identifier[]): Call {
     sql.isPostgres && sql.take('filter')
       ? sql.parenthesized(() => readClause(sql, 'where'))
       : undefined
+  const partition: Expression[] = []
   let window: Expression[] | undefined
   if (sql.take('over')) {
     window = []
-    if (sql.at('(')) window = readWindow(sql)
+    if (sql.at('(')) window = readWindow(sql, partition)
     else sql.name()
   }
   const schema = path.at(-2)?.name
@@ -95,6 +98,7 @@ export function readCall(sql: Reader, path: readonly Identifier[]): Call {
     order,
     filter,
     window,
+    ...(partition[0] && { partition }),
   }
 }
 

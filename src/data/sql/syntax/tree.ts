@@ -76,6 +76,8 @@ export interface Call extends Span {
   readonly filter?: Item | undefined
   /** The expressions of its OVER clause, if it has one. */
   readonly window?: readonly Expression[] | undefined
+  /** Those of them after PARTITION BY. */
+  readonly partition?: readonly Expression[]
 }
 
 /** The span includes the parentheses. */

@@ -44,6 +44,7 @@ const merged = lines(`
   SELECT max(n) AS n FROM (SELECT status, count(*) AS n FROM orders GROUP BY status) s
   SELECT id FROM users UNION SELECT quantity FROM order_items ORDER BY 1
   WITH t AS (SELECT user_id, sum(cents) AS s FROM orders GROUP BY user_id) SELECT * FROM t WHERE s > (SELECT avg(s) FROM t) ORDER BY 1
+  SELECT id, rank() OVER (PARTITION BY user_id ORDER BY cents) AS place FROM orders ORDER BY place, id LIMIT 9
   SELECT missing FROM orders ORDER BY id`)
 
 const byPrimaryKey =
@@ -56,6 +57,7 @@ const mergedOn = {
   postgres: lines(`
     ${byPrimaryKey}
     SELECT status, array_agg(id ORDER BY id) FILTER (WHERE cents > 300), bool_or(cents > 900) FROM orders GROUP BY 1 ORDER BY 1
+    SELECT DISTINCT ON (user_id) * FROM orders ORDER BY user_id, cents LIMIT 5
     SELECT json_agg(t.id) FROM (SELECT id FROM orders ORDER BY cents) t
     SELECT public.orders.id::text, status COLLATE "C" FROM public.orders ORDER BY cents OFFSET ? FETCH FIRST ROW ONLY
     SELECT u.id, l.data FROM users u LEFT JOIN LATERAL (SELECT json_agg(o.id ORDER BY o.id) AS data FROM (SELECT * FROM orders o WHERE o.user_id = u.id ORDER BY cents LIMIT ?) o) l ON true ORDER BY u.id`),
@@ -68,7 +70,7 @@ const refused = lines(`
   SELECT u.id FROM users u JOIN orders o ON o.user_id = u.id OR o.cents = 0
   SELECT u.id FROM users u CROSS JOIN orders o LEFT JOIN order_items i ON i.user_id = u.id AND i.order_id = o.id
   SELECT id, (SELECT count(*) FROM orders b WHERE b.cents > a.cents) FROM orders a
-  SELECT id, row_number() OVER (ORDER BY id) FROM orders
+  SELECT id, row_number() OVER (PARTITION BY status ORDER BY user_id) FROM orders
   SELECT * FROM (SELECT id, count(*) OVER () AS n FROM orders) o
   SELECT (SELECT max(o.cents)) FROM orders o`)
 

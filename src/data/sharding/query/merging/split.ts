@@ -175,6 +175,7 @@ export function splitQuery(
   }
   const source = {
     with: query.with,
+    distinctOn: query.distinctOn,
     from,
     joins,
     where,
