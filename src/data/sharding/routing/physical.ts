@@ -6,6 +6,7 @@ import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, Span, TableReference } from '../../sql/syntax/tree.ts'
+import { physicalName } from '../migrate/names.ts'
 import type { ShardView } from '../router.ts'
 import type { Source } from './analysis/model.ts'
 import { qualifierOf } from './analysis/scope.ts'
@@ -26,8 +27,6 @@ export interface Naming {
   readonly view?: ShardView | undefined
   /** The edits are for a new SELECT, made of the statement's FROM and WHERE. */
   readonly probe?: 'plain' | 'locking'
-  /** The merger writes the outermost GROUP BY and ORDER BY itself. */
-  readonly isMerged?: boolean
 }
 
 export const insertAt = (at: number, text: string): Edit => ({ start: at, end: at, text })
@@ -106,6 +105,8 @@ function branchFilters(plan: Plan, { reference, table }: Source, naming: Naming)
   ]
 }
 
+const indexHint = /^(use|force|ignore)\b/i
+
 function referenceEdits(
   plan: Plan,
   source: Source,
@@ -132,6 +133,9 @@ function referenceEdits(
     const last = reference.modifiers.find((_, at) => /^(partition|\*)/i.test(modifiers[at] ?? ''))
     if (name !== table && !reference.alias && !isRenamed(plan, reference, naming))
       edits.push(insertAt((last ?? reference).end, ` AS ${alias}`))
+    // The indexes of a physical table can have other names, and a hint does not change the result.
+    for (const [at, span] of reference.modifiers.entries())
+      if (name !== table && indexHint.test(modifiers[at] ?? '')) edits.push(replace(span, ''))
     if (!held) return edits
     // Unlike a subquery, a join without columns keeps the table's primary key and row type.
     const { start, end } = wholeSpan(reference)
@@ -141,7 +145,7 @@ function referenceEdits(
       insertAt(end, ` JOIN (SELECT) AS holdfast_${start} ON ${held})`),
     ]
   }
-  const selective = modifiers.find((text) => !/^(use|force|ignore)\b/i.test(text))
+  const selective = modifiers.find((text) => !indexHint.test(text))
   if (selective)
     throw unsupportedSql(
       `${selective} cannot be applied to the shards of ${table}`,
@@ -177,9 +181,14 @@ export function tableEdits(plan: Plan, naming: Naming): Edit[] {
     if (last && (physical || schema.catalog.schemas.has(owner?.name ?? '')))
       edits.push({ start: column.start, end: last.end, text: schema.quote(physical || last.name) })
   }
+  for (const [write, { table }] of plan.targets) {
+    const constraint = write.kind === 'insert' && write.conflict?.constraint
+    const [physical = table] = naming.names.get(write.table) ?? []
+    if (constraint)
+      edits.push(replace(constraint, schema.quote(physicalName(constraint.name, table, physical))))
+  }
   if (unions.size === 0) return edits
-  const merged = naming.isMerged ? statement.tree : undefined
-  return [...edits, ...orderEdits(plan, unions, merged), ...groupingEdits(plan, unions, merged)]
+  return [...edits, ...orderEdits(plan, unions), ...groupingEdits(plan, unions)]
 }
 
 const textsMax = 64

@@ -123,18 +123,3 @@ export function followsTable({ schema }: Plan, use: TableUse, leader: TableUse):
   const isAlike = !!own && own.by === other?.by && own.names.length === other.names.length
   return use === leader || (isAlike && use.proof.areEqual(keyOf(use), keyOf(leader)))
 }
-
-/** Numbers the uses by the last leader of each. Two tables that a third follows need not follow each other. */
-export function groupsOf(plan: Plan, follows: typeof followsKey): number[] {
-  const { sharded } = plan
-  const direct = sharded.map((use) =>
-    sharded.flatMap((other, at) => (follows(plan, use, other) ? [at] : [])),
-  )
-  const reached = direct.map((first) => {
-    const all = new Set(first)
-    for (const at of all) for (const next of direct[at] ?? []) all.add(next)
-    return all
-  })
-  const isLast = reached.map((all, at) => [...all].every((other) => reached[other]?.has(at)))
-  return reached.map((all) => Math.min(...[...all].filter((at) => isLast[at])))
-}

@@ -5,36 +5,57 @@ import type { SqlResult } from '../../sql/pool/types.ts'
 import type { ParsedStatement, Query } from '../../sql/syntax/tree.ts'
 import { executeMerged } from '../merge/execute.ts'
 import type { ReadRoute, ReadTarget } from '../pool/types.ts'
-import { catalogOf } from '../query/query-catalog.ts'
+import { isBeyondMerge } from '../query/merging/gather.ts'
+import { withCatalog } from '../query/query-catalog.ts'
 import type { RoutedCall } from './call.ts'
 import { hasUnion, namesOf, rewritten, tableEdits } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
 import { shardKeysOf } from './values.ts'
 
-/** Over several physical tables, `*` shows a column that another process added within this time. */
-const starFreshMs = 1_000
+/** The types of MySQL that a union reports as others, so that a client converts their values differently. */
+const changedByUnions =
+  /^(tinyint\(1\)|enum|set|bit|year|longtext|geom|point|linestring|polygon|multi|vector)|zerofill/
 
-export function executeRead({ access, plan, request }: RoutedCall): Promise<SqlResult> {
+export function executeRead(call: RoutedCall): Promise<SqlResult> {
+  const { access, plan, request } = call
   const { values } = request
   const { router, client } = access
   const keys = shardKeysOf(plan.schema, plan.sharded, values)
-  if (keys === undefined || keys.length > 1)
-    return executeMerged(
-      access,
-      plan.statement as ParsedStatement<Query>,
-      request,
-      readRoute(plan, values),
-    )
+  if (keys === undefined || keys.length > 1) return merge(call)
   const names = namesOf(plan, values)
-  return access.read(keys.length > 0 ? keys : 'any', async (targets) => {
-    const current =
-      !plan.columns && hasUnion(names)
-        ? planOf(router, await catalogOf(router).current(targets, starFreshMs), plan.statement)
-        : plan
+  const scope = keys.length > 0 ? keys : 'any'
+  function send(targets: readonly ReadTarget[], current = plan): Promise<SqlResult> {
     const physical = rewritten(current, request, { names, values })
     return (targets[0] as ReadTarget).use((connection) => client.send(connection, physical))
-  })
+  }
+  if (!hasUnion(names)) return access.read(scope, send)
+  const tables = [...names].flatMap(([{ name }, physical]) => (physical[1] ? [name.name] : []))
+  const readUnions = () =>
+    access.read(scope, (targets) =>
+      withCatalog(router, targets, plan.columns ? [] : tables, (catalog) =>
+        send(targets, planOf(router, catalog, plan.statement)),
+      ),
+    )
+  const changesTypes = (table: string) =>
+    plan.schema.catalog.tables
+      .get(table)
+      ?.some(
+        ({ name, type }) =>
+          changedByUnions.test(type) && plan.columns?.has(plan.schema.fold(name)) !== false,
+      )
+  if (plan.schema.isPostgres || !tables.some(changesTypes)) return readUnions()
+  return merge(call).catch((error: unknown) =>
+    isBeyondMerge(error) ? readUnions() : Promise.reject(error),
+  )
 }
+
+const merge = ({ access, plan, request }: RoutedCall): Promise<SqlResult> =>
+  executeMerged(
+    access,
+    plan.statement as ParsedStatement<Query>,
+    request,
+    readRoute(plan, request.values),
+  )
 
 function readRoute(plan: Plan, values: readonly unknown[]): ReadRoute {
   const { schema, sharded, statement } = plan

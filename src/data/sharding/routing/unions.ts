@@ -106,10 +106,10 @@ function dependentColumns(plan: Plan, select: Select, reference: TableReference)
   )
 }
 
-export function groupingEdits(plan: Plan, unions: Unions, skipped: SyntaxNode | undefined): Edit[] {
+export function groupingEdits(plan: Plan, unions: Unions): Edit[] {
   const { quote } = plan.schema
   return [...plan.results.keys()].flatMap((query) => {
-    const end = query.kind === 'select' && query !== skipped && query.groups.at(-1)?.end
+    const end = query.kind === 'select' && query.groups.at(-1)?.end
     if (!end) return []
     return itemsOf(query).flatMap((item) => {
       if (item.kind !== 'table' || !unions.has(item)) return []
@@ -131,7 +131,7 @@ function typeInUnion({ schema, terms }: Plan, unions: Unions, node: Expression):
 }
 
 /** MySQL sorts an enum by the positions of its labels, but a union turns it into text. */
-export function orderEdits(plan: Plan, unions: Unions, skipped: SyntaxNode | undefined): Edit[] {
+export function orderEdits(plan: Plan, unions: Unions): Edit[] {
   const { schema, statement } = plan
   const edits: Edit[] = []
   const refusal = () =>
@@ -151,7 +151,7 @@ export function orderEdits(plan: Plan, unions: Unions, skipped: SyntaxNode | und
       if (column.kind !== 'column' || !isEnum(column)) continue
       const [, labels] =
         /^enum\('((?:[^'\\]|',')*)'\)$/.exec(typeInUnion(plan, unions, column)) ?? []
-      if (labels === undefined || node === skipped) throw refusal()
+      if (labels === undefined) throw refusal()
       const name = column.path
         .slice(-2)
         .map((part) => schema.quote(part.name))

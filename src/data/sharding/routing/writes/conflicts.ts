@@ -62,7 +62,7 @@ interface Candidate extends NewRow {
 function candidatesOf(
   { plan, request }: RoutedCall,
   insert: Insert,
-  rows: readonly NewRow[],
+  { rows, edits }: NewRows,
   unique: readonly string[],
 ): Candidate[] {
   const columns = insertedColumns(plan.schema, insert)
@@ -89,8 +89,14 @@ function candidatesOf(
       throw conflictRefusal(plan, insert, `takes ${unique} from a subquery`)
     const texts = cells.map(([, cell], at) =>
       /symbol|object/.test(typeof constants[at])
-        ? JSON.stringify(render(plan.statement, request.values, [], [cell]), (_, value) =>
-            typeof value === 'bigint' ? String(value) : value,
+        ? JSON.stringify(
+            render(
+              plan.statement,
+              request.values,
+              edits.filter(({ start }) => start === cell.start),
+              [cell],
+            ),
+            (_, value) => (typeof value === 'bigint' ? String(value) : value),
           )
         : String(constants[at]),
     )
@@ -118,7 +124,7 @@ export async function requireLocalConflicts(
   ]
   for (const unique of globalUniques(plan, insert)) {
     const covers = (key: readonly string[]) => key.every((name) => unique.includes(name))
-    const comparisons = candidatesOf(call, insert, rows, unique).flatMap((candidate) =>
+    const comparisons = candidatesOf(call, insert, { rows, edits }, unique).flatMap((candidate) =>
       (covers(schema.tableKey(table)) ? [candidate.table] : (shards?.names ?? [])).map((name) => ({
         name,
         candidate,
