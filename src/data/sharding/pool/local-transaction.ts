@@ -135,7 +135,7 @@ export class LocalTransaction {
     const isMysql = this.#context.engine === 'mysql'
     this.lockWaitMs = isMysql ? seconds * 1_000 : waitMs
     const name = 'innodb_lock_wait_timeout'
-    if (isMysql) return this.apply(new Map([[name, `LEAST(@@${name}, ${seconds})`]]))
+    if (isMysql) return this.apply(new Map([[name, `LEAST(@@${name}, ${seconds}) DIV 1`]]))
     this.#deferred.push(`SELECT set_config('lock_timeout', '${waitMs}', true)
       WHERE current_setting('lock_timeout')::interval NOT BETWEEN '1ms' AND '${waitMs}ms'`)
   }

@@ -40,6 +40,8 @@ export interface ShardAccess {
   readonly client: SqlClient
   /** The keys that the open transaction has written or locked. */
   readonly keys: readonly CanonicalKey[]
+  /** Whether waiting for another connection could deadlock. */
+  readonly holdsConnections: boolean
   /** Whether `write` takes several keys. */
   readonly isAtomic: boolean
   /** Sees the open transaction's own writes. */

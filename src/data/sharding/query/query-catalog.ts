@@ -19,6 +19,8 @@ export interface CatalogCache {
   get(targets?: readonly ReadTarget[]): Promise<QueryCatalog>
   /** The catalog as these databases had it at most this long ago. Reads through the targets, so it is safe in a transaction. */
   current(targets: readonly ReadTarget[], ageMaxMs: number): Promise<QueryCatalog>
+  /** Whether `get` answers without waiting. */
+  isLoaded(): boolean
   invalidate(): void
 }
 
@@ -151,6 +153,7 @@ function createCache({ set, owners }: Router): CatalogCache {
   return {
     get,
     current,
+    isLoaded: () => catalog !== undefined,
     invalidate() {
       known = new Map()
       catalog = undefined

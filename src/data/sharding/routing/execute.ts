@@ -4,6 +4,7 @@
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadParser } from '../../sql/syntax/parser.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
 import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import type { RoutedCall } from './call.ts'
@@ -22,15 +23,15 @@ export async function executeStatement(
   statement: Plan['statement'],
   request: SqlRequest,
 ): Promise<SqlResult> {
-  const { router } = access
-  const plan = planOf(router, await catalogOf(router).get(), statement)
+  const plan = await loadPlan(access, statement)
   async function run(part: SqlRequest): Promise<SqlResult> {
     const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
-    const onPrimaries = { ...access, keys: access.keys, read: access.readPrimary }
+    const { keys, holdsConnections } = access
+    const onPrimaries = { ...access, keys, holdsConnections, read: access.readPrimary }
     return executeStatement(onPrimaries, parsed as Plan['statement'], part)
   }
   const call = { access, plan, request, run }
-  const hidden = plan.views[0] || plan.functions[0] ? await checkDefinitions(call) : 'none'
+  const hidden = plan.unsharded || plan.functions[0] ? await checkDefinitions(call) : 'none'
   if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
   const changes = plan.targets.size > 0 || plan.locking.length > 0
   if (plan.sharded.length > 0)
@@ -38,6 +39,26 @@ export async function executeStatement(
   if (plan.sources.some(({ kind }) => kind === 'broadcast'))
     return changes ? access.broadcast(asWritten(call)) : executeRead(call)
   return changes ? executeUnsharded(call, true) : access.tableless(request)
+}
+
+/** Reads the catalog through the session, whose transaction may hold the last free connection. */
+async function loadPlan(access: ShardAccess, statement: Plan['statement']): Promise<Plan> {
+  const { router } = access
+  const cache = catalogOf(router)
+  const catalog = await (cache.isLoaded() || !access.holdsConnections
+    ? cache.get()
+    : access.readPrimary('any', cache.get))
+  try {
+    return planOf(router, catalog, statement)
+  } catch (error) {
+    // On MySQL a table can be qualified by a database whose catalog has not been read yet.
+    if (!descendants(statement.tree).some((node) => node.kind === 'table' && node.schema))
+      throw error
+    const complete = await access.read('all', (targets) =>
+      cache.current(targets, Number.POSITIVE_INFINITY),
+    )
+    return planOf(router, complete, statement)
+  }
 }
 
 const asWritten = ({ plan, request }: RoutedCall): SqlRequest =>

@@ -166,7 +166,7 @@ function referenceEdits(
 }
 
 export function tableEdits(plan: Plan, naming: Naming): Edit[] {
-  const { schema, statement } = plan
+  const { schema } = plan
   const unions = new Set(
     [...naming.names].flatMap(([reference, names]) => (names[1] ? [reference] : [])),
   )

@@ -30,8 +30,7 @@ export interface Plan extends Analysis {
   readonly unsharded: Source | undefined
   /** The queries with a locking clause. */
   readonly locking: readonly Query[]
-  /** The views and user-defined functions that it names. */
-  readonly views: readonly string[]
+  /** The user-defined functions that it calls. */
   readonly functions: readonly string[]
   /** The folded names of the columns that it can read, or `undefined` for all. */
   readonly columns: ReadonlySet<string> | undefined
@@ -80,14 +79,12 @@ function createPlan(schema: Schema, statement: Plan['statement']): Plan {
       tableBounds: termsOf(source, schema.tableKey(table)).map(proof.boundOf),
     }
   }
-  const unsharded = analysis.sources.filter(({ kind }) => kind === 'unsharded')
   return {
     ...analysis,
     statement,
     sharded: analysis.sources.filter(({ kind }) => kind === 'sharded').map(useOf),
-    unsharded: unsharded[0],
+    unsharded: analysis.sources.find(({ kind }) => kind === 'unsharded'),
     locking: queries.filter(({ locking }) => locking),
-    views: unsharded.map(({ table }) => table).filter((name) => catalog.views.has(name)),
     functions: calls.filter((name) => catalog.userFunctions.has(name)),
     columns: namedColumns(analysis, nodes),
     texts: new Map(),

@@ -121,6 +121,10 @@ export class StatementAccess implements ShardAccess {
     this.#facts = facts
   }
 
+  get holdsConnections(): boolean {
+    return !!(this.session.pinned || this.session.transaction?.locals.size)
+  }
+
   get keys(): CanonicalKey[] {
     return [...(this.session.transaction?.progress.keys.values() ?? [])].map(({ key }) => key)
   }
