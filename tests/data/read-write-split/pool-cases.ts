@@ -73,7 +73,7 @@ export async function expectPoolSplitting(pair) {
   expect(await firstRow(pool, `SELECT ${readZone}`)).not.toEqual([zone])
   await expect(client.query(sql.lastId)).rejects.toThrow('in a transaction')
   await expect(client.query('INSERT INTO notes VALUES (9)')).rejects.toThrow(/duplicate/i)
-  await client.query('CREATE TEMPORARY TABLE notes (id int)')
+  await client.query('CREATE TEMPORARY TABLE notes (id int PRIMARY KEY)')
   expect(await look(client)).toEqual([onPrimary, '0'])
   client.release()
   await Promise.all([pool, stale, otherPool].map((one) => one.end()))

@@ -3,6 +3,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
+import { decisions } from '../../../primitives/decision/decision.ts'
 import { timeoutExecutor } from '../../../resilience/timeout.ts'
 import type { OpenOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Resharding } from '../../resharding/resharding.ts'
@@ -36,7 +37,8 @@ export function publishShards(
 
   async function status(): Promise<ShardsStatus> {
     const map = (await findMap(set))?.map
-    const id = map?.resharding?.slice(`resharding/${name}/`.length)
+    const prefix = `resharding/${name}/`
+    const id = (map?.resharding ?? (await findUnsettled(set, prefix)))?.slice(prefix.length)
     const step = id === undefined ? undefined : (await resharding.find(id))?.steps[0]
     const databases = [...set.shards.values()].map((shard) =>
       readDatabase(set, shard, bucketsAt(map?.owners ?? [], shard.name)),
@@ -67,6 +69,12 @@ export function publishShards(
     observer.command(`shards/${name}/count`, { access: 'act' }, beginCount),
   ])
     signal.addEventListener('abort', unpublish)
+}
+
+/** A resharding is in the map only after it has checked every database. */
+async function findUnsettled({ node }: ShardSet, prefix: string): Promise<string | undefined> {
+  const all = await decisions(node.runtime, await node.port('records')).list({ prefix, limit: 100 })
+  return all.find(({ status }) => status !== 'settled')?.key
 }
 
 /** @param mapped its buckets according to the map. A database without any need not be a shard yet. */
