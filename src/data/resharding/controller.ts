@@ -9,6 +9,7 @@ import type { End } from '../../ports/durable.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
 import { replicate } from '../sharding/broadcast/replication.ts'
@@ -194,7 +195,8 @@ async function broadcastTo(
 
 async function claimMap(set: ShardSet, ownership: Owned, signal: AbortSignal): Promise<ShardMap> {
   const { map, version } = await openMap(set)
-  const settle = () => settleMigrations(set, [...map.owners, ...goalOf(ownership.state)])
+  const settle = () =>
+    untilAborted(settleMigrations(set, [...map.owners, ...goalOf(ownership.state)]), signal)
   if (map.resharding === ownership.key) return settle().then(() => map)
   if (map.resharding !== undefined) throw new ConfigurationError(`${map.resharding} is under way`)
   const { goal, split } = ownership.state

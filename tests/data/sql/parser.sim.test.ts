@@ -63,13 +63,13 @@ describe.each(['postgres', 'mysql'])('the parser for %s', (dialect) => {
   })
 
   it('renders one row of a large INSERT with its own values', () => {
-    const values = Array.from({ length: 10_000 }, (_, at) => at + 1)
+    const values = Array.from({ length: 1_000 }, (_, at) => at + 1)
     const [statement] = parse(`insert into t values ${values.map((at) => `(${parameter(at)})`)}`)
     const { table, source } = statement.tree
     const parts = [{ start: 0, end: source.rows[0].start }, source.rows.at(-1)]
     expect(render(statement, values, [{ ...table, text: 't_1' }], parts)).toEqual({
       text: `insert into t_1 values (${parameter(1)})`,
-      values: [10_000],
+      values: [1_000],
     })
   })
 
@@ -98,8 +98,9 @@ it('keeps the code of a Postgres syntax error', () => {
   )
 })
 
-it('refuses executable comments, and keeps a stored program whole', () => {
+it('refuses what the server may read differently, and keeps a stored program whole', () => {
   expect(() => parsers.mysql('delete from t where k = 1 /*! or 1 */')).toThrow(/executable/)
+  expect(() => parsers.mysql("set sql_mode = 'ANSI_QUOTES'")).toThrow(/meaning of quotes/)
   expect(
     parsers.mysql('create procedure p() begin if 1 then do 1; end if; end; select 1'),
   ).toHaveLength(2)

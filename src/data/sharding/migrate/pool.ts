@@ -9,7 +9,7 @@ import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
 import { inTransaction, requireWritable, sendUnsharded } from '../pool/access/access.ts'
 import type { PoolContext } from '../pool/context.ts'
-import { databaseError } from '../pool/errors.ts'
+import { databaseError, unknownCommitError } from '../pool/errors.ts'
 import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
@@ -68,7 +68,16 @@ async function commitDraft(
   const isHome = ({ shard }: LocalTransaction) => Number(shard.name === home.name)
   const ordered = [...locals.values()].sort((one, other) => isHome(other) - isHome(one))
   for (const local of ordered) progress.writers.add(local)
-  const commits = ordered.map((local) => () => local.commit().then(() => local.release()))
+  const commits = ordered.map(
+    (local) => () =>
+      local.commit().then(
+        () => local.release(),
+        (error: Error) =>
+          Promise.reject(
+            error === local.failure ? unknownCommitError(local.shard.name, error.cause) : error,
+          ),
+      ),
+  )
   await (another ? inTwoPhases() : commitInOrder(commits)).finally(() => invalidateCatalog(context))
   await forgetPending(sortedShards(withSpareConnections(context.set)), change)
   await refreshGuard(context.set)

@@ -1,4 +1,5 @@
 /** Statements other than queries and writes. A form that the tree cannot describe is `other`. */
+import { unsupportedSql } from '../refusal.ts'
 import { keywords, type TokenCursor } from './tokens.ts'
 import type { Command, Setting, Span, TransactionControl } from './tree.ts'
 
@@ -76,6 +77,18 @@ function mysqlNames(sql: TokenCursor): string[] | undefined {
   return names.some((name) => isBeyondSession.test(name)) ? undefined : names
 }
 
+/** The server must divide a text into the same tokens as the parser. */
+function requireSameLexing(sql: TokenCursor, names: readonly string[]): void {
+  const [name, values] = sql.isPostgres
+    ? ['standard_conforming_strings', /^(of|f|n|0)/i]
+    : ['sql_mode', /ansi|no_backslash_escapes|oracle|mssql|postgresql|db2|maxdb/i]
+  if (names.includes(name) && sql.tokens.some(({ value }) => values.test(value)))
+    throw unsupportedSql(
+      `This value of ${name} changes the meaning of quotes or backslashes`,
+      'Keep the default for connections of the pool',
+    )
+}
+
 function commandKind(sql: TokenCursor, keyword: string): Command['kind'] {
   // Migration files wrap DDL in DO blocks.
   if (ddl.has(keyword) || (sql.isPostgres && keyword === 'do')) return 'ddl'
@@ -91,6 +104,7 @@ export function readCommand(sql: TokenCursor): TransactionControl | Setting | Co
   if (!control && (sql.take('set') || (sql.isPostgres && sql.take('reset')))) {
     const isLocal = sql.isPostgres && sql.atAny('local', 'constraints')
     const names = sql.isPostgres ? postgresNames(sql) : mysqlNames(sql)
+    requireSameLexing(sql, names ?? [])
     if (names && !sql.tokens.some(({ key }) => key === 'from' || key === 'table'))
       return { kind: 'setting', ...span, names, isLocal }
   }
