@@ -76,7 +76,7 @@ export interface ReadWriteSplit<Tx> extends Running {
   position(): Promise<string>
   /**
    * A pool of pg or mysql2 for any ORM. Reads outside a transaction go to a replica, and all else to the primary.
-   * It needs the package `libpg-query` on Postgres, and `@polyglot-sql/sdk` on MySQL and MariaDB.
+   * It needs the package `libpg-query` on Postgres.
    */
   pool(options?: SplitPoolOptions): SqlPool<Tx>
   /** Makes later reads of pools and shards include a position from another process. */

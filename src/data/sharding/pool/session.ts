@@ -170,6 +170,7 @@ function executeOne(
       return executeCommand(session, tree, { ...request, text })
     default:
       session.nextModes = undefined
+      if (readsOnlyCatalog(statement, session.context)) return readCatalog(session, request)
       return executeQuery(session, statement as ParsedStatement<Query | Write>, request)
   }
 }
@@ -202,8 +203,14 @@ function executeCommand(
 }
 
 async function readCatalog(session: SessionState, request: SqlRequest): Promise<SqlResult> {
-  await completeCommit(session.context)
-  return introspect(session.context, request, (physical) => sendUnsharded(session, physical, false))
+  const { context, transaction } = session
+  await completeCommit(context)
+  return introspect(context, request, async (physical) => {
+    const [statement] = (await context.parser())(physical.text) as [ParsedStatement]
+    if (statement.tree.kind === 'show' || transaction?.progress.migration)
+      return sendUnsharded(session, physical, false)
+    return executeQuery(session, statement as ParsedStatement<Query>, physical)
+  })
 }
 
 async function executeQuery(
@@ -216,7 +223,7 @@ async function executeQuery(
   const { tables, effect } = facts
   if (effect && tables.length === 0) return executeBound(session, facts, request)
   if (effect && !session.transaction?.lastWriter) throw lastValueError(facts)
-  if (readsOnlyCatalog(statement, session.context)) return readCatalog(session, request)
+
   const isSharded = (name: string) => set.logicalTables.has(name) || set.broadcast.includes(name)
   const isMigrating = session.context.forMigrations || session.isAfterDdl
   if (session.transaction?.progress.migration || (isMigrating && tables.some(isSharded)))

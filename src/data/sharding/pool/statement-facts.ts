@@ -2,7 +2,7 @@
  * What a session must know of a statement before routing: whether it is Holdfast's own, and whether it depends on its connection.
  */
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Call, ParsedStatement } from '../../sql/syntax/tree.ts'
+import type { Call, ParsedStatement, SqlStatement, TableReference } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import type { ShardSet } from '../shard-map.ts'
 
@@ -52,9 +52,24 @@ export function factsOf(statement: ParsedStatement): StatementFacts {
   return facts
 }
 
+function isCommonTable(tree: SqlStatement, table: TableReference): boolean {
+  if (tree.kind !== 'select' || table.schema || !tree.from?.items.includes(table)) return false
+  return tree.with?.tables.some(({ name }) => name.name === table.name.name) ?? false
+}
+
+/** Kysely's migrator sets it in the statement that takes its lock. It ends with that transaction. */
+function isLocalLockTimeout(call: Call): boolean {
+  const [name, , isLocal] = call.arguments.map(
+    ({ expression }) => expression.kind === 'literal' && expression.value,
+  )
+  return call.name === 'set_config' && name === 'lock_timeout' && isLocal === 'true'
+}
+
 function findFacts({ tree, text }: ParsedStatement): StatementFacts {
   const nodes = descendants(tree)
-  const tables = nodes.flatMap((node) => (node.kind === 'table' ? [node.name.name] : []))
+  const tables = nodes.flatMap((node) =>
+    node.kind === 'table' && !isCommonTable(tree, node) ? [node.name.name] : [],
+  )
   const assigns = nodes.some((node) =>
     node.kind === 'variable'
       ? /^\s*:=/.test(text.slice(node.end))
@@ -68,8 +83,12 @@ function findFacts({ tree, text }: ParsedStatement): StatementFacts {
   }
   // These two run wherever the statement's tables are.
   const ignored = tables.length > 0 ? [undefined, 'next value', 'notification'] : [undefined]
+  const locks = nodes.some((node) => node.kind === 'call' && effectOf(node)?.endsWith('lock'))
   const calls = nodes.filter(
-    (node): node is Call => node.kind === 'call' && !ignored.includes(effectOf(node)),
+    (node): node is Call =>
+      node.kind === 'call' &&
+      !ignored.includes(effectOf(node)) &&
+      !(locks && isLocalLockTimeout(node)),
   )
   const [effect, another] = new Set(calls.map(effectOf))
   if (effect === 'refused') {
