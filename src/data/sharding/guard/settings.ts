@@ -60,6 +60,19 @@ export function guardSettings(
   keys: readonly CanonicalKey[],
   areTablesChecked: boolean,
 ): string[] {
+  return guardValues(set, keys, areTablesChecked).map(([name, value]) => {
+    const literal = textLiteral(dialect, value)
+    if (dialect.name === 'sqlite') return `('${name}', ${literal})`
+    if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
+    return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
+  })
+}
+
+export function guardValues(
+  set: ShardSet,
+  keys: readonly CanonicalKey[],
+  areTablesChecked: boolean,
+): [Variable, string][] {
   if (set.guard === false) return []
   const values: [Variable, string][] = [
     ['keys', [guardTag(set), ...keys.map(keyText), ''].join(listSeparator)],
@@ -69,10 +82,5 @@ export function guardSettings(
     const tables = keys.flatMap((key) => impliedTables(set, key))
     values.push(['tables', `,${tables},`], ['recent', ''], ['earlier', ''])
   }
-  return values.map(([name, value]) => {
-    const literal = textLiteral(dialect, value)
-    if (dialect.name === 'sqlite') return `('${name}', ${literal})`
-    if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
-    return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
-  })
+  return values
 }

@@ -42,10 +42,11 @@ export const movedError = (context: PoolContext): Error =>
 /** Shutdown, killed connection, and idle timeout. */
 const closingNumbers = [1053, 1927, 4031]
 
-/** Whether the statement may have got no answer. A `TypeError` is the client's refusal of a value. */
+/** Whether the statement may have got no answer. Errors such as a `TypeError` come from converting a value. */
 export function isConnectionLost(error: unknown): boolean {
-  if (isHoldfastError(error) || error instanceof TypeError) return false
+  if (isHoldfastError(error)) return false
   const { severity, code, sqlState, errno, fatal } = Object(error)
+  if (code === undefined && Object(error).constructor !== Error) return false
   if (severity !== undefined)
     return /^(080|57P|25P0[34])/.test(code) || /FATAL|PANIC/.test(severity)
   return !sqlState || fatal === true || closingNumbers.includes(errno)

@@ -8,7 +8,7 @@ import type { Shard } from '../shard.ts'
 
 /** The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. */
 export type Fact = readonly [
-  kind: 'column' | 'key' | 'schema' | 'view' | 'aggregate' | 'set' | 'function',
+  kind: 'column' | 'key' | 'schema' | 'trigger' | 'view' | 'aggregate' | 'set' | 'function',
   name: string,
   column: string,
   position: number,
@@ -54,6 +54,8 @@ function mysqlFacts(names: string): string[] {
     `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
      FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
     fact(`'schema', DATABASE()`),
+    `${fact(`'trigger', event_object_table`)} FROM information_schema.triggers
+     WHERE event_object_schema = DATABASE() AND event_manipulation = 'INSERT' AND trigger_name NOT LIKE 'holdfast%'`,
     `${fact(`'view', table_name`)} FROM information_schema.views WHERE table_schema = DATABASE()`,
     `${fact(`'function', lower(routine_name)`)} FROM information_schema.routines
      WHERE routine_schema = DATABASE() AND routine_type = 'FUNCTION'`,

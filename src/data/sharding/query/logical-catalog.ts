@@ -40,6 +40,8 @@ export interface QueryCatalog {
   readonly uniqueKeys: ReadonlyMap<string, readonly (readonly string[])[]>
   readonly foreignKeys: readonly ForeignKey[]
   readonly views: ReadonlySet<string>
+  /** On MySQL, the physical tables with an INSERT trigger of the user. */
+  readonly triggered: ReadonlySet<string>
   readonly aggregates: ReadonlySet<string>
   readonly setReturning: ReadonlySet<string>
   /** Those that may read tables. On Postgres, immutable functions and those of extensions are left out. */
@@ -148,6 +150,7 @@ export function logicalCatalog(
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),
     views: named('view'),
+    triggered: named('trigger'),
     aggregates: dialect === 'mysql' ? new Set(mysqlAggregates) : named('aggregate'),
     setReturning: named('set'),
     userFunctions: named('function'),

@@ -2,16 +2,20 @@
  * One write outside a transaction, in one round trip. It carries a fence that fails unless the bucket is `owned`. Nothing is then
  * written, and the caller takes the ordinary path.
  */
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { textLiteral } from '../../../resharding/rows/row-sql.ts'
 import { nameCustomTypes } from '../../../sql/pool/custom-types.ts'
 import { type Settings, settingsSql, withSettings } from '../../../sql/pool/settings.ts'
 import type { SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { advisoryKey } from '../../fenced-transaction.ts'
-import { guardSettings } from '../../guard/settings.ts'
+import { clearGuardOnMysql, guardSettings, guardValues } from '../../guard/settings.ts'
+import { logicalName } from '../../migrate/names.ts'
+import type { QueryCatalog } from '../../query/logical-catalog.ts'
+import { catalogOf } from '../../query/query-catalog.ts'
 import type { Router } from '../../router.ts'
 import type { Shard } from '../../shard.ts'
 import type { CanonicalKey } from '../../shard-key.ts'
-import { getShard } from '../../shard-map.ts'
+import { getShard, type ShardSet } from '../../shard-map.ts'
 import { connect, type PoolContext } from '../context.ts'
 import { isConnectionLost, unknownCommitError } from '../errors.ts'
 import type { SessionState } from '../transaction.ts'
@@ -36,11 +40,11 @@ export async function trySingleWrite(
   const bucket = router.bucketOf(key)
   if (context.movingBuckets.has(bucket)) return undefined
   const shard = getShard(context.set, router.owners[bucket])
-  const write = (context.engine === 'postgres' ? pipelined : embedded)(
-    context,
-    { shard, bucket, key, settings },
-    request,
-  )
+  const target = { shard, bucket, key, settings }
+  const write =
+    context.engine === 'postgres'
+      ? pipelined(context, target, request)
+      : embedded(context, target, request, await catalogOf(router).get())
   if (write === undefined) return undefined
   const connection = await connect(context.set, shard, false).catch(async (error: unknown) => {
     if (!(await router.reload(error))) throw error
@@ -117,18 +121,39 @@ function pipelined(
     })
 }
 
+/** Routing has checked the keys of the rows. That leaves the user's triggers, and references that could lead to another key. */
+function needsGuard(
+  set: ShardSet,
+  { triggered, foreignKeys }: QueryCatalog,
+  physical: string,
+): boolean {
+  const key = set.tables.get(physical) ?? []
+  const logical = logicalName(set, physical)
+  return (
+    triggered.has(physical) ||
+    foreignKeys.some(
+      ({ table, columns, parent, parentColumns }) =>
+        table === logical &&
+        set.logicalTables
+          .get(parent)
+          ?.some((column, at) => columns[parentColumns.indexOf(column)] !== key[at]),
+    )
+  )
+}
+
 const outOfRange = 1690
 /** SERVER_STATUS_IN_TRANS of the protocol. */
 const inTransaction = 1
 
 /**
  * mysql2 cannot pipeline, so the fence becomes part of the first key of a plain INSERT, where it overflows unless the bucket is
- * owned. Routing has checked each row of such a statement, so it does not need the guard.
+ * owned. If it needs the guard, a second round trip clears the variables.
  */
 function embedded(
   { set, client, parser }: PoolContext,
-  { shard, bucket, settings }: Target,
+  { shard, bucket, key, settings }: Target,
   request: SqlRequest,
+  catalog: QueryCatalog,
 ): FencedWrite | undefined {
   const { text } = request
   const [statement] = /^\s*insert\b/i.test(text) ? (parser.current?.(text) ?? []) : []
@@ -142,10 +167,20 @@ function embedded(
     'SELECT state FROM holdfast_shard_bucket WHERE scope = ? AND bucket = ? LOCK IN SHARE MODE'
   const part = (start: number, end?: number) => statement.text.slice(start, end)
   const position = statement.parameters.filter(({ start }) => start < cell.start).length
+  const guard = needsGuard(set, catalog, table.name.name) ? guardValues(set, [key], true) : []
+  const assignments = guard
+    .map(([name]) => ` - LENGTH(@holdfast_guard_${name} := CAST(UNHEX(?) AS BINARY))`)
+    .join('')
   const fenced = {
     ...request,
-    text: `${part(0, cell.start)} IF(~0 + (NOT ((${state}) <=> 'owned')), ${part(cell.start, cell.end)}, NULL)${part(cell.end)}`,
-    values: request.values.toSpliced(position, 0, shard.scope, String(bucket)),
+    text: `${part(0, cell.start)} IF(~0 + (NOT ((${state}) <=> 'owned'))${assignments}, ${part(cell.start, cell.end)}, NULL)${part(cell.end)}`,
+    values: request.values.toSpliced(
+      position,
+      0,
+      shard.scope,
+      String(bucket),
+      ...guard.map(([, value]) => bytesToHex(utf8ToBytes(value))),
+    ),
   }
   async function write(connection: unknown): Promise<SqlResult | undefined> {
     try {
@@ -158,6 +193,9 @@ function embedded(
       if (!isConnectionLost(error)) await client.send(connection, { text: 'ROLLBACK', values: [] })
       if (Object(error).errno === outOfRange) return undefined
       throw error
+    } finally {
+      if (guard.length > 0)
+        await client.send(connection, { text: `SET ${clearGuardOnMysql}`, values: [] })
     }
   }
   return (connection) => withSettings('mysql', connection, settings, () => write(connection))
