@@ -48,6 +48,12 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     byPrefix: row(data.byPrefix, lists),
     composite: row(data.composite, () => [only([placement, placement])]),
     'shards().shard': row(orders.shard, () => [{ good: 'ann', legal: ['"__proto__"', '-1'] }]),
+    // SQLite refuses the legal arguments too.
+    'shards().migrate': row(orders.migrate, () => [
+      notYet(text('SELECT 1')),
+      notYet(options({ id: notYet(id), signal: notYet(signal) })),
+    ]),
+    'shards().each': row(orders.each, () => [only(() => {}), waiting]),
     'shards().broadcast': row(orders.broadcast, () => [only(() => {}), waiting]),
     'shards().query': row(orders.query, () => [
       only((all: data.ShardedTables) => all.selectFrom('orders').select('user_id').limit(1)),

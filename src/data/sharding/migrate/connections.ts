@@ -20,6 +20,8 @@ export interface ConnectedShard extends Shard {
 type Use = <Result>(work: (tx: unknown) => Result | Promise<Result>) => Promise<Result>
 
 const lockPollMs = 100
+/** Changed row, full disk or table, lock timeout, read-only server, and idle timeout. */
+const transientNumbers = [1020, 1021, 1114, 1205, 1290, 4031]
 const failedDatabases = new WeakMap<object, string>()
 
 export const engineOf = ({ shards }: ShardSet): SqlDialect =>
@@ -50,8 +52,10 @@ export function connectedShard(shard: Shard, lend: Use): ConnectedShard {
 export function typedError(error: unknown): Error {
   if (isHoldfastError(error)) return error
   const name = failedDatabases.get(Object(error)) ?? ''
-  // The classes for dependent objects, unknown schemas and the like, which only DDL meets.
-  if (!/^(25|2B|3F|55P04)/.test(Object(error).code)) return shardError(name, error)
+  const { code, sqlState = code, errno } = Object(error)
+  // Dependent objects, unknown schemas and the like, which only DDL meets. MySQL has no class for most of them.
+  if (!/^(25|2B|3F|55P04|HY000)/.test(sqlState) || transientNumbers.includes(errno))
+    return shardError(name, error)
   return new InvalidArgumentError(`shard "${name}" refused the statement: ${errorMessage(error)}`, {
     cause: error,
     details: { shard: name },

@@ -97,7 +97,7 @@ function inDraft<Result>(
       return await work(draft)
     } catch (error) {
       // MySQL would keep the parts of the statement that succeeded.
-      if (context.engine === 'mysql' && transaction.first)
+      if (context.engine === 'mysql' && session.transaction && transaction.first)
         transaction.first.failure ??= databaseError(
           context,
           'aborted',

@@ -96,4 +96,4 @@ export const schema = `
   CREATE TABLE items (id int PRIMARY KEY, user_id int NOT NULL, order_id int, product_id int,
     FOREIGN KEY (order_id) REFERENCES orders (id), FOREIGN KEY (product_id) REFERENCES products (id));
   CREATE INDEX by_cents ON orders (cents);
-  CREATE TABLE notes (body varchar(20))`
+  CREATE TABLE notes (body varchar(20) PRIMARY KEY)`
