@@ -180,7 +180,7 @@ const canPin = (partitions: Partitions, query: Query): boolean =>
   query.kind === 'select' &&
   partitions.isPaged(query) &&
   hasPlainRows(partitions.scopes, query) &&
-  [...partitions.scopes.relations.values()].some(({ body }) => body === query)
+  [...partitions.scopes.relations.values()].filter(({ body }) => body === query).length === 1
 
 /** A database keeps the order of a derived table for a query, or an aggregate such as `json_agg`, that has none of its own. */
 function orderedSource(partitions: Partitions, select: Select): Query | undefined {

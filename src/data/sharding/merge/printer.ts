@@ -38,7 +38,7 @@ export const parameterNode = (
 ): K.ValueNode & OwnNode => ({
   kind: 'ValueNode',
   value: values[index],
-  ...(dialect.name === 'postgres' && { index }),
+  index: dialect.name === 'postgres' ? index : 0,
 })
 
 const list = (nodes: readonly Node[] = []): Node | undefined =>
@@ -83,6 +83,9 @@ export function print(source: Source, root: Node, rootEdits: readonly Edit[] = [
   const numbers = new Map<number | Node, number>()
 
   function placeholder(node: K.ValueNode & OwnNode): string {
+    // A string of our own. Given a value, mysql2 could put it at a question mark inside one of the user's strings.
+    if (dialect.name === 'mysql' && node.index === undefined)
+      return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}'`
     const id = node.index ?? node
     if (dialect.name === 'mysql' || !numbers.has(id)) numbers.set(id, values.push(node.value))
     return dialect.name === 'mysql' ? '?' : `$${numbers.get(id)}`

@@ -45,6 +45,7 @@ const merged = lines(`
   SELECT id FROM users UNION SELECT quantity FROM order_items ORDER BY 1
   WITH t AS (SELECT user_id, sum(cents) AS s FROM orders GROUP BY user_id) SELECT * FROM t WHERE s > (SELECT avg(s) FROM t) ORDER BY 1
   SELECT id, rank() OVER (PARTITION BY user_id ORDER BY cents) AS place FROM orders ORDER BY place, id LIMIT 9
+  WITH t AS (SELECT id FROM orders ORDER BY cents LIMIT 3) SELECT a.id, b.id AS b, (SELECT count(*) FROM t) AS n FROM t a, t b ORDER BY 1, 2
   SELECT missing FROM orders ORDER BY id`)
 
 const byPrimaryKey =
@@ -86,6 +87,15 @@ export function mergeCases(fixture: PoolFixture): void {
       await fixture.same(
         async (pool) => (await pool.execute({ sql: text, values, rowsAsArray: true }))[0],
       )
+  })
+
+  it('calls a function once for each output', async () => {
+    const call = isPostgres ? 'gen_random_uuid()' : 'uuid()'
+    const [row] = await rowsOf(
+      fixture.pool,
+      `SELECT ${call} AS a, ${call} AS b FROM users ORDER BY id`,
+    )
+    expect(row.a).not.toBe(row.b)
   })
 
   it('refuses what needs rows of two shards in one place', async () => {

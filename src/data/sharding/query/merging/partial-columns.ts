@@ -8,6 +8,8 @@ export interface PartialColumns {
   position(node: Node): number
   name(node: Node): string
   group(node: Node): string
+  /** Gives the node a column of its own, even if an equal one has one. */
+  separate(node: Node): void
 }
 
 export function createPartialColumns(): PartialColumns {
@@ -25,5 +27,10 @@ export function createPartialColumns(): PartialColumns {
     grouped.add(position(node))
     return name(node)
   }
-  return { nodes, grouped, position, name, group }
+  function separate(node: Node): void {
+    const isRepeated = !positions.has(node) && positions.has(fingerprint(node))
+    if (isRepeated) positions.set(node, nodes.push(node))
+    else position(node)
+  }
+  return { nodes, grouped, position, name, group, separate }
 }

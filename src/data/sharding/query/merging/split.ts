@@ -120,6 +120,8 @@ function planFinal(
     typeOf,
   })
   const groupNames = [...new Set(groups.map(columns.group))]
+  // Two calls of a function such as random() have two values.
+  for (const { node } of hasGroups ? [] : outputs) if (!isRowValue(node)) columns.separate(node)
 
   function finalClauses(rows: readonly Row[]): ResolvedClauses {
     const merge = regroups
