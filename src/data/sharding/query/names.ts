@@ -127,13 +127,15 @@ export function withDependentGroups(
   const { outputs, groups, having, order } = resolved
   const dependent = dependentColumns(groups, sources, catalog)
   if (dependent.length === 0) return resolved
-  const used = fingerprint(
-    rewrite(raw([], ...outputs.map(({ node }) => node), ...order, having ?? ''), (node) =>
-      isAggregate(node) ? raw`` : undefined,
-    ),
-  )
+  const used = new Set<string>()
+  for (const root of [...outputs.map(({ node }) => node), ...order, ...(having ? [having] : [])]) {
+    rewrite(root, (node) => {
+      if (columnOf(node)) used.add(fingerprint(node))
+      return isAggregate(node) ? node : undefined
+    })
+  }
   return {
     ...resolved,
-    groups: [...groups, ...dependent.filter((node) => used.includes(fingerprint(node)))],
+    groups: [...groups, ...dependent.filter((node) => used.has(fingerprint(node)))],
   }
 }

@@ -8,11 +8,12 @@
 import type { JoinNode, RawNode, SelectQueryNode } from 'kysely'
 import { outcomeOf } from '../../../errors.ts'
 import type { Router } from '../router.ts'
+import type { Shard } from '../shard.ts'
 import { canonicalKey } from '../shard-key.ts'
 import { type TableShards, tableIndex } from '../table-shards.ts'
 import type { QueryCatalog } from './logical-catalog.ts'
 import { equates, findKeys, type Route, type Source } from './route.ts'
-import { identifier, type Node, raw, reference } from './tree.ts'
+import { type Node, raw, reference } from './tree.ts'
 
 /** A source with table shards. Its `keys` are the table key. */
 interface PrunedSource extends Source {
@@ -22,6 +23,7 @@ interface PrunedSource extends Source {
   readonly shards: TableShards
   /** The tables that can have rows of the result. */
   readonly indexes: readonly number[]
+  quote(identifier: string): string
 }
 
 /** Rewrites a query that has the sources of the route. */
@@ -52,7 +54,7 @@ export function planPhysical(route: Route, router: Router, isPostgres: boolean):
   const pruned = route.sources.flatMap((source, at) => {
     const shards = router.set.tableShards.get(source.table)
     if (shards === undefined) return []
-    const keyed = { ...source, keys: shards.keys, shardKey: source.keys }
+    const keyed = { ...source, keys: shards.keys, shardKey: source.keys, quote: quoteOf(router) }
     return [{ ...keyed, at, shards, indexes: pruneTables(route, keyed, shards, router) }]
   })
   if (pruned.length === 0) return unchanged
@@ -86,7 +88,10 @@ export function physicalSource(
   const shards = router.set.tableShards.get(source.table)
   if (shards === undefined) return undefined
   const indexes = pruneTables(route, { ...source, keys: shards.keys }, shards, router)
-  return unionOf({ ...source, at: 0, shardKey: source.keys, shards, indexes }, catalog)
+  return unionOf(
+    { ...source, at: 0, shardKey: source.keys, quote: quoteOf(router), shards, indexes },
+    catalog,
+  )
 }
 
 function pruneTables(
@@ -186,19 +191,21 @@ export const joinNodes = (nodes: readonly Node[], separator: string): RawNode =>
   parameters: nodes,
 })
 
-const aliasTable = ({ alias, shards }: PrunedSource, index: number): Node =>
-  raw`${identifier(shards.names[index] ?? '')} as ${identifier(alias)}`
+const quoteOf = ({ set }: Router): PrunedSource['quote'] =>
+  (set.shards.values().next().value as Shard).dialect.quote
+const aliasSql = ({ alias, shards, quote }: PrunedSource, index: number): string =>
+  `${quote(shards.names[index] ?? '')} as ${quote(alias)}`
+const aliasTable = (source: PrunedSource, index: number): Node => raw([aliasSql(source, index)])
 
 /** A union matches columns by position, and tables that were altered one by one can differ in that. So it names them. */
 function unionOf(source: PrunedSource, catalog: QueryCatalog | undefined): Node {
-  const { table, alias, indexes } = source
+  const { table, alias, indexes, quote } = source
   if (indexes.length === 1) return aliasTable(source, indexes[0] as number)
   const columns = (catalog?.tables.get(table) ?? [])
     .filter(({ name }) => !catalog?.invisible.has(`${table}.${name}`))
-    .map(({ name }) => reference(alias, name))
-  const list = joinNodes(columns, ', ')
-  const selects = indexes.map((index) => raw`select ${list} from ${aliasTable(source, index)}`)
-  return raw`(${joinNodes(selects, ' union all ')}) as ${identifier(alias)}`
+    .map(({ name }) => `${quote(alias)}.${quote(name)}`)
+  const selects = indexes.map((index) => `select ${columns} from ${aliasSql(source, index)}`)
+  return raw([`(${selects.join(' union all ')}) as ${quote(alias)}`])
 }
 
 function withTable(query: SelectQueryNode, source: PrunedSource, table: Node): SelectQueryNode {

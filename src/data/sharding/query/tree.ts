@@ -85,8 +85,13 @@ export function rewrite(node: Node, replace: (node: Node) => Node | undefined): 
 }
 
 /** Equal for equal expressions. */
-export const fingerprint = (node: Node): string =>
-  JSON.stringify(node, (_, value) => (typeof value === 'bigint' ? { bigint: `${value}` } : value))
+export function fingerprint(node: Node): string {
+  const column = columnOf(node)
+  if (column) return JSON.stringify(column)
+  return JSON.stringify(node, (_, value) =>
+    typeof value === 'bigint' ? { bigint: `${value}` } : value,
+  )
+}
 
 /** SQL of our own. Strings are put in as they are. */
 export function raw(fragments: readonly string[], ...parts: readonly (Node | string)[]): K.RawNode {

@@ -44,13 +44,19 @@ export async function queryShards(
   queriesFor: (view: ShardView, at: number) => readonly SelectQueryNode[],
   columns?: Split['columns'],
 ): Promise<QueryResult[][]> {
+  const compiled = new Map<SelectQueryNode, Statement>()
+  function statementOf(query: SelectQueryNode, view: ShardView): Statement {
+    const statement = (!view.isMoving && compiled.get(query)) || {
+      ...compile(query, view),
+      ...columns,
+    }
+    if (!view.isMoving) compiled.set(query, statement)
+    return statement
+  }
   const all = await Promise.all(
     targets.map((target, at) => {
       const { view } = target
-      const statements = queriesFor(view, at).map((query) => ({
-        ...compile(query, view),
-        ...columns,
-      }))
+      const statements = queriesFor(view, at).map((query) => statementOf(query, view))
       const isSnapshot = statements.length > 1
       if (isSnapshot && target.read) return target.read(runAll(statements, rowsMax))
       const run = async (tx: unknown) =>
@@ -83,7 +89,14 @@ export async function gather(
     const partial = assigned[at]?.(split.partial) ?? split.partial
     return split.combine(branchesOf(view).map((branch) => branch(partial)))
   }
-  return (await queryShards(scatter, partials, split.columns)).flat()
+  // Databases without moving buckets get the same queries.
+  let shared: readonly SelectQueryNode[] | undefined
+  function queriesFor(view: ShardView, at: number): readonly SelectQueryNode[] {
+    if (view.isMoving || unmatched) return partials(view, at)
+    shared ??= partials(view, at)
+    return shared
+  }
+  return (await queryShards(scatter, queriesFor, split.columns)).flat()
 }
 
 /** The branches cannot be merged, or have too many rows. A union leaves that work to the database. */

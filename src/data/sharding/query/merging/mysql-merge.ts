@@ -7,7 +7,16 @@ import type { SelectQueryNode } from 'kysely'
 import { formatTuple, type QueryResult, type Row } from '../../dialects.ts'
 import { type MergeColumns, rankColumn } from '../../mariadb-literals.ts'
 import type { ResolvedClauses, ResolvedQuery } from '../names.ts'
-import { contains, fingerprint, is, isAggregate, type Node, raw, rewrite } from '../tree.ts'
+import {
+  contains,
+  findBelow,
+  fingerprint,
+  is,
+  isAggregate,
+  type Node,
+  raw,
+  rewrite,
+} from '../tree.ts'
 import type { PartialColumns } from './partial-columns.ts'
 import { type FinalQuery, type OtherClauses, select } from './select.ts'
 
@@ -73,6 +82,16 @@ function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Sourc
   return { column: columns.name(node), row: raw`min(${rowNumber})` }
 }
 
+/** The partial columns that these clauses name. */
+function namesIn(clauses: readonly unknown[]): Set<string> {
+  let text = ''
+  findBelow(clauses, (node) => {
+    if (is(node, 'RawNode')) text += ` ${node.sqlFragments}`
+    return false
+  })
+  return new Set(text.match(/holdfast_\d+/g))
+}
+
 /** May add partial columns. */
 export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlMerge {
   const { resolved, final, isDistinct } = plan
@@ -82,8 +101,13 @@ export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlM
     node: sources[at]?.row ?? node,
   }))
   // Only what the final query reads is sent back to the server.
-  const read = fingerprint(select({ ...final, outputs: isDistinct ? final.outputs : outputs }, {}))
-  const literals = columns.nodes.filter((node) => new RegExp(`${columns.name(node)}\\b`).test(read))
+  const read = namesIn([
+    final.groups,
+    final.having,
+    final.order,
+    isDistinct ? final.outputs : outputs,
+  ])
+  const literals = columns.nodes.filter((node) => read.has(columns.name(node)))
   const mentions = (node: Node, types: RegExp): boolean =>
     contains(node, (part) => types.test(resolved.typeOf(part) ?? ''))
   const inexact = literals.filter(

@@ -2,9 +2,10 @@
  * Builds a SELECT from resolved clauses.
  */
 import type { SelectQueryNode } from 'kysely'
-import type { Row } from '../../dialects.ts'
+import type { SqlDialect } from '../../../../ports/transaction.ts'
+import { dialects, type Row } from '../../dialects.ts'
 import type { ResolvedClauses } from '../names.ts'
-import { identifier } from '../tree.ts'
+import { columnOf, identifier, raw } from '../tree.ts'
 
 /** The query over the rows of all shards. */
 export interface FinalQuery {
@@ -34,5 +35,23 @@ export function select(
     ...(items.length > 0 && { groupBy: { kind: 'GroupByNode', items } }),
     ...(having && { having: { kind: 'HavingNode', having } }),
     ...(order.length > 0 && { orderBy: { kind: 'OrderByNode', items: order } }),
+  }
+}
+
+/** Prints a list of plain columns once, rather than for each physical table. */
+export function withPrintedColumns(
+  query: SelectQueryNode,
+  { outputs }: ResolvedClauses,
+  dialect: SqlDialect,
+): SelectQueryNode {
+  const { quote } = dialects[dialect]
+  const list = outputs.map(({ name, node }) => {
+    const column = columnOf(node)
+    return column?.table && `${quote(column.table)}.${quote(column.name)} as ${quote(name)}`
+  })
+  if (!list.every(Boolean)) return query
+  return {
+    ...query,
+    selections: [{ kind: 'SelectionNode', selection: raw([list.join()]) as never }],
   }
 }

@@ -23,7 +23,7 @@ import {
 import { planAggregates } from './aggregates.ts'
 import { lostInLiterals, planMysqlMerge } from './mysql-merge.ts'
 import { createPartialColumns, type PartialColumns } from './partial-columns.ts'
-import { type FinalQuery, type OtherClauses, select } from './select.ts'
+import { type FinalQuery, type OtherClauses, select, withPrintedColumns } from './select.ts'
 import { withAffinity } from './sqlite-affinity.ts'
 
 export interface Split {
@@ -184,7 +184,7 @@ export function splitQuery(
     frontModifiers: needsAllRows ? undefined : frontModifiers,
   }
   const limit = limitOf(Math.min(rowsMax + 1, needsAllRows ? Number.POSITIVE_INFINITY : page.end))
-  const partial = select(clauses, { ...source, limit })
+  const partial = withPrintedColumns(select(clauses, { ...source, limit }), clauses, dialect)
   // This empty first branch of the union gives the columns their names, types and collations.
   const shape = select(regroups && dialect === 'sqlite' ? withoutExtremes(clauses) : clauses, {
     ...source,
