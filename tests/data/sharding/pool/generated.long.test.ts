@@ -17,7 +17,8 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
     describe.each(Object.keys(layouts))('generated SQL on %s', (layout) => {
       for (const [at, [name, meanwhile]] of Object.entries(situations).entries()) {
         it(name, { timeout: 3_600_000 }, async () => {
-          const shop = await fixture.open(layouts[layout])
+          const client = engine === 'postgres' ? { options: '-c jit=off' } : {}
+          const shop = await fixture.open({ ...layouts[layout], client })
           const total = { compared: 0, refused: 0 }
           for (const seed of seeds) {
             const counts = await compareGenerated(

@@ -95,6 +95,7 @@ export function routedWriteCases(fixture: PoolFixture): void {
   it('refuses an upsert that conflicts with a row of another key', () =>
     check(fixture, [
       `${orders} VALUES (21, 2, 1), (110, 2, 1), (23, 2, 1) ${upsert} cents = orders.cents + 1 ${returning}`,
+      `${orders} VALUES (21, 2, 1), (22, 2, 1), (21, 2, 1) ${upsert} cents = 7 ${returning}`,
       ...[1, 3, 4, 5].map(
         (user): Case => [
           `${orders} VALUES (21, ${user}, 1) ${upsert} cents = 1`,
@@ -159,6 +160,7 @@ export function routedSchemaCases(fixture: PoolFixture): void {
       tableShards: 0,
       schema: [
         ...['visits', 'visits_0', 'visits_1'].map(visits),
+        ...(isPostgres ? [] : ['CREATE TABLE badges (id int AUTO_INCREMENT PRIMARY KEY)']),
         'CREATE VIEW buyers AS SELECT id FROM users',
         'CREATE VIEW nested AS SELECT id FROM buyers',
         'CREATE VIEW cheap AS SELECT id FROM products WHERE price < 3',
@@ -166,7 +168,10 @@ export function routedSchemaCases(fixture: PoolFixture): void {
         define('seven', '7'),
       ],
       shards: {
-        tables: { visits: { key: 'user_id', tableShards: { count: 2, key: ['day', 'code'] } } },
+        tables: {
+          ...(isPostgres ? {} : { badges: 'id' }),
+          visits: { key: 'user_id', tableShards: { count: 2, key: ['day', 'code'] } },
+        },
       },
     })
     const day = new Date(2024, 4, 1)
@@ -201,6 +206,22 @@ export function routedSchemaCases(fixture: PoolFixture): void {
       const users = `${new URL(url).pathname.slice(1)}.users`
       expect((await shop.run(shop.pool, `SELECT ${users}.id FROM ${users}`)).count).toBe(8)
     }
+    for (const row of isPostgres
+      ? []
+      : [
+          'badges VALUES (0)',
+          'badges VALUES (3000000000)',
+          "visits VALUES (1, '2024-02-30', 'a', 1, 1)",
+          "visits VALUES (1, '2024-02-03', 'far too long', 1, 1)",
+        ])
+      await shop.refused(`INSERT IGNORE INTO ${row}`, /would not store/)
+    if (!isPostgres)
+      await shop.same(
+        async (pool) =>
+          (await pool.query('INSERT INTO badges VALUES (5), (1), (8), (2), (3), (4)'))[0].insertId,
+        [],
+        shop.atomic,
+      )
     const typeCast = (field) => `${field.type} ${field.length === 1} ${field.string()}`
     if (!isPostgres)
       await shop.same(

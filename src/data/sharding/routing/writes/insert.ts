@@ -98,7 +98,8 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
     )
   return access.write(keys, async (targets) => {
     // RETURNING does not say which rows an upsert skipped, so only neighbours can share a statement.
-    const isInOrder = !!insert.conflict && insert.returning.length > 0
+    const maySkip = insert.conflict?.action === 'ignore' || !!insert.conflict?.conditions[0]
+    const isInOrder = maySkip && insert.returning.length > 0
     const batches = batchesOf(rows, targets, isInOrder)
     const results: SqlResult[] = []
     for (const batch of batches) results.push(await batch.send(physical(batch.table, batch.rows)))

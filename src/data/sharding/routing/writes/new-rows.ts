@@ -15,6 +15,7 @@ import type { TableUse } from '../plan.ts'
 import { literalSql, type Schema } from '../schema.ts'
 import { constantOf, type KeyPart, partsOf, storedPart } from '../values.ts'
 import { targetOf } from './find-keys.ts'
+import { requireStoredAsGiven } from './stored-keys.ts'
 
 type Row = Values['rows'][number]
 
@@ -67,6 +68,18 @@ function newRow({ keyBounds, shards, table }: TableUse, parts: CanonicalKey, row
 
 /** @returns `undefined` if the rows come from a query that does not fix their keys. */
 export async function placeRows(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
+  const placed = await findPlaces(call, insert)
+  const { isPostgres, shardKey, tableKey } = call.plan.schema
+  if (isPostgres || placed === undefined) return placed
+  const target = targetOf(call.plan, insert)
+  for (const [at, name] of [...shardKey(target.table), ...tableKey(target.table)].entries()) {
+    const parts = placed.rows.map((row) => [...row.key, ...row.tableKey][at] as KeyPart)
+    await requireStoredAsGiven(call, target, name, parts)
+  }
+  return placed
+}
+
+async function findPlaces(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
   const { plan, request } = call
   const { schema } = plan
   const { source } = insert
