@@ -28,6 +28,7 @@ export function routedReadCases(fixture: PoolFixture): void {
        SELECT * FROM w ORDER BY id`,
       'SELECT o.*, count(*) AS n FROM orders o JOIN order_items i ON i.order_id = o.id WHERE o.user_id = 2 GROUP BY o.id ORDER BY o.id',
       'SELECT id FROM users WHERE id = 8 AND id NOT IN (SELECT user_id FROM orders)',
+      'WITH w AS (SELECT * FROM orders) SELECT id FROM w ORDER BY id LIMIT 3',
       'SELECT n.id FROM notes n JOIN products p ON p.id = n.id',
       isPostgres
         ? 'SELECT public.orders.id, row_to_json(orders) FROM public.orders WHERE public.orders.user_id = 2 ORDER BY 1'

@@ -191,7 +191,8 @@ export function splitQuery(
     limit: limitOf(0),
   })
   const isConcatenation = !regroups && !isDistinct && order.length === 0
-  const canUnite = mysql?.canUnite && !order.some(({ collation }) => collation)
+  // MariaDB allows no WITH in a branch of a union.
+  const canUnite = mysql?.canUnite && !partial.with && !order.some(({ collation }) => collation)
   return {
     partial,
     columns: mysql
