@@ -18,7 +18,8 @@ function allowedRefusals(orm: string, tableShards: number, { acrossShards }: Var
     ...(acrossShards === 'refuse' ? ['several keys'] : []),
     // SKIP LOCKED over several physical tables.
     ...(orm === 'kysely' && tableShards > 0 ? ['lock'] : []),
-    ...['products that were sold', 'window by user', 'distinct on'],
+    'window by user',
+    'distinct on',
   ]
 }
 

@@ -1,5 +1,6 @@
 /** The pool behaves as that of pg or mysql2 does. */
 import { once } from 'node:events'
+import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import mysql2 from 'mysql2'
 import pg from 'pg'
@@ -108,6 +109,19 @@ function pgCases(fixture: PoolFixture): void {
     )
   })
 
+  it('upserts by email, whatever id it proposes', async () => {
+    const { same, refused } = await fixture.open({
+      tableShards: 0,
+      schema: ['CREATE UNIQUE INDEX ON users (email)'],
+    })
+    const upsert = "INSERT INTO users (id, email, name) VALUES (?, ?, 'new') ON CONFLICT (email) DO"
+    for (const email of ['u1@example.com', 'u6@example.com', 'other']) {
+      await same(`${upsert} UPDATE SET name = excluded.name RETURNING *`, [50, email])
+      await same(`${upsert} NOTHING`, [51, email])
+    }
+    await refused(`${upsert} UPDATE SET name = excluded.id`, /another shard key/, [52, 'other'])
+  })
+
   it('runs a named statement on several physical tables', async () => {
     const statement = { name: 'order', text: 'SELECT * FROM orders WHERE user_id = 2 AND id = $1' }
     for (const id of [21, 22, 23])
@@ -123,6 +137,11 @@ function pgCases(fixture: PoolFixture): void {
 
   it('refuses cursors and COPY', async () => {
     await fixture.refused((pool) => pool.query(new pg.Query('SELECT 1')), /Read in pages/)
+    const stream = Object.assign(new Readable(), { submit() {} })
+    await fixture.refused(
+      (pool) => fixture.withConnection(pool, (client) => client.query(stream).toArray()),
+      /Read in pages/,
+    )
     await fixture.refused('COPY users TO STDOUT', /COPY/i)
   })
 }
@@ -210,7 +229,7 @@ function mysql2Cases(fixture: PoolFixture): void {
 
   it('refuses streams, and several statements unless the pools allow them', async () => {
     await fixture.refused(
-      async ({ pool }) => pool.query('DELETE FROM users WHERE id = 8').stream(),
+      async ({ pool }) => pool.query('DELETE FROM users WHERE id = 8').stream().toArray(),
       /Read in pages/,
     )
     await fixture.refused('SELECT 1; DELETE FROM users WHERE id = 8', /multipleStatements/)

@@ -1,6 +1,7 @@
 /**
  * An INSERT becomes one statement for each physical table that gets rows.
  */
+import { InvalidArgumentError } from '../../../../errors.ts'
 import type { MysqlHeader, MysqlResult } from '../../../sql/pool/clients.ts'
 import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
@@ -18,6 +19,7 @@ import { requireSameKeys } from './assignments.ts'
 import { globalUniques, requireLocalConflicts } from './conflicts.ts'
 import { otherKeysRefusal, targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
+import { redirectUpsert } from './redirected-upsert.ts'
 
 interface Batch {
   readonly send: Send
@@ -72,7 +74,12 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
   const needsRows = stray || globalUniques(plan, insert)[0]
   if (!first.row && needsRows && plan.schema.isPostgres) return insertSelected(call, insert)
   if (stray) throw otherKeysRefusal(plan, stray)
-  if (insert.conflict) await checkUpsert(call, insert, placed)
+  try {
+    if (insert.conflict) await checkUpsert(call, insert, placed)
+  } catch (error) {
+    const result = error instanceof InvalidArgumentError && (await redirectUpsert(call, insert))
+    return result || Promise.reject(error)
+  }
   const names = readers[0] ? namesOf(plan, values) : new Map()
   function physical(table: string, own: readonly NewRow[]): SqlRequest {
     const naming = { names: names.set(insert.table, [table]), values }

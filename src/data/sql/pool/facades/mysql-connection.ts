@@ -2,6 +2,7 @@
  * A session with the interface of a callback connection of mysql2.
  */
 import { EventEmitter } from 'node:events'
+import { Readable } from 'node:stream'
 import { unsupportedSql } from '../../refusal.ts'
 import type { MysqlHeader, MysqlResult } from '../clients.ts'
 import type { SessionQueue } from '../sessions.ts'
@@ -46,9 +47,13 @@ export class Command extends EventEmitter {
     this.#callback = isCallback ? (values as Callback) : callback
   }
 
-  stream(): never {
+  stream(): Readable {
     this.isRefused = true
-    throw streamRefusal()
+    return new Readable({
+      read() {
+        this.destroy(streamRefusal())
+      },
+    })
   }
 
   /** Called before the next statement of the connection starts. */

@@ -2,6 +2,7 @@
  * A real `pg.Pool` whose clients are sessions. pg itself does the pooling, through its option `Client`.
  */
 import { EventEmitter } from 'node:events'
+import { Readable } from 'node:stream'
 import type * as Pg from 'pg'
 import { InvalidArgumentError } from '../../../../errors.ts'
 import { shownValue } from '../../../../ports/arguments.ts'
@@ -26,6 +27,12 @@ const connectionOptions = ['types', 'binary', 'query_timeout']
 const queryOptions = [...connectionOptions, 'name', 'rowMode', 'queryMode']
 const serverSettings = ['statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout']
 const statusLetters = { idle: 'I', transaction: 'T', failed: 'E' }
+
+/** A stream fails with the refusal, because Knex would leave its reader waiting after an exception. */
+function refuseSubmittable(query: unknown, callback: unknown): Readable {
+  if (callback || !(query instanceof Readable)) throw streamRefusal()
+  return query.destroy(streamRefusal())
+}
 
 class SessionClient extends EventEmitter {
   /** pg's pool reads these two. */
@@ -72,7 +79,7 @@ class SessionClient extends EventEmitter {
 
   query(statement: string | Options, second?: unknown, third?: Callback): unknown {
     const config: Options = typeof statement === 'string' ? { text: statement } : Object(statement)
-    if (typeof config.submit === 'function') throw streamRefusal()
+    if (typeof config.submit === 'function') return refuseSubmittable(config, third)
     const isCallback = typeof second === 'function'
     const callback = third ?? ((isCallback ? second : config.callback) as Callback | undefined)
     const values = (isCallback ? undefined : second) ?? config.values ?? []
