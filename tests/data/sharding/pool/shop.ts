@@ -119,7 +119,9 @@ export async function openShop(engine: Engine, serverUrl: string, options: ShopO
   }
   const shop = shards(node, 'shop', definition)
   await node.start()
-  const physical = (table: string) => shop.shard(1).tables(table)
+  const physical = (table: string) => [
+    ...new Set(range(8).flatMap((user) => shop.shard(user).tables(table))),
+  ]
   const sharded = ['order_items', 'orders', 'users']
 
   /** Restores the first rows. */
