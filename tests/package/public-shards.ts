@@ -50,7 +50,10 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     'shards().shard': row(orders.shard, () => [{ good: 'ann', legal: ['"__proto__"', '-1'] }]),
     // SQLite refuses the legal arguments too.
     'shards().migrate': row(orders.migrate, () => [
-      notYet(text('SELECT 1')),
+      {
+        ...only('SELECT 1'),
+        either: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
+      },
       notYet(options({ id: notYet(id), signal: notYet(signal) })),
     ]),
     'shards().each': row(orders.each, () => [only(() => {}), waiting]),
