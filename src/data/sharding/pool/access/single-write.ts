@@ -191,7 +191,9 @@ function embedded(
       return result
     } catch (error) {
       if (!isConnectionLost(error)) await client.send(connection, { text: 'ROLLBACK', values: [] })
-      if (Object(error).errno === outOfRange) return undefined
+      // MySQL counts the row of the fence in its messages, so the ordinary path gets the right one.
+      const { errno, sqlMessage } = Object(error)
+      if (errno === outOfRange || / at row \d+$/.test(sqlMessage)) return undefined
       throw error
     } finally {
       if (guard.length > 0)

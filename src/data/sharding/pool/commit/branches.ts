@@ -26,6 +26,9 @@ const scansPerCleanup = 20
 const prefixOf = ({ node, name }: ShardSet) => `hfs-${digestOf(`${node.namespace}/${name}`)}-`
 const labelOf = ({ name }: Shard) => `${name.replaceAll('/', '.')}-${digestOf(name)}`
 
+/** The transactions that this process is preparing. They are not abandoned, however slow they are. */
+export const preparing: Set<string> = new Set()
+
 export const newTransactionId = (set: ShardSet): string =>
   prefixOf(set) + set.node.runtime.random.id('shard-commit')
 
@@ -48,6 +51,8 @@ export const decide = (set: ShardSet, decider: Shard, id: string): Promise<Branc
   requireBranches(set, decider).note(id, 'rolled-back') as Promise<BranchOutcome>
 
 async function recover(set: ShardSet, shard: Shard, id: BranchId): Promise<void> {
+  const transactionId = id.key.replace(/-\d+$/, '')
+  if (preparing.has(transactionId)) return
   const branch = `${id.key}:${id.label}`
   const decider = [...set.shards.values()].find((one) => labelOf(one) === id.label)
   if (decider === undefined) {
@@ -55,7 +60,7 @@ async function recover(set: ShardSet, shard: Shard, id: BranchId): Promise<void>
       `the decision of the prepared branch ${branch} is in a database that this process does not have; add it to the databases`,
     )
   }
-  const outcome = await decide(set, decider, id.key.replace(/-\d+$/, ''))
+  const outcome = await decide(set, decider, transactionId)
   const status = await requireBranches(set, shard).finish(id, outcome)
   set.node.observer.event('branchRecovered', { name: set.name, branch, status })
 }

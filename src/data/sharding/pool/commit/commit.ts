@@ -9,7 +9,7 @@ import { preparedScope } from '../../fenced-transaction.ts'
 import { unknownCommitError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
-import { decide, requireBranches, settleAll } from './branches.ts'
+import { decide, preparing, requireBranches, settleAll } from './branches.ts'
 
 /** Releases all its connections, also if it fails. */
 export async function commit(transaction: PoolTransaction): Promise<void> {
@@ -86,8 +86,11 @@ async function commitInTwoPhases(transaction: PoolTransaction): Promise<void> {
   }
 
   await requireBranches(set, decider.shard).check()
-  await settleAll(branches.map(prepare)).catch(rollBack)
-  await recordDecision(decider, id, set.node.runtime.clock.wallMs()).catch(rollBack)
+  preparing.add(id)
+  await settleAll(branches.map(prepare))
+    .then(() => recordDecision(decider, id, set.node.runtime.clock.wallMs()))
+    .finally(() => preparing.delete(id))
+    .catch(rollBack)
   await decider.commit().catch(async (error: Error) => {
     await decider.rollback()
     const outcome = await decide(set, decider.shard, id).catch(() => undefined)
