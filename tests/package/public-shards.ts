@@ -37,6 +37,7 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         placement: only(placement),
         tables: only(tables),
         broadcast: { good: ['kinds'], legal: ['undefined', 'a list'] },
+        defaultDatabase: optional(only('a')),
         rowsMax: limit,
         timeoutMs: limit,
       }),
@@ -55,6 +56,9 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         either: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
       },
       notYet(options({ id: notYet(id), signal: notYet(signal) })),
+    ]),
+    'shards().pool': row(orders.pool, () => [
+      notYet(options({ acrossShards: notYet(optional(only('refuse'))), max: notYet(limit) })),
     ]),
     'shards().each': row(orders.each, () => [only(() => {}), waiting]),
     'shards().broadcast': row(orders.broadcast, () => [only(() => {}), waiting]),
