@@ -1,12 +1,42 @@
 /** Generated SQL gives the answers, errors and tables of the twin, or is refused. */
+
+import { setTimeout } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import type { PoolFixture } from './fixture.ts'
+import { readLeaseMs } from '../../../../src/data/sharding/ownership.ts'
+import { type PoolFixture, rowsOf } from './fixture.ts'
 import { generatedSql } from './generated-sql.ts'
 
 const shown = ({ value, reason }) =>
   reason
     ? { error: reason.code ?? reason.stack }
     : { ...value, rows: value.rows.map((row) => JSON.stringify(row)).sort() }
+
+/** @param isAtRest whether the real tables can be compared after each write. */
+async function compare(shop: PoolFixture, seed: number, limit: () => number, isAtRest: boolean) {
+  const counts = { compared: 0, refused: 0 }
+  for (const { text, values, isWrite, isAtomic } of generatedSql(shop.engine, seed)) {
+    if (counts.compared + counts.refused >= limit()) break
+    // MySQL forbids a subquery on the changed table, but not one on another physical table.
+    const explain = () => shop.twin.query(`EXPLAIN ${text}`, values).catch(({ errno }) => errno)
+    if (isWrite && shop.engine === 'mysql' && (await explain()) === 1093) continue
+    const [actual] = await Promise.allSettled([
+      shop.run(isAtomic ? shop.atomic : shop.pool, text, values),
+    ])
+    if (actual.reason?.outcome === 'invalid') {
+      counts.refused++
+      continue
+    }
+    const [expected] = await Promise.allSettled([shop.run(shop.twin, text, values)])
+    const label = `seed ${seed}: ${text} [${values}] ${actual.reason?.message ?? ''}`
+    expect.soft(shown(actual), label).toEqual(shown(expected))
+    counts.compared++
+    if (!isWrite || !isAtRest) continue
+    const tables = await shop.tables()
+    expect(tables.actual, label).toEqual(tables.expected)
+  }
+  expect(counts.compared).toBeGreaterThan(counts.refused / 2)
+  return counts
+}
 
 /** @param meanwhile the statements continue until it has ended, or there are ten times as many. */
 export async function compareGenerated(
@@ -16,54 +46,48 @@ export async function compareGenerated(
   meanwhile?: () => Promise<unknown>,
 ) {
   await shop.reset()
-  // Without statistics, Postgres expects large joins and spends seconds on compiling them.
-  if (shop.engine === 'postgres')
-    for (const pool of [shop.twin, shop.real.a, shop.real.b]) {
-      const names =
-        pool === shop.twin
-          ? ['orders', 'order_items']
-          : ['orders', 'order_items'].flatMap((table) =>
-              [1, 2, 3].flatMap((key) => shop.shop.shard(key).tables(table)),
-            )
-      await pool.query(`ANALYZE users, products, ${names}`)
-    }
-  let isBusy = meanwhile !== undefined
+  let limit = meanwhile ? 10 * count : count
   const background = meanwhile?.().finally(() => {
-    isBusy = false
+    limit = count
   })
   background?.catch(() => {})
-  const counts = { compared: 0, refused: 0 }
-  try {
-    for (const { text, values, isWrite, isAtomic } of generatedSql(shop.engine, seed)) {
-      if (counts.compared + counts.refused >= (isBusy ? 10 * count : count)) break
-      // MySQL forbids a subquery on the changed table, but not one on another physical table.
-      if (
-        isWrite &&
-        shop.engine === 'mysql' &&
-        (await shop.twin.query(`EXPLAIN ${text}`, values).catch(({ errno }) => errno)) === 1093
-      )
-        continue
-      const [actual] = await Promise.allSettled([
-        shop.run(isAtomic ? shop.atomic : shop.pool, text, values),
-      ])
-      if (actual.reason?.outcome === 'invalid') {
-        counts.refused++
-        continue
-      }
-      const [expected] = await Promise.allSettled([shop.run(shop.twin, text, values)])
-      const label = `seed ${seed}: ${text} [${values}] ${actual.reason?.message ?? ''}`
-      expect.soft(shown(actual), label).toEqual(shown(expected))
-      counts.compared++
-      if (!isWrite || meanwhile) continue
-      const tables = await shop.tables()
-      expect(tables.actual, label).toEqual(tables.expected)
-    }
-  } finally {
-    await background
-  }
+  const counts = await compare(shop, seed, () => limit, !meanwhile).finally(() => background)
   await shop.expectSameTables()
-  expect(counts.compared).toBeGreaterThan(count / 3)
   return counts
+}
+
+/** Without statistics, Postgres expects large joins and spends seconds on compiling each. */
+export const openWithoutJit = (fixture: PoolFixture, layout = {}) =>
+  fixture.open({
+    ...layout,
+    client: fixture.engine === 'postgres' ? { options: '-c jit=off' } : {},
+  })
+
+/** Leaves `b` as if the buckets of `a` were arriving, and `a` as if a migration had altered its first table. */
+async function stopHalfway({ real: { a, b }, usersIn }: PoolFixture): Promise<void> {
+  const buckets = await rowsOf(
+    a,
+    "SELECT scope, bucket FROM holdfast_shard_bucket WHERE state = 'owned'",
+  )
+  const places = buckets.map(({ scope, bucket }) => `'${scope}', ${bucket}`)
+  await b.query(`DELETE FROM holdfast_shard_bucket WHERE state <> 'owned'`)
+  await b.query(
+    `INSERT INTO holdfast_shard_bucket (scope, bucket, state, peer) VALUES ${places.map((place) => `(${place}, 'arriving', 'a')`)}`,
+  )
+  await b.query(
+    `INSERT INTO holdfast_shard_copied VALUES ${usersIn.a.map((user) => `(${places[0]}, '${user}')`)}`,
+  )
+  await b.query('UPDATE holdfast_shard SET version = version + 1, moving = 1')
+  await setTimeout(readLeaseMs + 50)
+  const order = (user: number) => `${user}2, ${user}`
+  await b.query(`INSERT INTO users (id, email) VALUES ${usersIn.a.map((user) => `(${user}, '')`)}`)
+  await b.query(
+    `INSERT INTO orders_0 (id, user_id) VALUES ${usersIn.a.map((user) => `(${order(user)})`)}`,
+  )
+  await b.query(
+    `INSERT INTO order_items_0 VALUES ${usersIn.a.map((user) => `(${user}21, ${order(user)}, 1, 1)`)}`,
+  )
+  await a.query('ALTER TABLE orders_0 ADD COLUMN remark int')
 }
 
 export const resharding =
@@ -93,5 +117,14 @@ export const layouts = {
 }
 
 export function generatedCases(fixture: PoolFixture): void {
-  it('answers generated SQL as one database does', () => compareGenerated(fixture, 1, 150))
+  it('answers generated SQL as one database does, also halfway through a move and a migration', {
+    timeout: 300_000,
+  }, async () => {
+    const shop = await openWithoutJit(fixture)
+    await compare(shop, 1, () => 60, true)
+    await stopHalfway(shop)
+    await compare(shop, 2, () => 80, false)
+    await shop.same('SELECT id, user_id, cents FROM orders ORDER BY id')
+    await shop.same('SELECT * FROM order_items ORDER BY id')
+  })
 }

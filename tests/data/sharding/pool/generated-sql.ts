@@ -213,7 +213,7 @@ export function* generatedSql(engine: Engine, seed: number) {
     engine,
     user: 1,
     names: 0,
-    nextId: 10_000,
+    nextId: 10_000 * (1 + (seed % 100)),
   }
   for (;;) {
     Object.assign(c, { user: 1 + c.draws.below(8), names: 0 })

@@ -1,6 +1,12 @@
 import { describe, it } from 'vitest'
 import { poolSuite, range } from './fixture.ts'
-import { compareGenerated, layouts, migration, resharding } from './generated-cases.ts'
+import {
+  compareGenerated,
+  layouts,
+  migration,
+  openWithoutJit,
+  resharding,
+} from './generated-cases.ts'
 
 const seeds = range(
   Number(process.env.HOLDFAST_SEEDS ?? 20),
@@ -17,8 +23,7 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
     describe.each(Object.keys(layouts))('generated SQL on %s', (layout) => {
       for (const [at, [name, meanwhile]] of Object.entries(situations).entries()) {
         it(name, { timeout: 3_600_000 }, async () => {
-          const client = engine === 'postgres' ? { options: '-c jit=off' } : {}
-          const shop = await fixture.open({ ...layouts[layout], client })
+          const shop = await openWithoutJit(fixture, layouts[layout])
           const total = { compared: 0, refused: 0 }
           for (const seed of seeds) {
             const counts = await compareGenerated(
