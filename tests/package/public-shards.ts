@@ -52,7 +52,8 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     // SQLite refuses the legal arguments too.
     'shards().migrate': row(orders.migrate, () => [
       {
-        ...only('SELECT 1'),
+        good: 'SELECT 1',
+        legal: [],
         either: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
       },
       notYet(options({ id: notYet(id), signal: notYet(signal) })),

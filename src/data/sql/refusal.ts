@@ -1,3 +1,4 @@
+/** SQL that cannot give the result of one database is refused. */
 import { InvalidArgumentError } from '../../errors.ts'
 
 const sentence = (text: string) => (text.endsWith('.') ? text : `${text}.`)

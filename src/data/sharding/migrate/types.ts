@@ -1,3 +1,4 @@
+/** The public types of `migrate()` and `each()`. */
 import type { Waiting } from '../../../ports/node.ts'
 
 export interface ShardMigrationOptions extends Waiting {

@@ -1,3 +1,4 @@
+/** Function calls, casts and windows. */
 import {
   operation,
   precedence,

@@ -1,3 +1,4 @@
+/** Tables, aliases and joins. */
 import { readOperand } from './operands.ts'
 import { atSubquery, type Reader, readClause, readSubquery, readType } from './reader.ts'
 import { isName } from './tokens.ts'

@@ -1,3 +1,4 @@
+/** SELECT, VALUES and set operations. */
 import { readWindow } from './calls.ts'
 import { readAlias, readFrom } from './from.ts'
 import { operation, type Reader, readClause, readItem, readOrder, readQuery } from './reader.ts'

@@ -1,3 +1,4 @@
+/** What the rules of the grammar share. */
 import type { TokenCursor } from './tokens.ts'
 import type {
   Expression,

@@ -1,3 +1,4 @@
+/** Rewrites SQL by position, so everything else stays as the user wrote it. */
 import { unsupportedSql } from '../refusal.ts'
 import type { Edit, Parameter, ParsedStatement, Span } from './tree.ts'
 

@@ -1,3 +1,4 @@
+/** Tokens in one form for both dialects, and a cursor over them. */
 import { unsupportedSql } from '../refusal.ts'
 import type { Identifier, Span } from './tree.ts'
 

@@ -1,3 +1,4 @@
+/** Traversal of syntax trees. */
 import type { Assignment, Expression, FromItem, Item, Query, SqlStatement, Write } from './tree.ts'
 
 export type SyntaxNode = SqlStatement | Expression | FromItem

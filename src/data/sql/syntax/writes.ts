@@ -1,3 +1,4 @@
+/** INSERT, UPDATE, DELETE and WITH. */
 import { readColumnAliases, readFrom, readTable, readTableName } from './from.ts'
 import { readOutputs, readQueryBody } from './queries.ts'
 import {
