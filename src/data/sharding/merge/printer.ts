@@ -41,28 +41,28 @@ export const parameterNode = (
   index: dialect.name === 'postgres' ? index : 0,
 })
 
-const list = (nodes: readonly Node[] = []): Node | undefined =>
-  nodes[0] ? joinNodes(nodes, ', ') : undefined
-
-function selectSql(query: K.SelectQueryNode): Node {
-  const on = list(query.distinctOn)
-  const distinct = on ? raw`distinct on (${on})` : query.frontModifiers?.length ? 'distinct' : ''
-  const clauses = Object.entries({
-    '': query.with,
-    select: raw`${distinct} ${list(query.selections?.map(({ selection }) => selection)) ?? ''}`,
-    from: list(query.from?.froms),
-    where: query.where?.where,
-    'group by': list(query.groupBy?.items.map(({ groupBy }) => groupBy)),
-    having: query.having?.having,
-    'order by': list(
-      query.orderBy?.items.map(({ orderBy, direction }) => raw`${orderBy} ${direction ?? ''}`),
-    ),
-    limit: query.limit?.limit,
-    offset: query.offset?.offset,
-  }).filter(([, node]) => node)
-  return raw(
-    clauses.map(([keyword]) => ` ${keyword} `),
-    ...clauses.map(([, node]) => node as Node),
+/** Visits the nodes in the order of the text, which is that of MySQL's parameters. */
+function selectSql(query: K.SelectQueryNode, visit: (node: Node) => string): string {
+  const one = (keyword: string, node?: Node): string => (node ? ` ${keyword} ${visit(node)}` : '')
+  const all = (keyword: string, nodes?: readonly Node[]): string =>
+    nodes ? ` ${keyword} ${nodes.map(visit)}` : ''
+  const selections = query.selections?.map(({ selection }) => selection)
+  const groups = query.groupBy?.items.map(({ groupBy }) => groupBy)
+  const order = query.orderBy?.items.map(
+    ({ orderBy, direction }) => raw`${orderBy} ${direction ?? ''}`,
+  )
+  return (
+    one('', query.with) +
+    (query.frontModifiers?.length ? ' select distinct' : ' select') +
+    (query.distinctOn ? ` distinct on (${query.distinctOn.map(visit)})` : '') +
+    all('', selections) +
+    all('from', query.from?.froms) +
+    one('where', query.where?.where) +
+    all('group by', groups) +
+    one('having', query.having?.having) +
+    all('order by', order) +
+    one('limit', query.limit?.limit) +
+    one('offset', query.offset?.offset)
   )
 }
 
@@ -71,7 +71,7 @@ function expand(node: Node): Node {
   if (is(node, 'AliasNode')) return raw`${node.node} as ${node.alias}`
   if (is(node, 'AggregateFunctionNode')) {
     const filter = node.filter ? raw` filter (where ${node.filter.where})` : ''
-    return raw`${node.func}(${node.distinct ? 'distinct ' : ''}${list(node.aggregated) ?? ''})${filter}`
+    return raw`${node.func}(${node.distinct ? 'distinct ' : ''}${joinNodes(node.aggregated, ', ')})${filter}`
   }
   const column = columnOf(node)
   return column ? raw`${identifier(column.table ?? '')}.${identifier(column.name)}` : raw`*`
@@ -85,7 +85,7 @@ export function print(source: Source, root: Node, rootEdits: readonly Edit[] = [
   function placeholder(node: K.ValueNode & OwnNode): string {
     // A string of our own. Given a value, mysql2 could put it at a question mark inside one of the user's strings.
     if (dialect.name === 'mysql' && node.index === undefined)
-      return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}'`
+      return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}' COLLATE utf8mb4_bin`
     const id = node.index ?? node
     if (dialect.name === 'mysql' || !numbers.has(id)) numbers.set(id, values.push(node.value))
     return dialect.name === 'mysql' ? '?' : `$${numbers.get(id)}`
@@ -116,8 +116,10 @@ export function print(source: Source, root: Node, rootEdits: readonly Edit[] = [
     if (node.written) return visit(node.written, edits)
     if (is(node, 'ValueNode')) return placeholder(node)
     if (is(node, 'IdentifierNode')) return dialect.quote(node.name)
-    if (is(node, 'SelectQueryNode'))
-      return visit(node === root ? selectSql(node) : raw`(${selectSql(node)})`, edits)
+    if (is(node, 'SelectQueryNode')) {
+      const text = selectSql(node, (part) => visit(part, edits))
+      return node === root ? text : `(${text})`
+    }
     if (!is(node, 'RawNode')) return visit(expand(node), edits)
     const { sqlFragments, parameters } = node
     return sqlFragments.reduce(
