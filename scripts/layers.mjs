@@ -283,6 +283,7 @@ export const packagesOf = {
   'src/data/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
   'src/data/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md
   'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
+  'src/data/sharding/merge/': /^kysely$/, // only the types of its nodes
   'src/services/access/': /^jose$/,
   'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
   'src/primitives/cron/': /^croner$/,
