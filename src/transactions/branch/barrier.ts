@@ -1,6 +1,7 @@
 /**
  * Serves TCC, sagas and messages: each request is one database transaction with a participant's marker in it.
  */
+import { checkResponse } from '../../errors/http-response.ts'
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isRefusal } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -68,7 +69,8 @@ export function barrierExecutor(
         if (isSync) throw new JoinPending()
         yield joins.done()
       }
-      return result
+      // Nothing reads the result of a message, so it need not be JSON.
+      return call.protocol === 'msg' ? void checkResponse(result) : result
     } catch (error) {
       // A returned refusal is remembered. That of a message is not, so that it can be redriven.
       if (!isRefusal(error) || call.protocol === 'msg') throw error

@@ -2,10 +2,12 @@
  * Serves TCC, sagas and messages on a `sqliteDatabase`, where a handler returns the statements of one batch.
  */
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
-import { InvalidArgumentError, refuse } from '../../errors.ts'
+import { InvalidArgumentError, isRefusal, refuse } from '../../errors.ts'
 import { requireList } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
+import { effectMarker } from '../idempotency/idempotent-effect.ts'
+import { withTable } from '../participant/database-participant.ts'
 import { createParticipant } from '../participant/node-participant.ts'
 import type { BatchBranchOptions, BranchExecutor } from './types.ts'
 
@@ -29,9 +31,24 @@ export function batchExecutor(
     )
   }
   const once = createParticipant(node, name, { retainMs, appliedRetainMs })
+
+  /** A handler runs before its marker is read, so a repeat can fail on the effect of the first request. */
+  async function requireApplied(
+    id: string,
+    error: unknown,
+    isRemembered: boolean,
+  ): Promise<'applied'> {
+    const marker = effectMarker(database, { scope: `${node.namespace}/${name}`, id })
+    const state = isRemembered
+      ? await once.apply(database, id, unmet)
+      : (await withTable(database, () => marker.read()))?.state
+    if (state !== 'applied' && state !== 'confirmed') throw error
+    return 'applied'
+  }
+
   return {
     start: async () => once.start?.(),
-    async execute({ call: { protocol, operation }, context, input, isInputValid }) {
+    async execute({ call: { protocol, operation }, context, input }) {
       const { id } = context
       const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
       async function statements(): Promise<readonly SqlStatement[]> {
@@ -40,13 +57,18 @@ export function batchExecutor(
         return list as readonly SqlStatement[]
       }
       if (operation === 'try' || operation === 'action') {
-        const status = await once.apply(database, id, await statements())
+        const status = await statements().then(
+          (list) => once.apply(database, id, list),
+          (error) => requireApplied(id, error, isRefusal(error) && protocol !== 'msg'),
+        )
         if (status !== 'applied') throw refuse(`"${id}" was ${status}`)
         if (protocol === 'msg') await once.confirm(database, id, [])
       } else {
         const finish = operation === 'confirm' ? once.confirm : once.undo
-        if (isInputValid) await finish(database, id, await statements())
-        else await finish(database, id, unmet).catch(input)
+        await statements().then(
+          (list) => finish(database, id, list),
+          (error) => finish(database, id, unmet).catch(() => Promise.reject(error)),
+        )
       }
       return { status: 'done', result: undefined }
     },

@@ -81,7 +81,7 @@ export function databaseParticipant(
 }
 
 /** The first use makes the table. */
-async function withTable<Result>(
+export async function withTable<Result>(
   database: SqlDatabase,
   work: () => Promise<Result>,
 ): Promise<Result> {
