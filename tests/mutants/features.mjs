@@ -194,7 +194,7 @@ export const features = [
     'saga',
     'src/primitives/decision/decision-ownership.ts',
     "const decided = await this.#decide('settled', outcome, state, writeOptions)\n",
-    "this.#decide('settled', outcome, state, writeOptions).catch(() => {})\n    this.#document = { ...this.#document, status: 'settled', outcome, state }\n    const decided = { outcome, won: true }\n",
+    "if (typeof outcome === 'function') outcome = outcome()\n    this.#decide('settled', outcome, state, writeOptions).catch(() => {})\n    this.#document = { ...this.#document, status: 'settled', outcome, state }\n    const decided = { outcome, won: true }\n",
     'the end of a saga is told while it is being stored',
   ),
   mutant(

@@ -16,7 +16,7 @@ import {
   writeDocument,
 } from './conditional-write.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
-import type { Decided, OwnedUntil, Ownership } from './types.ts'
+import type { Decided, OwnedUntil, Ownership, Proposal } from './types.ts'
 
 /** Each concurrent request causes one conflict, and the number of requests is bounded. */
 const conflictsMax = 100
@@ -142,11 +142,11 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     )
   }
 
-  resolve(outcome: Outcome, state: State): Promise<Decided<Outcome>> {
+  resolve(outcome: Proposal<Outcome>, state: State): Promise<Decided<Outcome>> {
     return this.#decide('resolved', outcome, state, this.#renewalIfDue())
   }
 
-  async settle(outcome: Outcome, state: State): Promise<Decided<Outcome>> {
+  async settle(outcome: Proposal<Outcome>, state: State): Promise<Decided<Outcome>> {
     const writeOptions = { dueInMs: 'never', expiresInMs: this.#options.retainMs } as const
     const decided = await this.#decide('settled', outcome, state, writeOptions)
     this.#hasEnded = true
@@ -189,12 +189,13 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
 
   async #decide(
     status: 'resolved' | 'settled',
-    outcome: Outcome,
+    outcome: Proposal<Outcome>,
     state: State,
     writeOptions: WriteOptions,
   ): Promise<Decided<Outcome>> {
     const change: Change = ({ format, epoch, owner, ...from }, stamp) => {
-      const first = from.status === 'open' ? outcome : from.outcome
+      const proposed = typeof outcome === 'function' ? (outcome as () => Outcome)() : outcome
+      const first = from.status === 'open' ? proposed : from.outcome
       const next = { format, status, epoch, stamp, outcome: first, state }
       if (status === 'settled') return { ...next, requests: [] }
       // Pending requests are kept, because they may concern the follow-up work.

@@ -72,6 +72,9 @@ export interface Decision<State, Outcome> {
   readonly outcome?: Outcome
 }
 
+/** A function is called before each attempt to write, so it sees every earlier request. If it throws, nothing is written. */
+export type Proposal<Outcome> = Outcome | (() => Outcome)
+
 export interface Decided<Outcome> {
   /** The winning outcome, which may be another caller's. */
   readonly outcome: Outcome
@@ -103,9 +106,9 @@ export interface Ownership<State, Outcome> {
    */
   save(state: State, handledRequestIds?: readonly string[]): Promise<void>
   /** Makes the outcome final and keeps the ownership for follow-up work. */
-  resolve(outcome: Outcome, state: State): Promise<Decided<Outcome>>
+  resolve(outcome: Proposal<Outcome>, state: State): Promise<Decided<Outcome>>
   /** Ends it, with this outcome if it has none yet. */
-  settle(outcome: Outcome, state: State): Promise<Decided<Outcome>>
+  settle(outcome: Proposal<Outcome>, state: State): Promise<Decided<Outcome>>
   /** Releases the ownership. Any process can take the decision over when it is due. */
   giveUp(until: OwnedUntil<State>): Promise<void>
 }

@@ -3,6 +3,7 @@
  * need no definition here.
  */
 
+import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import { LimitExceededError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
@@ -98,7 +99,13 @@ export function commitOperator(
         rollbackDecision(reason),
         ifAbsent,
       )
-      return early?.won ?? sendRequest(id, { kind: 'cancel', reason })
+      if (early !== undefined) return early.won
+      if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
+      // The decision may have come just before the request.
+      const after = await read(id).catch((error: unknown) => {
+        throw afterPossibleEffect(error)
+      })
+      return after?.outcome?.status !== 'committed'
     },
     async retry(id) {
       const decision = await read(id)

@@ -41,6 +41,15 @@ export function newXid({ clock, random }: Runtime, epoch: number): string {
 const queuedXid = ({ gid, startedAtMs }: CommitState): string | undefined =>
   gid && `${Math.floor(startedAtMs).toString(36)}-${gid.slice(0, 20)}-0`
 
+/** All have voted yes, and no database has committed yet. */
+const unanimous: CommitDecision = { status: 'committed' }
+
+/** A cancel from another process may first be seen when it conflicts with the write of the decision. */
+const unlessCancelled = (round: Round, verdict: CommitDecision) => (): CommitDecision => {
+  const reason = verdict === unanimous ? round.cancelReason() : undefined
+  return reason === undefined ? verdict : rollbackDecision(reason)
+}
+
 /** Runs one round, until the transaction is settled or released. If it throws, the next owner takes over. */
 export async function coordinate(
   round: Round,
@@ -53,13 +62,14 @@ export async function coordinate(
   if (applyOperatorRequests(round) === 'forced') return settleByForce(round, protocol)
   const participants = protocol.participants(round)
   try {
-    const verdict = ownership.outcome ?? (await decide(round, participants, isNew))
+    let verdict = ownership.outcome ?? (await decide(round, participants, isNew))
     if (
       verdict !== undefined &&
       ownership.outcome === undefined &&
-      !(await ownership.resolve(verdict, round.copyState())).won
+      !(await ownership.resolve(unlessCancelled(round, verdict), round.copyState())).won
     )
       return
+    verdict = ownership.outcome
     // The end of the vote is stored, so no further branch can register.
     state.steps = withRegistrations(state, ownership.requests).steps
     if (verdict === undefined) return await postpone(round, handledRequestIds)
@@ -147,10 +157,10 @@ async function decide(
     return isCommitted ? restoreCommit(round) : endRegistration(round)
   }
   if (abortReason !== undefined) return rollbackDecision(abortReason)
-  if (participants.arbiter === undefined) return { status: 'committed' }
+  if (participants.arbiter === undefined) return unanimous
   state.arbiter = await participants.arbiter.identify()
   await ownership.save(round.copyState())
-  return arbitrate(round, participants, 'committed')
+  return arbitrate(round, participants, round.cancelReason() ? 'rolled-back' : 'committed')
 }
 
 /** @returns `undefined` if a database that may have committed is unavailable. */

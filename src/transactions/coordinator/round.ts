@@ -125,13 +125,18 @@ export class Round {
 
   /** Returns why the transaction must not commit, if there is a reason yet. */
   abortReason(): string | undefined {
-    if (this.#veto !== undefined) return this.#veto
+    const reason = this.#veto ?? this.cancelReason()
+    if (reason !== undefined) return reason
+    if (this.node.runtime.clock.monotonicMs() < this.#voteEndMs) return undefined
+    return `not decided within ${this.plan.options.timeoutMs} ms`
+  }
+
+  cancelReason(): string | undefined {
     for (const { body } of this.ownership.requests) {
       const request = body as CommitRequest
       if (request.kind === 'cancel') return request.reason
     }
-    if (this.node.runtime.clock.monotonicMs() < this.#voteEndMs) return undefined
-    return `not decided within ${this.plan.options.timeoutMs} ms`
+    return undefined
   }
 
   input(): Promise<unknown> {

@@ -98,13 +98,7 @@ async function runSteps(
   if (ownership.outcome !== undefined)
     return settle(execution, ownership, ownership.state, ownership.outcome.outcome)
   const input = await execution.inputs.load(ownership.key, ownership.state)
-  if (!isNew) {
-    // If this throws, no attempt is used: the lease expires, and a process with the codec takes over.
-    plan.inputValues.requireReadable(input)
-    for (const [index, step] of ownership.state.steps.entries())
-      for (const { result, input: derived } of step.items ?? [step])
-        plan.steps[index]?.resultValues.requireReadable(result ?? derived)
-  }
+  if (!isNew) requireReadableValues(plan, ownership.state, input)
   let state = isNew ? ownership.state : resumeAfterTakeover(plan, ownership.state, clock.wallMs())
   let move: Move & { index: number } = { kind: 'run', index: 0 }
   let hasCalled = false
@@ -116,7 +110,11 @@ async function runSteps(
       for (const { body } of retriesLast(requests)) state = applyRequest(plan, state, body)
       state = applyTimeout(execution, state)
       const next = (hasCalled ? undefined : parkedMove(plan, state)) ?? nextMove(plan, state)
-      if (next.kind === 'end') return settle(execution, ownership, state, next.outcome)
+      if (next.kind === 'end') {
+        const ended = await settle(execution, ownership, state, next.outcome).catch(ifLateRequest)
+        if (ended === undefined) continue
+        return ended
+      }
       if (next.kind === 'park')
         return park(execution, ownership, state, handledRequestIds, retryAfterMs)
       const dueInMs = mustRelease(ownership) ? releaseMs : 0
@@ -156,6 +154,14 @@ async function runSteps(
     }
     if (pauseMs > 0 && !mustRelease(ownership)) await waitForRetry(execution, ownership, pauseMs)
   }
+}
+
+/** If this throws, no attempt is used: the lease expires, and a process with the codec takes over. */
+function requireReadableValues(plan: SagaPlan, { steps }: SagaState, input: unknown): void {
+  plan.inputValues.requireReadable(input)
+  for (const [index, step] of steps.entries())
+    for (const { result, input: derived } of step.items ?? [step])
+      plan.steps[index]?.resultValues.requireReadable(result ?? derived)
 }
 
 async function park(
@@ -198,13 +204,24 @@ export async function blockOnChangedDefinition(
   return { kind: 'parked' }
 }
 
+/** A request, such as a cancel from another process, was stored before the end and must be applied first. */
+class LateRequest extends Error {}
+
+function ifLateRequest(error: unknown): undefined {
+  if (!(error instanceof LateRequest)) throw error
+}
+
 async function settle(
   { runtime, observer, plan, id, inputs }: Execution,
   ownership: SagaOwnership,
   state: SagaState,
   outcome: SagaEnd['outcome'],
 ): Promise<ExecutionResult> {
-  const proposed: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
+  const applied = ownership.requests.length
+  function proposed(): SagaEnd {
+    if (!ownership.outcome && ownership.requests.length > applied) throw new LateRequest()
+    return { outcome, endedAtMs: runtime.clock.wallMs() }
+  }
   // Expiring a large input is follow-up work, which another process resumes after a crash.
   if (state.inputLength !== undefined) {
     if (ownership.outcome === undefined) {
