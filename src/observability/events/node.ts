@@ -64,6 +64,9 @@ export const node: Section = {
   shardColumnTypesDiffered: warn(
     '{name}: the physical tables differ in the type of {column}, so a query of several gives their common type; finish the migration',
   ),
+  shardCopyDiffered: warn(
+    '{name}: {table} was written outside broadcast() and differs between "{source}" and "{database}"; a broadcast keeps the rows of "{source}"',
+  ),
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingUnclaimed: warn(

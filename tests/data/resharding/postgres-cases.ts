@@ -111,7 +111,10 @@ export function postgresCases(fixture: Fixture): void {
       [someOrders],
     )
     const modes = () =>
-      rowsIn([a], "SELECT tgenabled FROM pg_trigger WHERE tgrelid = 'orders'::regclass")
+      rowsIn(
+        [a],
+        "SELECT tgenabled FROM pg_trigger WHERE tgrelid = 'orders'::regclass AND tgname !~ 'Holdfast'",
+      )
     const before = await modes()
     await (
       await start(role === 'the owner' ? { databases: await both(a, b, ['orders']) } : {})

@@ -2,6 +2,7 @@
  * `broadcast(work)`: the work runs at the source. Before it commits, every other database tries the changes and rolls them
  * back, so a change that one of them rejects is applied nowhere. After the commit they get the changes for good.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isRefusal, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Part } from '../../../ports/node.ts'
@@ -9,6 +10,8 @@ import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { query } from '../../resharding/schema/engine.ts'
+import { guardError } from '../guard/errors.ts'
+import { runGuardedBroadcast } from '../guard/transaction.ts'
 import { notAShardError } from '../ownership.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
@@ -19,6 +22,7 @@ import {
   hopsMax,
   readCopies,
   replicate,
+  reportDrift,
   type Snapshot,
   unstableSourceError,
 } from './replication.ts'
@@ -108,13 +112,14 @@ async function commitAtSource<Result>(
     try {
       const options = { isolation: 'read committed', ...(signal && { signal }) } as const
       const result = await source.database.transaction(
-        (tx) => runAtSource(set, source, tx, begin, signal),
+        (tx) =>
+          runAtSource(set, source, tx, () => runGuardedBroadcast(set, source, tx, begin), signal),
         options,
       )
       return { source, result }
     } catch (error) {
       if (error instanceof DryRunFailed) throw await error.failure
-      if (hasBegun) throw error
+      if (hasBegun) throw guardError(error)
       if (!(error instanceof NotTheSource)) throw shardError(source.name, error)
     }
   }
@@ -143,7 +148,11 @@ export function beginAtSource(
       const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
       for (const [at, copy] of copies.entries())
         yield* requireStableKeys(source, before[at] ?? copy, copy)
-      return { state, copies }
+      return {
+        state,
+        copies,
+        inspect: (target, present) => reportDrift(set, source, before, target, present),
+      }
     } catch (error) {
       throw shardError(source.name, error)
     }

@@ -12,6 +12,8 @@ import { type BroadcastState, lockState, readState, writeState } from './state.t
 export interface Snapshot {
   readonly state: BroadcastState
   readonly copies: readonly TableCopy[]
+  /** Gets each table of a database that has the previous version, before it is written. */
+  inspect?(target: Shard, present: TableCopy): void
 }
 
 export interface Holder {
@@ -37,11 +39,40 @@ export function* readCopies(
 }
 
 /** Does nothing if the database already has this version. */
-export function* applySnapshot(target: Shard, { state, copies }: Snapshot): Steps<void> {
+export function* applySnapshot(target: Shard, { state, copies, inspect }: Snapshot): Steps<void> {
   const current = yield* lockState(target, { ...state, tables: [] })
   if (current.version >= state.version) return
-  yield* writeCopies(target, copies)
+  yield* writeCopies(target, copies, (present) => {
+    if (current.version === state.version - 1) inspect?.(target, present)
+  })
   yield writeState(target, state)
+}
+
+/** Copies of one version differ only after a write that bypassed `broadcast()`. */
+export function reportDrift(
+  set: ShardSet,
+  source: Shard,
+  before: readonly TableCopy[],
+  target: Shard,
+  present: TableCopy,
+): void {
+  const { table } = present
+  // On MySQL the source has been read in the user's time zone.
+  const isZoned = (type = ''): boolean =>
+    source.dialect.name === 'mysql' && type.startsWith('timestamp')
+  const contentOf = ({ fields, rows }: TableCopy): string =>
+    [...rows.values()]
+      .map((parts) => parts.filter((_, at) => !isZoned(fields[at]?.type)).join())
+      .sort()
+      .join()
+  if (contentOf(present) === contentOf(before.find((copy) => copy.table === table) ?? present))
+    return
+  set.node.observer.event('shardCopyDiffered', {
+    name: set.name,
+    table,
+    database: target.name,
+    source: source.name,
+  })
 }
 
 /** Brings all members to the version of this database. One that fails does not hold up the others. */

@@ -171,7 +171,11 @@ export function* requireStableKeys(
 }
 
 /** @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written. */
-export function* writeCopies(shard: Shard, copies: readonly TableCopy[]): Steps<void> {
+export function* writeCopies(
+  shard: Shard,
+  copies: readonly TableCopy[],
+  inspect?: (present: TableCopy) => void,
+): Steps<void> {
   const changed: ({ wanted: TableCopy } & ReturnType<typeof diffRows>)[] = []
   for (const wanted of copies) {
     const present = yield* readCopy(shard, wanted.table)
@@ -180,6 +184,7 @@ export function* writeCopies(shard: Shard, copies: readonly TableCopy[]): Steps<
         `the broadcast table ${wanted.table} in "${shard.name}" is ${formatShape(present)}; expected ${formatShape(wanted)}`,
       )
     }
+    inspect?.(present)
     changed.push({ wanted, ...diffRows(shard, present, wanted) })
   }
   // Deletions come last, so that they do not cascade to rows that are about to refer to something else.

@@ -10,7 +10,8 @@ const remedies = {
   'a row of another table shard':
     'take the table of each row from shard(key).table(name, tableKey), and never change a table key',
   'a reference to another shard key':
-    'a foreign key between sharded tables must link rows of one key; drop it if it has to link others',
+    'a foreign key between sharded tables must link rows of one key; to link others, drop it with migrate(), or drop it and restart',
+  'an insert by broadcast()': 'write a sharded table in shard(key).transaction()',
   'a write outside broadcast()': 'change a broadcast table only in broadcast()',
 }
 

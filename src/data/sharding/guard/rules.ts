@@ -6,7 +6,7 @@ import type { Dialect } from '../dialects.ts'
 import { type KeyKind, keySeparator } from '../shard-key.ts'
 import type { ShardMap, ShardSet } from '../shard-map.ts'
 import type { Violation } from './errors.ts'
-import { listSeparator, readVariable } from './settings.ts'
+import { guardTag, listSeparator, readVariable } from './settings.ts'
 import { tableCheckOf } from './transaction.ts'
 
 export const events = ['INSERT', 'UPDATE', 'DELETE'] as const
@@ -15,7 +15,7 @@ export type TriggerEvent = (typeof events)[number]
 export interface Refusal {
   readonly when: string
   readonly violation: Violation
-  /** The rule ends when the user drops this foreign key. */
+  /** The user may drop this foreign key, its columns or its parent at any time. */
   readonly foreignKey?: LooseKey
 }
 
@@ -54,22 +54,29 @@ function keySql(
   return concat(dialect, parts.flatMap((part) => [`'${keySeparator}'`, part]).slice(1))
 }
 
+export const hasKeysSql = ({ set, dialect }: RuleContext): string =>
+  `${readVariable(dialect, 'keys')} <> '${guardTag(set)}${listSeparator}'`
+
 export function rulesOf(context: RuleContext, table: string, event: TriggerEvent): Rules {
   const { set, map, dialect } = context
   const columns = set.tables.get(table)
+  // In a broadcast, cascades may update and delete sharded rows of any key.
+  const hasKeys = hasKeysSql(context)
   if (columns === undefined)
-    return { refusals: [{ when: '1 = 1', violation: 'a write outside broadcast()' }] }
+    return { refusals: [{ when: hasKeys, violation: 'a write outside broadcast()' }] }
   const keyOf = (row: string): string => keySql(dialect, row, columns, map.kinds)
   const edge = `'${listSeparator}'`
   const listed = concat(dialect, [edge, keyOf(event === 'INSERT' ? 'NEW' : 'OLD'), edge])
   const refusals: Refusal[] = [
     {
-      when: lacks(dialect, readVariable(dialect, 'keys'), listed),
+      when: `${hasKeys} AND ${lacks(dialect, readVariable(dialect, 'keys'), listed)}`,
       violation: 'a row of another shard key',
     },
   ]
   if (event === 'DELETE') return { refusals }
-  if (event === 'UPDATE') {
+  if (event === 'INSERT')
+    refusals.push({ when: `NOT (${hasKeys})`, violation: 'an insert by broadcast()' })
+  else {
     const when = `coalesce(${keyOf('NEW')}, '') <> ${keyOf('OLD')}`
     refusals.push({ when, violation: 'a changed shard key' })
   }

@@ -1,7 +1,7 @@
 /**
  * The variables with which a fence tells the guard's triggers what a transaction may write.
  *
- *   keys     the tag of the shards, then the keys. Without it the triggers do nothing.
+ *   keys     the tag of the shards, then the keys: none in a broadcast. Without it the triggers do nothing.
  *   tables   the table shards that the keys imply, or `*` if the caller has checked the table keys.
  *   recent   table keys whose table only JavaScript can compute. The triggers append to it, and move it to `earlier` when it
  *            grows long, so that a bulk insert does not copy the whole list for each row.

@@ -1,6 +1,7 @@
 /**
  * The guard's part of `shard(key).transaction()`: before the commit it checks the table keys that the triggers have recorded.
  */
+
 import { isRefusal, LimitExceededError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
@@ -8,6 +9,7 @@ import { query } from '../../resharding/schema/engine.ts'
 import type { Router } from '../router.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { type CanonicalKey, type KeyKind, keySeparator } from '../shard-key.ts'
+import type { ShardSet } from '../shard-map.ts'
 import { type TableShards, tableName } from '../table-shards.ts'
 import { violationError } from './errors.ts'
 import { createSqliteVariables, guardSettings, listSeparator, readVariable } from './settings.ts'
@@ -37,13 +39,6 @@ export function runGuarded<Result>(
   )
   if (set.guard === false || (!isSqlite && recorded.length === 0)) return work(tx)
 
-  function* before(): Steps<void> {
-    if (!isSqlite) return
-    yield* query(createSqliteVariables)
-    yield* query('DELETE FROM holdfast_guard')
-    yield* query(`INSERT INTO holdfast_guard VALUES ${guardSettings(set, dialect, [key], false)}`)
-  }
-
   function* after(result: Result): Steps<Result> {
     if (isRefusal(result)) return result
     try {
@@ -56,9 +51,35 @@ export function runGuarded<Result>(
     return result
   }
 
-  return andThen(runSteps(dialect, tx, before()), () =>
-    andThen(work(tx), (result) => runSteps(dialect, tx, after(result))),
+  const before =
+    isSqlite &&
+    runSteps(dialect, tx, setVariables(shard, guardSettings(set, dialect, [key], false)))
+  return andThen(before, () => andThen(work(tx), (result) => runSteps(dialect, tx, after(result))))
+}
+
+export function runGuardedBroadcast<Result>(
+  set: ShardSet,
+  shard: Shard,
+  tx: unknown,
+  work: (tx: unknown) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  const { dialect } = shard
+  if (set.guard === false) return work(tx)
+  function* after(result: Result): Steps<Result> {
+    if (dialect.name === 'sqlite' && !isRefusal(result)) yield* query('DELETE FROM holdfast_guard')
+    return result
+  }
+  return andThen(
+    runSteps(dialect, tx, setVariables(shard, guardSettings(set, dialect, [], true))),
+    () => andThen(work(tx), (result) => runSteps(dialect, tx, after(result))),
   )
+}
+
+function* setVariables({ dialect }: Shard, settings: readonly string[]): Steps<unknown> {
+  if (dialect.name !== 'sqlite') return yield* query(`SELECT ${settings}`)
+  yield* query(createSqliteVariables)
+  yield* query('DELETE FROM holdfast_guard')
+  return yield* query(`INSERT INTO holdfast_guard VALUES ${settings}`)
 }
 
 function* requireRightTables(

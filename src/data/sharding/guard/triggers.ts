@@ -8,7 +8,7 @@ import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { reportOf, type Violation } from './errors.ts'
-import { events, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
+import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
 import { createSqliteVariables, digestOf, guardTag, readVariable } from './settings.ts'
 
 /** For each table whose triggers are missing or outdated, the steps that install them. Several processes may run them at once. */
@@ -51,11 +51,11 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
     }
     return `ELSIF TG_OP = '${event}' THEN ${steps.join('\n')}`
   })
-  const truncated = set.tables.has(table)
-    ? 'a row of another shard key'
-    : 'a write outside broadcast()'
+  const truncate = set.tables.has(table)
+    ? raise('a row of another shard key')
+    : `IF ${hasKeysSql(context)} THEN ${raise('a write outside broadcast()')} END IF;`
   return `BEGIN IF to_regclass(${name}) IS NULL THEN RETURN NULL;
-    ${branches.join('\n')} ELSE ${raise(truncated)} END IF; RETURN NULL; END`
+    ${branches.join('\n')} ELSE ${truncate} END IF; RETURN NULL; END`
 }
 
 function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): Steps<Plan> {
@@ -100,10 +100,9 @@ function mysqlBody(context: RuleContext, table: string, event: TriggerEvent): st
   const steps = refusals.map(({ when, violation, foreignKey }) => {
     const signal = `SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '${reportOf(violation, table)}';`
     if (foreignKey === undefined) return `IF ${when} THEN ${signal} END IF;`
+    // To notice a dropped foreign key it would have to name information_schema, which slows every write to the table.
     return `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn}, ${mysqlErrors.noTable} BEGIN END;
-      IF ${when} THEN IF EXISTS (SELECT 1 FROM information_schema.key_column_usage WHERE table_schema = DATABASE() AND table_name = '${table}'
-        AND column_name = ${textLiteral(dialect, foreignKey.columns[0] ?? '')} AND referenced_table_name = '${foreignKey.parentTable}')
-      THEN ${signal} END IF; END IF; END;`
+      IF ${when} THEN ${signal} END IF; END;`
   })
   if (record !== undefined) {
     steps.push(`IF ${record.when} THEN SET @holdfast_guard_recent = CONCAT(${readVariable(dialect, 'recent')}, ${record.entry});
@@ -183,7 +182,7 @@ function sqliteBody(context: RuleContext, table: string, event: TriggerEvent): s
   // The conflict clause of the user's statement would override an OR IGNORE.
   if (record !== undefined) {
     steps.push(`INSERT INTO holdfast_guard SELECT 'recent', ${record.entry}
-      WHERE NOT EXISTS (SELECT 1 FROM holdfast_guard WHERE name = 'recent' AND value = ${record.entry});`)
+      WHERE ${record.when} AND NOT EXISTS (SELECT 1 FROM holdfast_guard WHERE name = 'recent' AND value = ${record.entry});`)
   }
   return `WHEN ${isActive(context)} BEGIN ${steps.join('\n')} END`
 }

@@ -146,6 +146,7 @@ const counterReaders = { postgres: postgresCounters, mysql: mysqlCounters, sqlit
 
 export function* readUniqueness(shard: Shard, tables: Tables): Steps<Uniqueness> {
   const names = quoteNames(tables.keys())
+  if (shard.dialect.name === 'postgres') yield* query('SET LOCAL jit = off')
   const rows = yield* query(indexParts[shard.dialect.name](names))
   const indexes = groupBy(rows, ({ name, id }) => `${textOf(name)}.${textOf(id)}`).map((parts) => ({
     table: textOf(parts[0]?.name),

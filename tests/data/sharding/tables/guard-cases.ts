@@ -1,6 +1,6 @@
 /** The guard against misplaced writes, and the checks at the start. */
 import { expect, it, vi } from 'vitest'
-import { byHash, byList, type ShardsOptions } from '../../../../src/data/index.ts'
+import { byHash, byList, type ShardsOptions, shards } from '../../../../src/data/index.ts'
 import { countIn, inTurn, isMysql, numbers } from '../../resharding/moving.ts'
 import { connect } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
@@ -61,6 +61,9 @@ export function guardCases(fixture: Fixture): void {
       ],
     ])
       await expect(write(11, text), text).rejects.toMatchObject(refused(reason))
+    await expect(
+      broadcast((tx) => inTurn(tx, ['INSERT INTO users VALUES (2, 0)'])),
+    ).rejects.toMatchObject(refused('an insert by broadcast()'))
     await a.ask('INSERT INTO users VALUES (4, 0)')
     await write(1, 'INSERT INTO posts VALUES (2, 1, 1)')
     await a.ask('INSERT INTO users VALUES (5, 0)')
@@ -72,7 +75,7 @@ export function guardCases(fixture: Fixture): void {
     const reply = 'INSERT INTO posts VALUES (3, 1, 11)'
     await expect(write(1, reply)).rejects.toMatchObject(refused('a reference to another shard key'))
     await a.ask(`ALTER TABLE posts DROP ${isMysql(engine) ? 'FOREIGN KEY' : 'CONSTRAINT'} reply`)
-    await write(1, reply)
+    if (engine === 'postgres') await write(1, reply)
     await a.ask(
       `ALTER TABLE posts DROP COLUMN parent, ${isMysql(engine) ? 'MODIFY user_id' : 'ALTER user_id TYPE'} BIGINT`,
     )
@@ -175,6 +178,43 @@ export function guardInstallCases(fixture: Fixture): void {
       )
     await insert('é')
     await expect(insert('É')).rejects.toMatchObject(refused('another shard key'))
+  })
+
+  it('lets a broadcast cascade, and warns of a copy that was written directly', async () => {
+    const { a, b } = await databases(
+      ['a', 'b'],
+      'CREATE TABLE plans (id INT PRIMARY KEY, at TIMESTAMP DEFAULT CURRENT_TIMESTAMP)',
+      'CREATE TABLE users (id INT, plan INT, FOREIGN KEY (plan) REFERENCES plans (id) ON DELETE SET NULL)',
+    )
+    const { write, broadcast, warnings } = prepare(fixture, {
+      databases: { a, b },
+      tables: { users: 'id' },
+      broadcast: ['plans'],
+      placement: byList({ a: ['1'], b: ['2'] }),
+    })
+    await broadcast((tx) => inTurn(tx, ['INSERT INTO plans (id) VALUES (1)']))
+    await write(1, 'INSERT INTO users VALUES (1, 1)')
+    await broadcast((tx) => inTurn(tx, ['DELETE FROM plans']))
+    expect(warnings()).toEqual([])
+    await b.ask('INSERT INTO plans (id) VALUES (2)')
+    await broadcast(() => {})
+    expect(warnings()).toEqual([expect.stringContaining('shardCopyDiffered')])
+  })
+
+  it('keeps two sets of shards in one database apart', async () => {
+    const { a } = await databases(['a'], users, 'CREATE TABLE teams (id INT)')
+    const { node, write } = prepare(fixture, { databases: { a }, tables: { users: 'id' } })
+    const teams = shards(node, 'teams', {
+      databases: { a },
+      tables: { teams: 'id' },
+      placement: byHash({ buckets: 1 }),
+    })
+    await node.start()
+    await write(1, 'INSERT INTO teams VALUES (2)')
+    await expect(write(1, stray)).rejects.toMatchObject(refused('in users'))
+    await expect(
+      teams.shard(1).transaction((tx) => inTurn(tx, ['DELETE FROM teams'])),
+    ).rejects.toMatchObject(refused('in teams'))
   })
 
   if (engine === 'sqlite') return
