@@ -50,8 +50,8 @@ function ShardsPanel({ view, name, placement }: Definition & { view: ConsoleView
     <Panel id={`shards-${name}`} title={name} aside={placement}>
       {instance === undefined && <p class="note">No running process reports these buckets.</p>}
       {error && <p class="note bad">{error}</p>}
-      {output?.resharding && <Resharding {...output.resharding} />}
       {output && <Databases databases={output.databases} sizes={sizes} />}
+      {output?.resharding && <Resharding {...output.resharding} />}
       <p class="note">
         {describeCount(count)}{' '}
         <ActionButton
@@ -121,8 +121,8 @@ function Buckets({ name, buckets, error, sizes }: DatabaseStatus & { sizes: Size
       .filter(Boolean)
       .join(', ')
   return (
-    <div class="note">
-      {name} {error && <span class="bad">cannot be read: {error}</span>}
+    <div class={error ? 'note bad' : 'note'}>
+      {name} {error && <span>cannot be read: {error}</span>}
       <div
         class="buckets"
         role="img"
