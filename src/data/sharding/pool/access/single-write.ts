@@ -82,11 +82,12 @@ function pipelined(
 ): FencedWrite | undefined {
   if ([...settings.keys()].some((name) => /^default_transaction_|^statement_timeout/.test(name)))
     return undefined
-  const from = shard.sql(
-    `pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), holdfast_shard_bucket b`,
+  // The subquery runs when its column is computed, after the advisory lock. A join would take longer to plan.
+  const start = shard.sql(
+    `pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), coalesce((SELECT '1' FROM holdfast_shard_bucket`,
   ).text
-  const check = `coalesce((SELECT '1' FROM ${from} WHERE scope = ${textLiteral(shard.dialect, shard.scope)} AND bucket = ${bucket}
-    AND state = 'owned' FOR SHARE OF b), 'the bucket is moving, and Holdfast repeats the write')::int`
+  const check = `${start} WHERE scope = ${textLiteral(shard.dialect, shard.scope)} AND bucket = ${bucket}
+    AND state = 'owned' FOR SHARE), 'the bucket is moving, and Holdfast repeats the write')::int`
   const before = [`SELECT ${[check, ...guardSettings(set, shard.dialect, [key], true)]}`]
   if (settings.size > 0) before.push(settingsSql('postgres', settings, true))
   return (connection) =>
