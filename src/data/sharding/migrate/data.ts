@@ -96,6 +96,7 @@ function createAccess(draft: Draft, router: Router): ShardAccess {
     router,
     client: sqlClients[engineOf(set)],
     keys: [],
+    holdsConnections: true,
     isAtomic: true,
     read,
     readPrimary: read,
