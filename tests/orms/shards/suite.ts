@@ -18,8 +18,6 @@ function allowedRefusals(orm: string, tableShards: number, { acrossShards }: Var
     ...(acrossShards === 'refuse' ? ['several keys'] : []),
     // SKIP LOCKED over several physical tables.
     ...(orm === 'kysely' && tableShards > 0 ? ['lock'] : []),
-    'window by user',
-    'distinct on',
   ]
 }
 
