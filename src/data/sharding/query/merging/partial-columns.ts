@@ -1,3 +1,6 @@
+/**
+ * The final query asks for the values that it needs by their expressions, and these become the columns of the partial query.
+ */
 import { fingerprint, type Node } from '../tree.ts'
 
 /** The columns of the partial query. Each expression is there once. */
