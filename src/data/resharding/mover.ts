@@ -201,7 +201,14 @@ async function scanKeys(mover: Mover, source: Shard): Promise<void> {
   const { buckets } = await readHoldings(source)
   const [head] = (await source.run(selectHead(source))).rows
   const scanned: ScanProgress = new Map(JSON.parse(String(head?.scanned)))
-  for (const table of mover.tables) {
+  // A table that is empty now can only get keys that their writers log.
+  const probes = [...mover.tables.keys()].map(
+    (name, at) =>
+      `SELECT ${at} AS at FROM (SELECT 1 AS one FROM ${source.dialect.quote(name)} LIMIT 1) AS found`,
+  )
+  const { rows } = await source.run({ text: probes.join(' UNION ALL '), values: [] })
+  const filled = new Set(rows.map(({ at }) => Number(at)))
+  for (const table of [...mover.tables].filter((_, at) => filled.has(at))) {
     await repeatThrottled(mover, async () => {
       const after = scanned.get(table[0])
       const keys = await readKeys(
