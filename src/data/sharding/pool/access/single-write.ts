@@ -2,7 +2,6 @@
  * One write outside a transaction, in one round trip. It carries a fence that fails unless the bucket is `owned`. Nothing is then
  * written, and the caller takes the ordinary path.
  */
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { textLiteral } from '../../../resharding/rows/row-sql.ts'
 import { nameCustomTypes } from '../../../sql/pool/custom-types.ts'
 import { type Settings, settingsSql, withSettings } from '../../../sql/pool/settings.ts'
@@ -142,6 +141,9 @@ function needsGuard(
   )
 }
 
+const toHex = (text: string): string =>
+  Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, '0')).join('')
+
 const outOfRange = 1690
 /** SERVER_STATUS_IN_TRANS of the protocol. */
 const inTransaction = 1
@@ -180,7 +182,7 @@ function embedded(
       0,
       shard.scope,
       String(bucket),
-      ...guard.map(([, value]) => bytesToHex(utf8ToBytes(value))),
+      ...guard.map(([, value]) => toHex(value)),
     ),
   }
   async function write(connection: unknown): Promise<SqlResult | undefined> {
