@@ -48,7 +48,9 @@ function findStep(
   known: readonly PlanStep[],
 ): PlanStep | undefined {
   const candidates = known.filter((step) => step.address === address)
+  const hasQuery = candidates.some(({ remote }) => remote?.urlOf?.('xa', 'commit').includes('?'))
   const isUnique =
+    !hasQuery &&
     state.steps.filter((step) => step.address === address && isDeclared(step)).length === 1 &&
     candidates.every((step) => step.name === candidates[0]?.name)
   return candidates.find((step) => isUnique || step.name === name)

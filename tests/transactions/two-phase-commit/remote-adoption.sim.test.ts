@@ -50,6 +50,15 @@ it(
 )
 
 it(
+  'does not take a step with another name and a query for a renamed one',
+  withNode(async (fixture) => {
+    await leaveDecided(fixture, 'a')
+    expect(await deploy(fixture, 2, 'b')).toEqual(['parked', ''])
+    expect(await deploy(fixture, 3, 'ab')).toEqual(['ended', 'aa'])
+  }),
+)
+
+it(
   'reports a renamed transaction, and finishes it once its name is defined again',
   withNode(async (fixture) => {
     await leaveDecided(fixture, 'a')
