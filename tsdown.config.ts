@@ -1,4 +1,6 @@
 import { readdirSync } from 'node:fs'
+import type { Plugin } from 'rolldown'
+import { minifySync } from 'rolldown/utils'
 import { defineConfig, type UserConfig } from 'tsdown'
 import { licences } from './scripts/build/licences.mjs'
 
@@ -21,6 +23,17 @@ const shopExternals = [
   'prom-client',
   '@photostructure/sqlite',
 ]
+
+/** The shop's own code stays readable, because the console shows its stack traces. */
+const minifyLibraries: Plugin = {
+  name: 'minify-libraries',
+  generateBundle(_options, bundle) {
+    for (const chunk of Object.values(bundle)) {
+      if (chunk.type === 'chunk' && /^(zod|hono)$/.test(chunk.name))
+        chunk.code = minifySync(chunk.fileName, chunk.code, { mangle: { keepNames: true } }).code
+    }
+  },
+}
 
 /** The pages and the shop. `scripts/build/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
@@ -97,8 +110,11 @@ const config: UserConfig[] = defineConfig([
     dts: false,
     deps: { alwaysBundle: [/^zod/, /^@?hono/], neverBundle: shopExternals },
     // As deep as the sources, which find the page and the resizer by `../`.
-    outputOptions: { chunkFileNames: 'chunks/[name].js' },
-    plugins: [licences()],
+    outputOptions: {
+      chunkFileNames: 'chunks/[name].js',
+      codeSplitting: { groups: [{ name: (id) => /node_modules.@?(zod|hono)/.exec(id)?.[1] }] },
+    },
+    plugins: [licences(), minifyLibraries],
     fixedExtension: false,
     logLevel: 'warn',
   },

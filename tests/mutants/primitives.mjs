@@ -30,8 +30,8 @@ export const kernels = [
     'decision-outcome-changes-later',
     'decision',
     'src/primitives/decision/decision-ownership.ts',
-    "const first = from.status === 'open' ? outcome : from.outcome",
-    'const first = outcome',
+    "const first = from.status === 'open' ? proposed : from.outcome",
+    'const first = proposed',
     'the outcome changes while the work that follows from it is done',
   ),
   mutant(

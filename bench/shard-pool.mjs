@@ -1,7 +1,7 @@
 // The pool of 2 databases with 16 tables each, beside the bare client on the same physical tables. One call at a time.
 // It creates and drops two databases on the given server, or starts a Postgres and a MySQL of its own.
 //
-//   node bench/peers/shard-pool.mjs [URL...]
+//   node bench/shard-pool.mjs [URL...]
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -14,20 +14,21 @@ import { mysqlServer, postgresServer } from 'holdfast/testing/engines'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 
-const [rounds, tables, rowsPerTable] = [15, 16, 1_000]
+const [tables, rowsPerTable] = [16, 1_000]
 const range = (length) => Array.from({ length }, (_, at) => at)
 const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 1]
 const rowsOf = (result) => result.rows ?? result[0]
 
+/** Single calls alternate, so that a stall of the machine changes few samples. The first half warms up. */
 async function compare(subject, calls, ours, bare) {
   async function timeUs(call) {
     const startMs = performance.now()
-    for (let left = calls; left > 0; left--) await call()
-    return (1_000 * (performance.now() - startMs)) / calls
+    await call()
+    return 1_000 * (performance.now() - startMs)
   }
   const samples = []
-  for (const _ of range(2 * rounds)) samples.push([await timeUs(ours), await timeUs(bare)])
-  const warm = samples.slice(rounds)
+  for (const _ of range(2 * calls)) samples.push([await timeUs(ours), await timeUs(bare)])
+  const warm = samples.slice(calls)
   const [poolUs, bareUs] = [0, 1].map((at) => Math.round(median(warm.map((pair) => pair[at]))))
   const ratio = Number(median(warm.map(([a, b]) => a / b)).toFixed(2))
   console.log(JSON.stringify({ subject, poolUs, bareUs, ratio }))
@@ -58,17 +59,17 @@ async function measure(engine, pool, real) {
   }
   await compare(
     `${engine}: read one row by its key`,
-    200,
+    3_000,
     () => pool.query(read('orders'), [0, 0]),
     () => home.query(read('orders_0'), [0, 0]),
   )
   await compare(
     `${engine}: insert one row`,
-    100,
+    1_500,
     () => pool.query(insert('orders'), [++id, 0]),
     () => home.query(insert(`orders_${++id % tables}`), [id, 0]),
   )
-  await compare(`${engine}: top 10`, 10, () => pool.query(top('orders')), topByHand)
+  await compare(`${engine}: top 10`, 300, () => pool.query(top('orders')), topByHand)
 }
 
 async function run(url) {
