@@ -82,7 +82,7 @@ interface Field {
 
 /** A `Buffer`. */
 interface Bytes {
-  toString(encoding: 'hex' | 'latin1'): string
+  toString(encoding: 'hex' | 'latin1' | 'utf8'): string
 }
 
 // Numbers of the client protocol.
@@ -115,7 +115,7 @@ export async function queryLiterals(
 const packedTypes =
   /^(TINY|SHORT|LONG|LONGLONG|INT24|YEAR|FLOAT|DOUBLE|DATE|DATETIME|TIMESTAMP|TIME)$/
 
-/** Each of the `literals` comes as its bytes, its collation, its number, and in the binary protocol its text. */
+/** Each of the `literals` comes as its bytes, its collation (null if that of a quoted string), its number, and in the binary protocol its text. */
 function selectForMerge(
   select: string,
   { literals, inexact, parsed }: MergeColumns,
@@ -126,7 +126,7 @@ function selectForMerge(
     ...parsed.map(({ column, label }) => `${column} AS \`${label.replaceAll('`', '``')}\``),
     ...literals.flatMap((column) => [
       `${column} AS ${column}_bytes`,
-      `collation(${column}) AS ${column}_collation`,
+      `IF(coercibility(${column}) > 2 AND collation(${column}) = collation(''), NULL, collation(${column})) AS ${column}_collation`,
       `${inexact.includes(column) ? asText(`${column} + 0`) : 'NULL'} AS ${column}_number`,
       `${isPrepared ? asText(column) : 'NULL'} AS ${column}_text`,
     ]),
@@ -195,7 +195,7 @@ export async function queryMergeRows(
       const bytes = (field.columnType === floatType && row[at + 2]) || (row[at] ?? row[at + 3])
       result[name] = integer
         ? `CAST(${digitsOf(field, bytes)} AS ${integer})`
-        : inCollation(literal(field, bytes), row[at + 1])
+        : literalForUnion(field, bytes, row[at + 1])
     }
     for (const { name, at } of ranked)
       result[rankColumn(name)] = row[at + 2]?.toString('latin1') ?? 'NULL'
@@ -228,10 +228,24 @@ function digitsOf({ columnType }: Field, bytes?: Bytes | null): string {
 }
 
 /** In a union, unlike in an INSERT, MariaDB does not convert a literal to the charset of its column. */
-function inCollation(value: string, name?: Bytes | null): string {
+function literalForUnion(field: Field, bytes?: Bytes | null, name?: Bytes | null): string {
+  const value = literal(field, bytes)
+  // Under NO_ZERO_DATE, the cast gives null.
+  if (/^CAST\('0000-00-00[ 0:.]*'/.test(value)) return `COALESCE(${value}, FROM_DAYS(0))`
+  if (!bytes || !value.startsWith('_utf8mb4')) return value
   const collation = name?.toString('latin1')
-  if (!collation || collation.startsWith('utf8mb4') || !value.startsWith('_utf8mb4')) return value
+  if (!collation) return quotedText(bytes.toString('utf8'))
+  if (collation.startsWith('utf8mb4')) return value
   return `CONVERT(${value} USING ${collation.split('_')[0]}) COLLATE ${collation}`
+}
+
+/**
+ * A computed text, such as that of DATE_FORMAT, has the connection's collation, which yields to that of any column. Among literals
+ * only a quoted string does too. Its punctuation is in hexadecimal, so no SQL mode or placeholder can change it.
+ */
+function quotedText(text: string): string {
+  const inHex = (part: string) => `', _ascii x'${Buffer.from(part).toString('hex')}', '`
+  return `CONCAT('${text.replace(/[^\w .\u0080-\uffff]+/g, inHex)}')`
 }
 
 function literal({ columnType, flags, decimals, encoding }: Field, bytes?: Bytes | null): string {

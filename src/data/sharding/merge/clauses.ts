@@ -151,7 +151,10 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
 
   function convertTerm(item: Item, rule: AliasRule): Node {
     const { expression } = item
-    const isPosition = expression.kind === 'literal' && expression.type === 'number'
+    const isPosition =
+      expression.kind === 'literal' &&
+      expression.type === 'number' &&
+      /^-?\d+$/.test(expression.value)
     const output = isPosition ? outputs[Number(expression.value) - 1] : undefined
     if (isPosition ? !output : expression.kind === 'parameter' && !isPostgres)
       throw refusal('this position in GROUP BY or ORDER BY', 'Name the column')

@@ -85,10 +85,19 @@ const wholeText = ({ statement }: Run) => spanNode({ start: 0, end: statement.te
 async function runResult(run: Run, step: Step): Promise<SqlResult> {
   const { select, outerJoin } = step
   const hasBranches = planBranches(run, step) !== undefined
-  const merge = () => mergeResult(run, step, resolveClauses(run, run.partitions, select))
+  // MariaDB sorts by GROUP BY if there is no ORDER BY. MySQL allows any order.
+  const sortsGroups =
+    run.dialect.name === 'mysql' && !!select.groups[0] && !select.order[0] && !select.distinct
+  function merge(): Promise<SqlResult> {
+    const clauses = resolveClauses(run, run.partitions, select)
+    const order = clauses.groups
+      .slice(0, select.groups.length)
+      .map((orderBy) => ({ kind: 'OrderByItemNode', orderBy }) as const)
+    return mergeResult(run, step, sortsGroups ? { ...clauses, order } : clauses)
+  }
   if (select.order.length === 0 && !outerJoin && keepsRowsApart(run.partitions, select)) {
     try {
-      if (hasBranches) return await merge()
+      if (hasBranches || sortsGroups) return await merge()
     } catch (error) {
       if (!isBeyondMerge(error)) throw error
     }

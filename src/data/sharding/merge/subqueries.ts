@@ -1,6 +1,7 @@
 /**
  * The steps before a query. Each returns the SQL that takes the place of a subquery.
  */
+import { descendants } from '../../sql/syntax/walk.ts'
 import type { Row } from '../dialects.ts'
 import { queryShards, runOne } from '../query/merging/gather.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
@@ -27,11 +28,22 @@ export async function stageRows(run: Run, step: Step): Promise<Node> {
 
 /** A derived table on MySQL would pass such a column on with another type. */
 function requireExactColumns(
-  { partitions: { scopes } }: Run,
+  { partitions: { scopes }, statement }: Run,
   { select }: Step,
   { outputs, typeOf }: Clauses,
 ): void {
-  const selected = [...scopes.results.values()].flat().map(({ binding }) => binding)
+  // A union drops these types in one database too. Sequelize writes one for an include with a limit.
+  const united = descendants(statement.tree).flatMap((node) =>
+    node.kind === 'set operation' ? [node.left, node.right].filter(({ order }) => !order[0]) : [],
+  )
+  const selected = [...scopes.results].flatMap(([query, results]) =>
+    results
+      .map(({ binding }) => binding)
+      .filter(
+        (column) =>
+          !united.includes(query) || !/^(enum|set|tinyint\(1\)$)/.test(column?.type ?? ''),
+      ),
+  )
   const used = [...scopes.bindings.values(), ...selected].filter(
     (column) => column?.relation.body === select,
   )

@@ -74,6 +74,11 @@ function changeSettings(
       `The pool controls the setting ${control} itself`,
       'Use START TRANSACTION and SET TRANSACTION',
     )
+  if (names.includes('sql_select_limit'))
+    throw unsupportedSql(
+      'sql_select_limit would cut the partial results of the shards',
+      'Use LIMIT',
+    )
   if (/\b(last_insert_id|found_rows|row_count|get_lock)\s*\(/i.test(request.text))
     throw unsupportedSql(
       'The value of this SET depends on its connection',

@@ -84,13 +84,21 @@ export function rewrite(node: Node, replace: (node: Node) => Node | undefined): 
   return Object.fromEntries(entries)
 }
 
+/** Evens out case and spacing, up to the first quote or comment. */
+const normalizeSpelling = (sql: string): string =>
+  sql.replace(/^(?:(?!--|\/\*)[\w\s(),.:+*/%<>=|-])+/, (code) =>
+    (code.toLowerCase().match(/[\w.]+\s?$|[\w.]+|[(),]|[^\w\s(),.]+/g) ?? []).join(' '),
+  )
+
 /** Equal for equal expressions. */
 export function fingerprint(node: Node): string {
   const column = columnOf(node)
   if (column) return JSON.stringify(column)
-  return JSON.stringify(node, (_, value) =>
-    typeof value === 'bigint' ? { bigint: `${value}` } : value,
-  )
+  return JSON.stringify(node, (_, value) => {
+    if (value?.isWritten && value.kind === 'RawNode')
+      return { ...value, sqlFragments: value.sqlFragments.map(normalizeSpelling) }
+    return typeof value === 'bigint' ? { bigint: `${value}` } : value
+  })
 }
 
 /** SQL of our own. Strings are put in as they are. */

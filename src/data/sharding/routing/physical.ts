@@ -6,6 +6,7 @@ import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, Span, TableReference } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
 import { physicalName } from '../migrate/names.ts'
 import type { ShardView } from '../router.ts'
 import type { Source } from './analysis/model.ts'
@@ -165,6 +166,26 @@ function referenceEdits(
   return [replace(wholeSpan(reference), `(${branches.join(' UNION ALL ')}) AS ${alias}`)]
 }
 
+/** MySQL names an output by its text, which the other edits change. The client would take a `?` in an alias for a parameter. */
+function outputAliases({ statement: { tree, text }, sources, schema }: Plan): Edit[] {
+  return (tree.kind === 'select' ? tree.outputs : []).flatMap(
+    ({ alias, start, end, expression }) => {
+      const hasTable = sources.some(
+        ({ reference }) => start < reference.start && reference.end < end,
+      )
+      // The merger copies a window call with the edits at its end.
+      if (
+        alias ||
+        !hasTable ||
+        descendants(expression).some((node) => node.kind === 'call' && node.window)
+      )
+        return []
+      const name = text.slice(start, end).slice(0, 255)
+      return /[?:\0\ud800-\udfff]/.test(name) ? [] : insertAt(end, ` AS ${schema.quote(name)} `)
+    },
+  )
+}
+
 export function tableEdits(plan: Plan, naming: Naming): Edit[] {
   const { schema } = plan
   const unions = new Set(
@@ -187,8 +208,9 @@ export function tableEdits(plan: Plan, naming: Naming): Edit[] {
     if (constraint)
       edits.push(replace(constraint, schema.quote(physicalName(constraint.name, table, physical))))
   }
+  if (!schema.isPostgres) edits.push(...outputAliases(plan))
   if (unions.size === 0) return edits
-  return [...edits, ...orderEdits(plan, unions), ...groupingEdits(plan, unions)]
+  return [...edits, ...orderEdits(plan, unions, naming.values), ...groupingEdits(plan, unions)]
 }
 
 const textsMax = 64

@@ -130,8 +130,20 @@ function typeInUnion({ schema, terms }: Plan, unions: Unions, node: Expression):
   return columns?.find((column) => schema.fold(column.name) === name)?.type ?? ''
 }
 
+/** The operands that the node reads as numbers. */
+function numericOperands(node: SyntaxNode, values: readonly unknown[]): readonly Expression[] {
+  if (node.kind === 'cast') return /^(n?char|binary|json)/.test(node.type) ? [] : [node.operand]
+  if (node.kind === 'call' && /^(sum|avg|std|var_|variance|bit_(and|x?or))/.test(node.name))
+    return node.arguments.map(({ expression }) => expression)
+  const isNumber = (one: Expression): boolean =>
+    one.kind === 'parameter'
+      ? /number|bigint|boolean/.test(typeof values[one.index])
+      : one.kind === 'literal' && /number|boolean/.test(one.type)
+  return node.kind === 'operation' && node.operands.some(isNumber) ? node.operands : []
+}
+
 /** MySQL sorts an enum by the positions of its labels, but a union turns it into text. */
-export function orderEdits(plan: Plan, unions: Unions): Edit[] {
+export function orderEdits(plan: Plan, unions: Unions, values: readonly unknown[]): Edit[] {
   const { schema, statement } = plan
   const edits: Edit[] = []
   const refusal = () =>
@@ -139,13 +151,22 @@ export function orderEdits(plan: Plan, unions: Unions): Edit[] {
       'An ENUM or SET column loses its order and number over several physical tables',
       'Cast it to CHAR, or name the table key',
     )
+  const isPadded = (node: SyntaxNode) =>
+    node.kind === 'column' && typeInUnion(plan, unions, node).endsWith('zerofill')
   const isEnum = (node: Expression) => /^(enum|set)\(/.test(typeInUnion(plan, unions, node))
   for (const node of schema.isPostgres ? [] : descendants(statement.tree)) {
     if (node.kind === 'call' && node.window?.some(isEnum)) throw refusal()
-    const isNumeric =
-      node.kind === 'operation' &&
-      node.operands.some((one) => one.kind === 'literal' && one.type === 'number')
-    if (isNumeric && node.operands.some(isEnum)) throw refusal()
+    const readsText =
+      node.kind === 'operation'
+        ? /other|comparison/.test(node.operator) && !numericOperands(node, values)[0]
+        : node.kind === 'cast' ||
+          (node.kind === 'call' && !/^(count|sum|avg|min|max)$/.test(node.name))
+    if (readsText && childrenOf(node).some(isPadded))
+      throw unsupportedSql(
+        'A ZEROFILL column loses its zeros over several physical tables',
+        'Compare it with a number, or name the table key',
+      )
+    if (numericOperands(node, values).some(isEnum)) throw refusal()
     for (const { start, end, expression } of 'order' in node ? node.order : []) {
       const column = node.kind === 'select' ? outputMeant(schema, node, expression) : expression
       if (column.kind !== 'column' || !isEnum(column)) continue

@@ -71,12 +71,9 @@ class ResultSetHeader implements MysqlHeader {
   changedRows = 0
 }
 
-/** Adds the numbers of texts such as "Rows matched: 1  Changed: 1  Warnings: 0". An INSERT of one row has no text. */
+/** Adds the numbers of texts such as "Rows matched: 1  Changed: 1  Warnings: 0". */
 function combineInfo(headers: readonly MysqlHeader[]): string {
-  const numbers = headers.map(
-    ({ info, affectedRows, warningStatus }) =>
-      info.match(/\d+/g)?.map(Number) ?? [1, affectedRows === 1 ? 0 : 1, warningStatus],
-  )
+  const numbers = headers.map(({ info }) => info.match(/\d+/g)?.map(Number) ?? [])
   let position = -1
   return (headers.find(({ info }) => info)?.info ?? '').replace(/\d+/g, () => {
     position += 1

@@ -139,6 +139,15 @@ function planFinal(
   return { final, finalClauses, regroups, needsRows: regroups && aggregates.needsRows }
 }
 
+/** MySQL's HAVING sees a computed output, but not the columns that it is computed from. */
+function havingByAlias({ having, outputs }: ResolvedQuery, columns: PartialColumns) {
+  function replace(node: Node): Node | undefined {
+    if (isAggregate(node)) return node
+    return outputs.some((output) => output.node === node) ? raw`${columns.name(node)}` : undefined
+  }
+  return having && rewrite(having, replace)
+}
+
 const limitOf = (count: number) => ({ kind: 'LimitNode', limit: raw`${String(count)}` }) as const
 
 function pageClauses({ start, end }: Page): OtherClauses {
@@ -172,7 +181,7 @@ export function splitQuery(
   const clauses: ResolvedClauses = {
     outputs: columns.nodes.map((node) => ({ name: columns.name(node), node })),
     groups: needsRows ? [] : [...columns.grouped].map((at) => raw`${String(at)}`),
-    having: regroups ? undefined : having,
+    having: regroups ? undefined : mysql ? havingByAlias(resolved, columns) : having,
     order: byPosition(needsAllRows ? [] : order, ({ orderBy }) => columns.position(orderBy)),
   }
   const source = {

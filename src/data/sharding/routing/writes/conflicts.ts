@@ -54,6 +54,10 @@ export function globalUniques(plan: Plan, insert: Insert): string[][] {
   return uniques
 }
 
+/** MySQL's usual collations ignore case, accents and trailing spaces. */
+const foldText = (text: string): string =>
+  text.normalize('NFKD').replace(/\p{M}/gu, '').trimEnd().toUpperCase()
+
 interface Candidate extends NewRow {
   readonly cells: readonly (readonly [column: string, cell: Item])[]
 }
@@ -100,7 +104,7 @@ function candidatesOf(
           )
         : String(constants[at]),
     )
-    const value = plan.schema.isPostgres ? texts.join('\0') : texts.join('\0').toLowerCase()
+    const value = plan.schema.isPostgres ? texts.join('\0') : texts.map(foldText).join('\0')
     const place = keyText([...own.key, ...own.tableKey])
     if ((seen.get(value) ?? place) !== place)
       throw conflictRefusal(plan, insert, `has rows with the same ${unique} and different keys`)

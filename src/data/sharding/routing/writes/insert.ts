@@ -132,6 +132,14 @@ function batchesOf(
   return batches
 }
 
+/** MySQL leaves out this text for a batch of one row. */
+function withInfo(result: SqlResult): SqlResult {
+  const [header] = result as [MysqlHeader]
+  if (header.info !== '') return result
+  const info = `Records: 1  Duplicates: ${Number(header.affectedRows !== 1)}  Warnings: ${header.warningStatus}`
+  return [Object.assign(header, { info }), undefined]
+}
+
 function combineBatches(
   { access: { client }, plan: { schema }, request }: RoutedCall,
   insert: Insert,
@@ -139,7 +147,7 @@ function combineBatches(
   batches: readonly Batch[],
   results: readonly SqlResult[],
 ): SqlResult {
-  const combined = client.combine(results)
+  const combined = client.combine(schema.isPostgres ? results : results.map(withInfo))
   const returned = client.rowsOf(combined)
   if (returned.length === rows.length) {
     const byRow = new Map(
