@@ -6,12 +6,16 @@ const tickets = (name: string) =>
     code varchar(9) UNIQUE, seat int(4) ZEROFILL, due datetime) CHARACTER SET utf8mb4`
 
 export function mysqlCases(fixture: PoolFixture): void {
+  it('recognizes a group in another spelling', () =>
+    fixture.same(
+      'SELECT DATE(created_at), count(*) FROM orders GROUP BY date( created_at ) ORDER BY 1',
+    ))
+
   if (fixture.engine === 'postgres') return
 
   it.each([
     "SELECT DATE_FORMAT(created_at, '%Y-%m') AS m, count(*) FROM orders GROUP BY m ORDER BY m",
     String.raw`SELECT id FROM orders ORDER BY IF(cents > 500, 'é''\\?', 'F'), id`,
-    'SELECT DATE(created_at), count(*) FROM orders GROUP BY date( created_at ) ORDER BY 1',
     'SELECT id, cents * 2 AS twice FROM orders HAVING twice > 900 ORDER BY id',
     'SELECT id FROM orders ORDER BY 1.0, id DESC',
     'SELECT user_id, count(*) FROM orders GROUP BY user_id LIMIT 5',
