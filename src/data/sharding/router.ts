@@ -26,6 +26,9 @@ export interface ShardView extends Holdings {
   validUntilMs: number
 }
 
+/** Returns the shard, or a stand-in that reads the newest rows on a connection which the caller holds. */
+type Via = (shard: Shard) => Shard
+
 export interface Router {
   readonly set: ShardSet
   readonly kinds: readonly KeyKind[]
@@ -38,9 +41,9 @@ export interface Router {
   /** The shards that hold these buckets, if that is known. It may be out of date. */
   cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined
   /** Queries the databases until it finds the shards that hold these buckets. */
-  locate(buckets: readonly number[], signal?: AbortSignal): Promise<readonly ShardView[]>
+  locate(buckets: readonly number[], signal?: AbortSignal, via?: Via): Promise<readonly ShardView[]>
   /** Returns whether the view has been accurate from its creation until now. */
-  confirm(view: ShardView): boolean | Promise<boolean>
+  confirm(view: ShardView, via?: Via): boolean | Promise<boolean>
   /** Reads the map again, as a database that fails may have been retired. @returns whether to try again. */
   reload(error?: unknown): Promise<boolean>
 }
@@ -64,8 +67,8 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
   let mapVersion = version
   let reloading: Promise<boolean> | undefined
 
-  async function follow(name: string, buckets: readonly number[]): Promise<void> {
-    const view = await refresh(name)
+  async function follow(name: string, buckets: readonly number[], via?: Via): Promise<void> {
+    const view = await refresh(name, via)
     const peers = new Set<string>()
     for (const bucket of buckets) {
       if (owners[bucket] !== name || isHeld(view.buckets.get(bucket))) continue
@@ -84,7 +87,7 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     }
     if (peers.size === 0) return
     for (const move of listMoves(view, 'left').filter(({ peer }) => peers.has(peer))) {
-      const target = await refresh(move.peer)
+      const target = await refresh(move.peer, via)
       const waiting = arrivingBuckets(target, move)
       if (waiting.length > 0)
         await target.shard.write(completeMove(target.shard, waiting, move.moveId))
@@ -117,12 +120,12 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
     bucketOf: (key) => bucketOf(key),
     allBuckets: () => allBuckets,
-    async locate(buckets, signal) {
+    async locate(buckets, signal, via) {
       let missing = buckets
       for (let hop = 0; hop < hopsMax; hop++) {
         if (signal?.aborted) throw abortedWaitError(signal)
         await untilAborted(
-          Promise.all(namesOf(missing).map((name) => follow(name, missing))),
+          Promise.all(namesOf(missing).map((name) => follow(name, missing, via))),
           signal,
         )
         const located = cachedViews(buckets)
@@ -140,33 +143,42 @@ function createViewCache(set: ShardSet) {
   const views = new Map<string, ShardView>()
   const inFlight = new Map<string, Promise<ShardView>>()
 
-  async function fetchView(name: string): Promise<ShardView> {
-    const shard = getShard(set, name)
+  async function fetchView(shard: Shard, reader: Shard): Promise<ShardView> {
+    const { name } = shard
     const requestedMs = clock.monotonicMs()
     let view = views.get(name)
-    if (!view || view.version !== Number((await shard.run(selectHead(shard))).rows[0]?.version)) {
-      view = { ...(await readHoldings(shard)), shard, validUntilMs: Number.NEGATIVE_INFINITY }
+    if (!view || view.version !== Number((await reader.run(selectHead(shard))).rows[0]?.version)) {
+      const holdings = await readHoldings(reader)
+      view = views.get(name)
+      if (view?.version !== holdings.version)
+        view = { ...holdings, shard, validUntilMs: Number.NEGATIVE_INFINITY }
       views.set(name, view)
     }
     if (!view.isMoving) view.validUntilMs = requestedMs + readLeaseMs
     return view
   }
 
-  function refresh(name: string): Promise<ShardView> {
-    const request = inFlight.get(name) ?? fetchView(name).finally(() => inFlight.delete(name))
+  function refresh(name: string, via?: Via): Promise<ShardView> {
+    const shard = getShard(set, name)
+    const reader = via?.(shard) ?? shard
+    if (reader !== shard) return fetchView(shard, reader)
+    const request =
+      inFlight.get(name) ?? fetchView(shard, shard).finally(() => inFlight.delete(name))
     inFlight.set(name, request)
     return request
   }
 
-  async function confirmLate(view: ShardView, nowMs: number): Promise<boolean> {
+  async function confirmLate(view: ShardView, nowMs: number, via?: Via): Promise<boolean> {
+    const reader = via?.(view.shard) ?? view.shard
+    if (reader !== view.shard) return (await fetchView(view.shard, reader)) === view
     // A request in flight was sent too early to confirm the view, but it may extend the lease.
     await inFlight.get(view.shard.name)
     return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
   }
 
-  function confirm(view: ShardView): boolean | Promise<boolean> {
+  function confirm(view: ShardView, via?: Via): boolean | Promise<boolean> {
     const nowMs = clock.monotonicMs()
-    return nowMs < view.validUntilMs || confirmLate(view, nowMs)
+    return nowMs < view.validUntilMs || confirmLate(view, nowMs, via)
   }
 
   return { views, refresh, confirm }

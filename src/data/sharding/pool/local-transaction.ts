@@ -44,6 +44,7 @@ export class LocalTransaction {
   readonly #deferred: string[] = []
   #queue: Promise<unknown> = Promise.resolve()
   isReleased = false
+  isBusy = false
 
   constructor(context: PoolContext, shard: Shard, connection: Connection) {
     this.#context = context
@@ -71,11 +72,14 @@ export class LocalTransaction {
       if (this.failure) throw this.failure
       if (this.isReleased) throw new ClosedError('the transaction has ended')
       const startMs = clock.monotonicMs()
+      this.isBusy = true
       try {
         if (this.#deferred.length > 0) await this.#ask(this.#deferred.splice(0).join('; '))
         return await work(this.connection.tx)
       } catch (error) {
         throw this.#translate(error, clock.monotonicMs() - startMs)
+      } finally {
+        this.isBusy = false
       }
     })
     this.#queue = result.catch(() => {}) // the caller gets it
@@ -187,7 +191,7 @@ export class LocalTransaction {
 
   #translate(error: unknown, tookMs: number): unknown {
     if (isConnectionLost(error)) {
-      this.failure = lostError(this.shard.name, error)
+      this.failure ??= lostError(this.shard.name, error)
       return this.failure
     }
     const { code, errno } = Object(error)

@@ -22,6 +22,7 @@ import { executeCaughtInsert, findCaughtInsert } from './caught-insert.ts'
 import { executeBound, executeSet, resetAll, unpin } from './connection-state.ts'
 import type { PoolContext } from './context.ts'
 import { endTransaction, executeControl, executeDdl } from './control.ts'
+import { yieldingToMigrations } from './deadlocks.ts'
 import { databaseError, toLogicalError } from './errors.ts'
 import { factsOf, findOwnTable } from './statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from './transaction.ts'
@@ -235,8 +236,10 @@ async function executeQuery(
       const isEarly = error instanceof ConfigurationError || outcomeOf(error) === 'invalid'
       if (!isEarly || (tables.some(isSharded) && !session.context.hasRunDdl)) throw error
     }))
-  if (router)
-    return executeStatement(new StatementAccess(session, router, facts), statement, request)
+  if (router) {
+    const access = new StatementAccess(session, router, facts)
+    return yieldingToMigrations(session.transaction, executeStatement(access, statement, request))
+  }
   if (tables.some(isSharded)) return executeInMigration(session, statement, request)
   return sendUnsharded(session, request, facts.isWrite)
 }

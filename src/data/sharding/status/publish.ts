@@ -118,6 +118,6 @@ async function countRows(
       } while (after !== undefined)
     }
   }
-  if ((await Promise.all(views.map(router.confirm))).includes(false))
+  if ((await Promise.all(views.map((view) => router.confirm(view)))).includes(false))
     throw new UnavailableError('buckets moved during the count')
 }

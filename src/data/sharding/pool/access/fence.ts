@@ -13,6 +13,7 @@ import { isContention, runSteps, type Shard } from '../../shard.ts'
 import { type CanonicalKey, keyText } from '../../shard-key.ts'
 import { getShard } from '../../shard-map.ts'
 import { RangeSplitError } from '../../split-ranges.ts'
+import { routerIn, shardIn } from '../deadlocks.ts'
 import { movedError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
@@ -53,9 +54,10 @@ export const keptMovingError = ({ set }: Router): Error =>
 /** Returns the keys by their part of the transaction. */
 export async function fenceKeys(
   transaction: PoolTransaction,
-  router: Router,
+  shared: Router,
   keys: readonly CanonicalKey[],
 ): Promise<Map<LocalTransaction, CanonicalKey[]>> {
+  const router = routerIn(transaction, shared)
   await transaction.bind(keys.map(describeKey))
   const fenced = transaction.progress.keys
   const ownerOf = (key: CanonicalKey) => router.owners[router.bucketOf(key)]
@@ -69,7 +71,7 @@ export async function fenceKeys(
     try {
       const group = missing.filter((key) => ownerOf(key) === shard.name)
       const closed = await (isNew ? fenceNew : fenceOpen)(transaction, router, shard, group)
-      if (closed !== undefined) await pause.whileFrozen(shard, closed)
+      if (closed !== undefined) await pause.whileFrozen(shardIn(transaction, shard), closed)
     } catch (error) {
       if (isNew && isContention(error)) await pause.wait()
       else if (!(isNew || error instanceof RangeSplitError) || !(await router.reload(error)))

@@ -2,13 +2,12 @@
  * Reads in a transaction. Its snapshots can be older than the router's views, so once a view has changed, the transaction reads
  * the holdings in its own snapshots. Exactly one of them must hold each bucket.
  */
-import { withSettings } from '../../../sql/pool/settings.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { createPause } from '../../fenced-transaction.ts'
 import { isHeld, readHoldings, selectHead } from '../../ownership.ts'
 import type { Router, ShardView } from '../../router.ts'
 import type { Shard } from '../../shard.ts'
-import { connect } from '../context.ts'
+import { readBeside, routerIn } from '../deadlocks.ts'
 import { movedError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
@@ -65,7 +64,8 @@ export async function anyLocal(
   throw failure
 }
 
-export function readInTransaction(transaction: PoolTransaction, router: Router): ReadShards {
+export function readInTransaction(transaction: PoolTransaction, shared: Router): ReadShards {
+  const router = routerIn(transaction, shared)
   return async (scope, work) => {
     if (scope === 'any' || scope.length === 0) {
       const local = await anyLocal(transaction, true)
@@ -190,24 +190,10 @@ export function readNewest(
   router: Router,
   mayRepeat: boolean,
 ): ReadShards {
-  const { context, session, locals } = transaction
+  const { context, locals } = transaction
   const outside = (view: ShardView): ReadTarget => ({
     view,
-    async use(work) {
-      const { tx, release } = await connect(
-        context.set,
-        view.shard,
-        locals.size > 0 || session.pinned !== undefined,
-      )
-      const result = withSettings('mysql', tx, transaction.progress.settings, () => work(tx))
-      release(
-        await result.then(
-          () => true,
-          () => false,
-        ),
-      )
-      return result
-    },
+    use: (work) => readBeside(transaction, view.shard, work),
   })
   return async (scope, work) => {
     const isPlain = context.engine === 'postgres' || scope === 'any' || scope.length === 0
