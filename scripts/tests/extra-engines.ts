@@ -8,7 +8,13 @@ import { expect } from 'vitest'
 const onExtraEngines =
   /job|schedule|disturbances|batch-isolation|orms\/|move\/messages|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
 
+/** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on both. */
+const onOneExtraEngine =
+  /guarantees\/stores\/stores|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|job-rotation|sharding\/tables|sharding\/pool/
+
+const path = relative('.', expect.getState().testPath ?? '')
 const { HOLDFAST_TEST_ENGINES: engines, HOLDFAST_EXTRA_ENGINES: extra } = process.env
-if (engines && extra && onExtraEngines.test(relative('.', expect.getState().testPath ?? ''))) {
-  process.env.HOLDFAST_TEST_ENGINES = `${engines},${extra}`
+if (engines && extra && onExtraEngines.test(path)) {
+  const added = onOneExtraEngine.test(path) ? extra.split(',').at(-1) : extra
+  process.env.HOLDFAST_TEST_ENGINES = `${engines},${added}`
 }
