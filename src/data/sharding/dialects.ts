@@ -68,8 +68,9 @@ function selectAsLiterals(
   return `SELECT ${literals.map((column) => `${literal(column)} AS ${column}`)} FROM (${text}) AS found`
 }
 
+/** `coalesce` gives the base type of a domain, which could reject the null of an outer join. */
 const postgresLiteral = (column: string): string =>
-  `format('%L::%s', ${column}, format_type(pg_typeof(${column}), -1))`
+  `format('%L::%s', ${column}, format_type(pg_typeof(coalesce(${column}, NULL)), -1))`
 
 /** `quote` ends a text at its first zero byte. */
 const sqliteLiteral = (column: string): string =>

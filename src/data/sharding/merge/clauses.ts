@@ -2,7 +2,14 @@
  * From a parsed SELECT to the merger's nodes: slices of its text, with holes for columns, calls, subqueries and parameters.
  */
 import type { AggregateFunctionNode } from 'kysely'
-import type { Call, Expression, Item, Select, Span } from '../../sql/syntax/tree.ts'
+import type {
+  Call,
+  ColumnReference,
+  Expression,
+  Item,
+  Select,
+  Span,
+} from '../../sql/syntax/tree.ts'
 import { childrenOf, type SyntaxNode } from '../../sql/syntax/walk.ts'
 import { isDecomposable } from '../query/merging/aggregates.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
@@ -16,6 +23,7 @@ import {
   type Binding,
   bindColumn,
   isAggregateCall,
+  isInside,
   partsOf,
   type ResultColumn,
   relationsOf,
@@ -35,42 +43,101 @@ const noAliases: AliasRule = () => undefined
 const holesOf = (node: SyntaxNode): Hole[] =>
   'start' in node ? [node as Hole] : childrenOf(node).flatMap(holesOf)
 
+type Part = Source['replacements'][number]
+
+function fillSpan(text: string, span: Span, unsorted: Part[]): Node {
+  const parts = unsorted.sort((one, other) => one.start - other.start)
+  const fragments = [...parts, { start: span.end }].map(({ start }, at) =>
+    text.slice(parts[at - 1]?.end ?? span.start, start),
+  )
+  return written(raw(fragments, ...parts.map(({ node }) => node)))
+}
+
+const computedInShard = (sql: Node) => ({ kind: 'ReferenceNode', written: sql }) as const
+
+/** The arguments of an aggregate on Postgres whose operands cannot leave their shard: whole rows, and correlated subqueries. */
+function shardArguments(scopes: Scopes, call: Call): Part[] {
+  const isRow = (node: SyntaxNode) => {
+    const binding = scopes.bindings.get(node)
+    const path = node.kind === 'column' || node.kind === 'star' ? node.path : []
+    return binding?.name === '' && path.at(-1)?.name === binding.relation.alias
+  }
+  const stays = (node: SyntaxNode) =>
+    isRow(node) || (node.kind === 'subquery' && isCorrelated(scopes, node.query))
+  if (!scopes.isPostgres || call.isDistinct) return []
+  const json = /^(jsonb?)_(object_)?agg$/.exec(call.name)?.[1]
+  return call.arguments
+    .filter(({ expression }) => partsOf(expression).some(stays))
+    .map((item) => {
+      const value = raw`${json ? `to_${json}` : 'coalesce'}(${spanNode(item)})`
+      const isKey = json && item !== call.arguments.at(-1)
+      const sql = isKey ? spanNode(item) : value
+      return {
+        ...item,
+        node: computedInShard(
+          call.filter ? raw`case when ${spanNode(call.filter)} then ${sql} end` : sql,
+        ),
+      }
+    })
+}
+
+/** Two uses of a column of USING must be equal nodes. */
+function unboundSql(text: string, column: ColumnReference): Node {
+  return column.path[1] ? spanNode(column) : raw`${text.slice(column.start, column.end)}`
+}
+
+type Slice = (span: Span, holes: Hole[], rule: AliasRule, given: Part[]) => Node
+
+function convertAggregate(
+  scopes: Scopes,
+  call: Call,
+  convert: (item: Item) => Node,
+  slice: Slice,
+): AggregateFunctionNode {
+  const node: AggregateFunctionNode = {
+    kind: 'AggregateFunctionNode',
+    func: call.schema ? `${call.schema}.${call.name}` : call.name,
+    // As a column of the partial query, `t.*` would be spread.
+    aggregated: call.arguments.map((item) =>
+      item.expression.kind === 'star' && item.expression.path[0]
+        ? computedInShard(raw`coalesce(${spanNode(item)})`)
+        : convert(item),
+    ),
+    distinct: call.isDistinct,
+    ...(call.filter && { filter: { kind: 'WhereNode', where: convert(call.filter) } }),
+  }
+  if (isDecomposable(node)) return node
+  const items = call.order.map(
+    (item) => ({ kind: 'OrderByItemNode', orderBy: convert(item) }) as const,
+  )
+  const given = shardArguments(scopes, call)
+  const own = { written: slice(call, childrenOf(call).flatMap(holesOf), noAliases, given) }
+  return {
+    ...node,
+    ...own,
+    ...(given[0] && { aggregated: [] }),
+    orderBy: { kind: 'OrderByNode', items },
+  }
+}
+
 function createConverter(source: Source, partitions: Partitions) {
   const { scopes } = partitions
   const { text } = source.statement
   /** Of the values that are not plain columns. */
   const types = new Map<Node, string | undefined>()
 
-  function slice(span: Span, unsorted: Hole[], rule: AliasRule): Node {
-    const holes = unsorted.sort((one, other) => one.start - other.start)
-    const fragments = [...holes, { start: span.end }].map(({ start }, at) =>
-      text.slice(holes[at - 1]?.end ?? span.start, start),
-    )
-    const parts = holes.map((hole) => {
+  /** @param given the parts that are already converted. */
+  function slice(span: Span, holes: Hole[], rule: AliasRule, given: Part[] = []): Node {
+    const others = holes.filter((hole) => !given.some((part) => isInside(hole, part)))
+    const parts = others.map((hole) => {
       const aliased = rule(hole)
-      return aliased ? written(raw`(${aliased})`) : convertHole(hole, rule)
+      return { ...hole, node: aliased ? written(raw`(${aliased})`) : convertHole(hole, rule) }
     })
-    return written(raw(fragments, ...parts))
+    return fillSpan(text, span, [...given, ...parts])
   }
 
-  function convertAggregate(call: Call): AggregateFunctionNode {
-    const node: AggregateFunctionNode = {
-      kind: 'AggregateFunctionNode',
-      func: call.schema ? `${call.schema}.${call.name}` : call.name,
-      aggregated: call.arguments.map((item) => convert(item)),
-      distinct: call.isDistinct,
-      ...(call.filter && { filter: { kind: 'WhereNode', where: convert(call.filter) } }),
-    }
-    if (isDecomposable(node)) return node
-    const items = call.order.map(
-      (item) => ({ kind: 'OrderByItemNode', orderBy: convert(item) }) as const,
-    )
-    const own = { written: slice(call, childrenOf(call).flatMap(holesOf), noAliases) }
-    return { ...node, ...own, orderBy: { kind: 'OrderByNode', items } }
-  }
-
-  function rowValue(span: Span, binding: Binding | undefined): Node {
-    const node = spanNode(span, 'ReferenceNode')
+  function rowValue(sql: Node, binding: Binding | undefined): Node {
+    const node = computedInShard(sql)
     types.set(node, binding?.type)
     return node
   }
@@ -78,10 +145,16 @@ function createConverter(source: Source, partitions: Partitions) {
   function convertHole(hole: Hole, rule: AliasRule): Node {
     if (hole.kind === 'parameter') return parameterNode(source, hole)
     if (hole.kind === 'call') {
-      if (hole.window) return rowValue(hole, undefined)
-      return isAggregateCall(scopes, hole)
-        ? convertAggregate(hole)
-        : slice(hole, childrenOf(hole).flatMap(holesOf), rule)
+      if (hole.window) return rowValue(spanNode(hole), undefined)
+      if (isAggregateCall(scopes, hole)) return convertAggregate(scopes, hole, convert, slice)
+      const fixed = source.replacements.find(
+        ({ start, end }) => start === hole.start && end === hole.end,
+      )
+      // An argument can be an expression of GROUP BY.
+      const given = hole.arguments
+        .filter(({ expression }) => scopes.isPostgres && !('start' in expression))
+        .map((item) => ({ ...item, node: convert(item, rule) }))
+      return fixed?.node ?? slice(hole, childrenOf(hole).flatMap(holesOf), rule, given)
     }
     if (hole.kind === 'subquery') {
       // Without its parentheses, since routing can add an alias after them.
@@ -99,7 +172,7 @@ function createConverter(source: Source, partitions: Partitions) {
     const binding = scopes.bindings.get(hole)
     return binding?.name && binding.relation.alias
       ? reference(binding.relation.alias, binding.name)
-      : rowValue(hole, binding)
+      : rowValue(unboundSql(text, hole), binding)
   }
 
   function convert(item: Item, rule = noAliases): Node {

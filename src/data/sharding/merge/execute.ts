@@ -8,6 +8,7 @@ import { isBeyondMerge, pickTarget } from '../query/merging/gather.ts'
 import { type QueryCatalog, withCatalog } from '../query/query-catalog.ts'
 import { raw } from '../query/tree.ts'
 import { resolveClauses } from './clauses.ts'
+import { clockReplacements, repeatedParameterTypes } from './constants.ts'
 import { keepsRowsApart } from './locality.ts'
 import { byDatabase } from './partitions.ts'
 import { planMerge, type Step } from './plan.ts'
@@ -56,7 +57,7 @@ export function executeMerged(
       // Each step sees only the subqueries that were staged before it.
       const staged = new Set<Query>()
       const replacements: Run['replacements'][number][] = []
-      const run: Run = {
+      let run: Run = {
         access,
         statement,
         request,
@@ -67,6 +68,10 @@ export function executeMerged(
         dialect,
         replacements,
         partitions: { ...partitions, staged },
+      }
+      if (isPostgres) {
+        run = { ...run, parameterTypes: await repeatedParameterTypes(run) }
+        replacements.push(...(await clockReplacements(run)))
       }
       for (const step of steps) {
         const { select, goal } = step

@@ -5,6 +5,7 @@
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { FromItem, Item, Join, Query, Select } from '../../sql/syntax/tree.ts'
 import { descendants, joinedItems, type SyntaxNode } from '../../sql/syntax/walk.ts'
+import { hasVolatile, isVolatile } from '../../sql/volatile.ts'
 import type { Page } from '../query/merging/split.ts'
 import { anchorOf, findInCorrelated, findObstacle, isCorrelated } from './locality.ts'
 import { isPartitioned, type Partitioning, type Partitions, tablesIn } from './partitions.ts'
@@ -106,17 +107,51 @@ export function planMerge(
       if (isCorrelated(scopes, subquery)) addStep(subquery as Select, 'matches')
       else plan(subquery, node === subquery && canPin(partitions, subquery) ? 'keys' : 'rows')
     }
+    if (goal === 'rows' && !staged.has(query) && isRandom(scopes, query))
+      addStep(query as Select, goal)
   }
 
   // The copies of a broadcast table can break ties differently, so one of them chooses such a page for all.
   for (const node of nodes.toReversed()) {
     const isChoice = node.kind === 'select' && node !== tree && node.from && isPaged(node)
     if (isChoice && !isPartitioned(partitions, node) && !isCorrelated(scopes, node))
-      addStep(node, hasPlainRows(scopes, node) ? 'keys' : 'rows')
+      addStep(node, canRereadRows(scopes, node) ? 'keys' : 'rows')
   }
+  for (const node of nodes)
+    if (node !== tree && needsOneEvaluation(partitions, node)) plan(node, 'rows')
   plan(tree, 'result')
+  for (const select of [...steps.keys()].slice(0, -1)) requireFixedRows(scopes, select as Select)
   return { partitions, steps: [...steps.values()] }
 }
+
+/** Postgres evaluates an uncorrelated subquery once, so all its readers see the same random values. */
+const isRandom = (scopes: Scopes, query: Query): boolean =>
+  scopes.isPostgres &&
+  query.kind === 'select' &&
+  [...query.outputs, query.where].some(
+    (item) => item && partsOf(item.expression).some(isVolatile),
+  ) &&
+  !isCorrelated(scopes, query)
+
+const useCount = ({ relations }: Scopes, query: Query): number =>
+  [...relations.values()].filter(({ body }) => body === query).length
+
+const needsOneEvaluation = (partitions: Partitions, node: SyntaxNode): node is Query =>
+  isQuery(node) &&
+  isRandom(partitions.scopes, node) &&
+  (!isPartitioned(partitions, node) || useCount(partitions.scopes, node) > 1)
+
+/** In a later step, each shard repeats the final query of a merged subquery. */
+function requireFixedRows(scopes: Scopes, select: Select): void {
+  const parts = resultParts(select)
+  const isGrouped = select.groups[0] || parts.some((node) => isAggregateCall(scopes, node))
+  if (isGrouped && parts.some(isVolatile))
+    throw refusal('a random value in a subquery that aggregates', 'Use two queries')
+}
+
+const canRereadRows = (scopes: Scopes, select: Select): boolean =>
+  hasPlainRows(scopes, select) &&
+  !hasVolatile([select.where?.expression, ...(select.from?.items ?? [])])
 
 const testsExistence = (node: SyntaxNode, query: Query): boolean =>
   node.kind === 'operation' &&
@@ -179,8 +214,8 @@ const hasPlainRows = (scopes: Scopes, select: Select): boolean =>
 const canPin = (partitions: Partitions, query: Query): boolean =>
   query.kind === 'select' &&
   partitions.isPaged(query) &&
-  hasPlainRows(partitions.scopes, query) &&
-  [...partitions.scopes.relations.values()].filter(({ body }) => body === query).length === 1
+  canRereadRows(partitions.scopes, query) &&
+  useCount(partitions.scopes, query) === 1
 
 /** A database keeps the order of a derived table for a query, or an aggregate such as `json_agg`, that has none of its own. */
 function orderedSource(partitions: Partitions, select: Select): Query | undefined {

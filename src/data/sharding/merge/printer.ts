@@ -11,6 +11,8 @@ export interface Source {
   readonly statement: ParsedStatement
   readonly values: readonly unknown[]
   readonly dialect: Dialect
+  /** The casts of parameters, by their start. */
+  readonly parameterTypes?: ReadonlyMap<number, string>
   /** They come before any edit inside them. */
   readonly replacements: readonly (Span & { readonly node: Node })[]
 }
@@ -23,6 +25,7 @@ interface OwnNode extends Node {
   /** For all spans below. */
   readonly edits?: readonly Edit[]
   readonly index?: number
+  readonly type?: string | undefined
 }
 
 /** @param kind `ReferenceNode` if it is a value of the row. */
@@ -33,12 +36,13 @@ export const spanNode = (
 
 /** MySQL has a new parameter for each use of a value, so there equal values make equal nodes. */
 export const parameterNode = (
-  { values, dialect }: Source,
-  { index }: Parameter,
+  { values, dialect, parameterTypes }: Source,
+  { index, start }: Parameter,
 ): K.ValueNode & OwnNode => ({
   kind: 'ValueNode',
   value: values[index],
   index: dialect.name === 'postgres' ? index : 0,
+  type: parameterTypes?.get(start),
 })
 
 /** Visits the nodes in the order of the text, which is that of MySQL's parameters. */
@@ -88,6 +92,7 @@ export function print(source: Source, root: Node, rootEdits: readonly Edit[] = [
       return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}' COLLATE utf8mb4_bin`
     const id = node.index ?? node
     if (dialect.name === 'mysql' || !numbers.has(id)) numbers.set(id, values.push(node.value))
+    if (node.type) return `($${numbers.get(id)}::${node.type})`
     return dialect.name === 'mysql' ? '?' : `$${numbers.get(id)}`
   }
 

@@ -20,10 +20,30 @@ export async function stageRows(run: Run, step: Step): Promise<Node> {
   const clauses = resolveClauses(run, run.partitions, step.select)
   if (run.dialect.name === 'mysql') requireExactColumns(run, step, clauses)
   const names = await outputNames(run, step.select)
-  const outputs = clauses.outputs.map(({ node }, at) => ({ name: `holdfast_out_${at}`, node }))
+  const untyped = untypedOutputs(run, step)
+  const outputs = clauses.outputs.map(({ node }, at) => ({
+    name: `holdfast_out_${at}`,
+    node: untyped[at] ? raw`null` : node,
+  }))
   const { final } = await gatherStep(run, step, { ...clauses, outputs })
-  const columns = outputs.map(({ name }, at) => raw`${name} as ${identifier(names[at] ?? name)}`)
+  const columns = outputs.map(
+    ({ name }, at) => raw`${untyped[at] ?? name} as ${identifier(names[at] ?? name)}`,
+  )
   return raw`select ${joinNodes(columns, ', ')} from ${final.query} as merged`
+}
+
+/** On Postgres, a null, string or parameter takes its type from the other side of a set operation, so it must stay as written. */
+function untypedOutputs(
+  { statement, partitions: { scopes } }: Run,
+  { select }: Step,
+): (Node | undefined)[] {
+  const isSide = descendants(statement.tree).some(
+    (node) => node.kind === 'set operation' && (node.left === select || node.right === select),
+  )
+  if (!scopes.isPostgres || !isSide || select.distinct) return []
+  return (scopes.results.get(select) ?? []).map(({ item }) =>
+    item && /^(literal|parameter)$/.test(item.expression.kind) ? spanNode(item) : undefined,
+  )
 }
 
 /** A derived table on MySQL would pass such a column on with another type. */
@@ -74,15 +94,33 @@ function keyOutputs({ access, partitions }: Run, relations: readonly Relation[])
 }
 
 /** @param rows of literals. */
-function isAmong(outputs: Outputs, rows: readonly Row[]): Node {
-  const test = (literal: unknown): string =>
-    /^NULL/.test(String(literal)) ? 'is null' : `= ${literal}`
-  const matches = rows.map((row) =>
-    joinNodes(
-      outputs.map(({ name, node }) => raw`${node} ${test(row[name])}`),
-      ' and ',
-    ),
-  )
+function isAmong({ dialect }: Run, outputs: Outputs, rows: readonly Row[]): Node {
+  const givenIn = (row: Row) => outputs.filter(({ name }) => !/^NULL/.test(String(row[name])))
+  // Postgres can take minutes to compile a long OR, so the rows with the same nulls share a list.
+  const lists = new Map<unknown, Row[]>()
+  for (const row of rows) {
+    const id =
+      dialect.name === 'postgres'
+        ? givenIn(row)
+            .map(({ name }) => name)
+            .join()
+        : row
+    if (!lists.get(id)?.push(row)) lists.set(id, [row])
+  }
+  const matches = [...lists.values()].map((list) => {
+    const first = list[0] as Row
+    const given = givenIn(first)
+    const nulls = outputs
+      .filter((one) => !given.includes(one))
+      .map(({ node }) => raw`${node} is null`)
+    const tuples = list.map((row) => `(${given.map(({ name }) => row[name])})`).join()
+    const columns = given.map(({ node }) => node)
+    const tests =
+      list[1] && given[0]
+        ? [raw`(${joinNodes(columns, ', ')}) in (values ${tuples})`]
+        : given.map(({ name, node }) => raw`${node} = ${String(first[name])}`)
+    return joinNodes([...tests, ...nulls], ' and ')
+  })
   return raw`(${joinNodes([raw`1 = 0`, ...matches], ' or ')})`
 }
 
@@ -95,7 +133,7 @@ export async function pinKeys(run: Run, step: Step): Promise<Node> {
   const { rows } = await runOne(run.merger, { ...print(run, final.query), literals })
   const terms = order.map((item) => raw`${spanNode(item)} ${item.direction}`)
   return raw`${spanNode({ start, end: from?.end ?? end })}
-    where (${where ? spanNode(where) : '1 = 1'}) and ${isAmong(outputs, rows)}
+    where (${where ? spanNode(where) : '1 = 1'}) and ${isAmong(run, outputs, rows)}
     ${terms[0] ? raw`order by ${joinNodes(terms, ', ')}` : ''}`
 }
 
@@ -121,5 +159,5 @@ export async function findMatches(run: Run, step: Step): Promise<Node> {
     { literals: outputs.map(({ name }) => name) },
   )
   const rows = results.flat().flatMap((result) => result.rows)
-  return raw`select 1 ${run.dialect.name === 'mysql' ? 'from dual' : ''} where ${isAmong(outputs, rows)}`
+  return raw`select 1 ${run.dialect.name === 'mysql' ? 'from dual' : ''} where ${isAmong(run, outputs, rows)}`
 }

@@ -6,14 +6,32 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import type { Row, Statement } from '../dialects.ts'
 import type { Shard } from '../shard.ts'
 
-/** The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. */
+/**
+ * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
+ * index is a unique one with a condition or expression, or an exclusion constraint.
+ */
 export type Fact = readonly [
-  kind: 'column' | 'key' | 'schema' | 'trigger' | 'view' | 'aggregate' | 'set' | 'function',
+  kind:
+    | 'column'
+    | 'key'
+    | 'index'
+    | 'schema'
+    | 'trigger'
+    | 'view'
+    | 'aggregate'
+    | 'set'
+    | 'function',
   name: string,
   column: string,
   position: number,
   ...details: (string | number | boolean | null)[],
 ]
+
+/** On Postgres, the partitions and inheriting tables of these tables, each with its `root`. */
+export const partitionsSql = (names: string): string => `WITH RECURSIVE below (id, root) AS (
+    SELECT oid, relname FROM pg_class WHERE relname IN (${names}) AND relhassubclass AND pg_table_is_visible(oid)
+    UNION SELECT inhrelid, root FROM below JOIN pg_inherits ON inhparent = id)
+  SELECT relname, root FROM below JOIN pg_class ON oid = id WHERE relname <> root`
 
 function postgresFacts(names: string): string[] {
   const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`
@@ -29,6 +47,11 @@ function postgresFacts(names: string): string[] {
      FROM pg_class t JOIN pg_index ON indrelid = t.oid, unnest(indkey) WITH ORDINALITY AS k (own, place), pg_attribute
      WHERE ${isOurs} AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND place <= indnkeyatts
        AND attrelid = t.oid AND attnum = own`,
+    `${fact(`'index', relname, attname, place, indexrelid::text`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
+       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own AND (indisunique OR EXISTS (
+         SELECT FROM pg_constraint JOIN pg_operator o ON o.oid = conexclop[place] WHERE conindid = indexrelid AND oprname = '='))
+     WHERE ${isOurs} AND (indisexclusion OR indisunique AND (indpred IS NOT NULL OR indexprs IS NOT NULL)) AND place <= indnkeyatts`,
     `${fact(`'key', t.relname, a.attname, place, conname, p.relname, b.attname`)}
      FROM pg_class t JOIN pg_constraint ON conrelid = t.oid JOIN pg_class p ON p.oid = confrelid,
        unnest(conkey, confkey) WITH ORDINALITY AS k (own, other, place), pg_attribute a, pg_attribute b
@@ -36,6 +59,7 @@ function postgresFacts(names: string): string[] {
        AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
     `${fact(`'schema', nspname`)} FROM pg_namespace WHERE oid IN (SELECT relnamespace FROM pg_class t WHERE ${isOurs})`,
     `${fact(`'view', relname`)} FROM pg_class t WHERE relkind IN ('v', 'm') AND ${isUsers('pg_class')}`,
+    `${fact(`'view', relname`)} FROM (${partitionsSql(names)}) AS partitions`,
     `${fact(`CASE WHEN proretset THEN 'set' ELSE 'aggregate' END, lower(proname)`)}
      FROM pg_proc WHERE prokind = 'a' OR proretset GROUP BY proretset, proname`,
     `${fact(`'function', lower(proname)`)} FROM pg_proc t WHERE provolatile <> 'i' AND ${isUsers('pg_proc')}`,

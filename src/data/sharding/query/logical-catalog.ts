@@ -10,6 +10,8 @@ export interface QueryColumn {
   readonly name: string
   /** In lower case. */
   readonly type: string
+  /** As SQL names the type. */
+  readonly declaredType: string
   /** Empty if the type has none, and on SQLite. */
   readonly collation: string
   readonly isNullable: boolean
@@ -38,7 +40,10 @@ export interface QueryCatalog {
   readonly primaryKeys: ReadonlyMap<string, readonly string[]>
   /** With the primary keys. A database enforces each in one physical table only. */
   readonly uniqueKeys: ReadonlyMap<string, readonly (readonly string[])[]>
+  /** The other indexes on which rows can conflict. An empty name stands for an expression. */
+  readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
   readonly foreignKeys: readonly ForeignKey[]
+  /** With the partitions of the tables, which also show their rows under another name. */
   readonly views: ReadonlySet<string>
   /** On MySQL, the physical tables with an INSERT trigger of the user. */
   readonly triggered: ReadonlySet<string>
@@ -69,6 +74,7 @@ const columnsOf = (facts: TableFacts) =>
     .map(([, , name, , type, collation, isNullable, isGenerated, isInvisible]) => ({
       name,
       type: String(type).toLowerCase(),
+      declaredType: String(type),
       collation: String(collation ?? ''),
       isNullable: !!isNullable,
       isGenerated: !!isGenerated,
@@ -85,6 +91,13 @@ function keysOf(facts: TableFacts, logicalNames: ReadonlyMap<unknown, string>) {
       parent: logicalNames.get(key[0]?.[5]) ?? String(key[0]?.[5] ?? ''),
       parentColumns: key.map((fact) => String(fact[6] ?? '')),
     }))
+}
+
+function conflictIndexesOf(facts: TableFacts): string[][] {
+  const parts = facts.filter(([kind]) => kind === 'key' || kind === 'index')
+  return [...groupFacts(parts, (fact) => `${fact[4]} ${fact[5]}`).values()]
+    .filter((index) => index.some(([kind, , column]) => kind === 'index' || column === null))
+    .map((index) => index.map(([, , column]) => column ?? ''))
 }
 
 function describeTable(
@@ -112,6 +125,7 @@ function describeTable(
     renamed: lists.some(({ length }) => length === columns.length) ? [] : [...others],
     primaryKey: keys.find(({ isPrimary }) => isPrimary)?.columns ?? [],
     uniqueKeys: keys.filter(({ parent }) => !parent).map((key) => key.columns),
+    conflictIndexes: inAll(existing.map(conflictIndexesOf), String),
     foreignKeys: keys.filter(({ parent }) => parent).map((key) => ({ ...key, table })),
   }
 }
@@ -148,6 +162,7 @@ export function logicalCatalog(
     retyped: new Set(described.flatMap(({ retyped }) => retyped)),
     primaryKeys: new Map(described.map(({ table, primaryKey }) => [table, primaryKey])),
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
+    conflictIndexes: new Map(described.map((one) => [one.table, one.conflictIndexes])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),
     views: named('view'),
     triggered: named('trigger'),

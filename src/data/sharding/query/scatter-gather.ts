@@ -23,14 +23,14 @@ import {
 import { select } from './merging/select.ts'
 import { splitQuery } from './merging/split.ts'
 import { planUnmatched } from './merging/unmatched.ts'
-import { resolveNames } from './names.ts'
+import { type ResolvedQuery, resolveNames } from './names.ts'
 import { routeOneKey } from './one-key.ts'
 import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physical.ts'
 import { catalogOf, type QueryCatalog, withCatalog } from './query-catalog.ts'
 import { requireSelfContained } from './raw-sql.ts'
 import { isKey, type Route, requireRead, routeQuery } from './route.ts'
 import { groupDependents, keyLinks, requireOrderInUnion, starredTables } from './table-keys.ts'
-import { type Node, raw } from './tree.ts'
+import { findBelow, is, type Node, raw, rewrite } from './tree.ts'
 
 export type Query = (
   build: (tables: never) => unknown,
@@ -140,7 +140,7 @@ async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<re
   const outer = route.keys?.length || targets.length === 1 ? undefined : outerAnchor(route)
   const keepsKeysTogether = branches.length === 1 || plan.keepsKeysTogether
   const inner = sources.filter((_, at) => route.query.joins?.[at - 1]?.joinType !== 'LeftJoin')
-  const resolved = resolveNames(route, catalog)
+  const resolved = await withOneClock(resolveNames(route, catalog), targets)
   const split = splitQuery(route.query, resolved, {
     dialect: dialect.name,
     page,
@@ -181,6 +181,27 @@ async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<re
   return final.finish(
     final.rows ?? (await runOne(pickTarget(scatter), builder.compile(final.query))).rows,
   )
+}
+
+const isNow = (node: Node): boolean => is(node, 'FunctionNode') && /^now$/i.test(node.func)
+
+/** Each Postgres has its own `now()`, which would set apart the rows that a query sorts or groups by their age. */
+async function withOneClock(
+  resolved: ResolvedQuery,
+  [target, other]: readonly ReadTarget[],
+): Promise<ResolvedQuery> {
+  if (target?.view.shard.dialect.name !== 'postgres' || !other || !findBelow(resolved, isNow))
+    return resolved
+  const { rows } = await runOne(target, { text: 'SELECT now()', values: [], literals: ['now'] })
+  const time = raw`${String(rows[0]?.now)}`
+  const fix = (root: Node) => rewrite(root, (node) => (isNow(node) ? time : undefined))
+  return {
+    ...resolved,
+    outputs: resolved.outputs.map((output) => ({ ...output, node: fix(output.node) })),
+    groups: resolved.groups.map(fix),
+    having: resolved.having && fix(resolved.having),
+    order: resolved.order.map((item) => ({ ...item, orderBy: fix(item.orderBy) })),
+  }
 }
 
 /** The first sharded table, if it is on the right of a left join. */

@@ -1,8 +1,10 @@
 /**
  * A view or a user-defined function runs in one database, where it would see only some rows of a sharded table. So its
  * definition must not contain the name of one, nor dynamic SQL. It is read for each call, because it can be replaced.
+ * A partition counts as a view of its table.
  */
 import { unsupportedSql } from '../../sql/refusal.ts'
+import { partitionsSql } from '../query/catalog-facts.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
 import { queryPrimaries, type RoutedCall, type TextRow, textRows } from './call.ts'
 import { literalSql } from './schema.ts'
@@ -35,7 +37,13 @@ async function readDefinitions(
   const { catalog, isPostgres } = plan.schema
   const plain = plainTables.get(catalog) ?? new Set()
   if (kind === 'view' && plain.has(name)) return []
-  const text = `${definitionsSql[isPostgres ? 'postgres' : 'mysql'][kind]} ${literalSql(plan.schema, name.toLowerCase())}`
+  const literal = (value: string) => literalSql(plan.schema, value)
+  let text = `${definitionsSql[isPostgres ? 'postgres' : 'mysql'][kind]} ${literal(name.toLowerCase())}`
+  if (isPostgres && kind === 'view') {
+    const { tables, broadcast } = plan.schema.router.set
+    const partitions = partitionsSql([...tables.keys(), ...broadcast].map(literal).join())
+    text += ` UNION ALL SELECT root::text FROM (${partitions}) AS partitions WHERE relname = ${literal(name)}`
+  }
   const request = { text, values: [] }
   const result = await (plan.unsharded
     ? access.unsharded(request, false)
@@ -65,7 +73,7 @@ export async function checkDefinitions(call: RoutedCall): Promise<'none' | 'read
   const writes = () =>
     ['insert', 'update', 'delete', 'truncate', isPostgres ? 'merge' : 'replace'].some(has)
   let isWritten = false
-  for (const [subject, [kind, name]] of pending) {
+  for (const [kind, name] of pending.values()) {
     const bodies = await readDefinitions(call, kind, name)
     if (bodies.length === 0) continue
     for (const word of bodies.join(' ').toLowerCase().split(/\W+/)) words.add(word)
@@ -75,8 +83,8 @@ export async function checkDefinitions(call: RoutedCall): Promise<'none' | 'read
     )
     if (table || has('execute') || has('call') || !bodies.every(Boolean)) {
       throw unsupportedSql(
-        `The ${subject} may use ${table ?? 'sharded tables'}, and would run in only one database`,
-        'Put its SQL into the statement, or use it in shard(key).transaction()',
+        `The ${kind === 'view' && isPostgres ? 'view or partition' : kind} ${name} may use ${table ?? 'sharded tables'}, and would run in only one database`,
+        'Name its tables in the statement itself, or use it in shard(key).transaction()',
       )
     }
     for (const inner of catalog.views) if (has(inner)) add('view', inner)

@@ -10,9 +10,10 @@ import { catalogOf } from '../query/query-catalog.ts'
 import type { RoutedCall } from './call.ts'
 import { checkDefinitions } from './definitions.ts'
 import { executeLookup } from './lookup.ts'
-import { rewritten } from './physical.ts'
+import { hasUnion, namesOf, rewritten } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
 import { executeRead } from './read.ts'
+import { shardKeysOf } from './values.ts'
 import { executeCompound } from './writes/compound.ts'
 import { executeInsert } from './writes/insert.ts'
 import { executeLocking } from './writes/locking.ts'
@@ -33,6 +34,7 @@ export async function executeStatement(
   const call = { access, plan, request, run }
   const hidden = plan.unsharded || plan.functions[0] ? await checkDefinitions(call) : 'none'
   if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
+  if (plan.hasRowAddress) requireOneTable(call)
   const changes = plan.targets.size > 0 || plan.locking.length > 0
   if (plan.sharded.length > 0)
     return changes ? executeFenced(call) : (executeLookup(call) ?? executeRead(call))
@@ -59,6 +61,12 @@ async function loadPlan(access: ShardAccess, statement: Plan['statement']): Prom
     )
     return planOf(router, complete, statement)
   }
+}
+
+function requireOneTable({ plan, request: { values } }: RoutedCall): void {
+  const keys = shardKeysOf(plan.schema, plan.sharded, values)
+  if (keys === undefined || keys.length > 1 || hasUnion(namesOf(plan, values)))
+    throw unsupportedSql('ctid identifies a row only in one physical table', 'Use the primary key')
 }
 
 const asWritten = ({ plan, request }: RoutedCall): SqlRequest =>

@@ -34,6 +34,8 @@ export interface Plan extends Analysis {
   readonly functions: readonly string[]
   /** The folded names of the columns that it can read, or `undefined` for all. */
   readonly columns: ReadonlySet<string> | undefined
+  /** Whether it names `ctid` of Postgres, which repeats in each physical table. */
+  readonly hasRowAddress: boolean
   /** The rewritten text for some choices of physical tables. */
   readonly texts: Map<string, string>
 }
@@ -87,6 +89,9 @@ function createPlan(schema: Schema, statement: Plan['statement']): Plan {
     locking: queries.filter(({ locking }) => locking),
     functions: calls.filter((name) => catalog.userFunctions.has(name)),
     columns: namedColumns(analysis, nodes),
+    hasRowAddress:
+      schema.isPostgres &&
+      nodes.some((node) => node.kind === 'column' && node.path.at(-1)?.name === 'ctid'),
     texts: new Map(),
   }
 }

@@ -113,9 +113,16 @@ export function groupingEdits(plan: Plan, unions: Unions): Edit[] {
     if (!end) return []
     return itemsOf(query).flatMap((item) => {
       if (item.kind !== 'table' || !unions.has(item)) return []
-      const added = dependentColumns(plan, query, item).map(
-        ({ name }) => `, ${quote(aliasOf(item))}.${quote(name)}`,
+      const dependent = dependentColumns(plan, query, item)
+      const incomparable = dependent.find(({ type }) =>
+        /^(json|xml|point|polygon)(\[\])?$/.test(type),
       )
+      if (incomparable && plan.schema.isPostgres)
+        throw unsupportedSql(
+          `The ${incomparable.type} column ${incomparable.name} cannot be grouped over several physical tables`,
+          'Leave it out, or aggregate in a subquery',
+        )
+      const added = dependent.map(({ name }) => `, ${quote(aliasOf(item))}.${quote(name)}`)
       return { start: end, end, text: added.join('') }
     })
   })

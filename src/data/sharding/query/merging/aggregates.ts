@@ -75,6 +75,8 @@ function overPartials(
   if (node.func === 'sum') {
     // Postgres widens the type with each sum. During a migration the shards can differ in it.
     const column = name(node)
+    // Without a row to tell the type, `min` gives a null that has it.
+    if (dialect === 'postgres' && rows.length === 0) return raw`min(${column})`
     const isWidened =
       rows.length > 0 && rows.every((row) => String(row[column]).endsWith('::bigint'))
     return raw`sum(${column})${isWidened ? '::bigint' : ''}`

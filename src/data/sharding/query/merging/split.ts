@@ -72,7 +72,10 @@ function overGroups(
     if (name !== undefined) return raw`${name}`
     if (is(node, 'AggregateFunctionNode')) return mergeAggregate(node)
     if (!isRowValue(node)) return undefined
-    throw unsupported('a column that is neither grouped nor aggregated', 'it in GROUP BY')
+    throw unsupported(
+      'a column that is neither grouped nor aggregated',
+      'it in GROUP BY, or the whole expression around it',
+    )
   }
 
   /** A literal lacks SQLite's affinity and MySQL's ENUM, SET and YEAR, so the shards compare their own columns. */
@@ -218,7 +221,7 @@ export function splitQuery(
           : undefined
         return { ...mysql.final(results, physical(shape), pageClauses(page)), rows: known }
       }
-      const values = rows.length > 0 ? `union all values ${rows.map(formatTuple)}` : ''
+      const values = valuesSql(rows)
       const froms = [raw`(select * from ${physical(shape)} as shape ${values}) as gathered`]
       const outer = regroups ? finalClauses(rows) : plan.final
       const ordered = isDistinct
@@ -232,6 +235,20 @@ export function splitQuery(
       return { query: select({ ...outer, order: ordered }, rest), finish: (found) => found }
     },
   }
+}
+
+function valuesSql(rows: readonly Row[]): string {
+  // Postgres cannot read such a literal.
+  if (
+    Object.values(rows[0] ?? {}).some((literal) =>
+      /::record(\[\])?$/.test(String(literal).slice(-10)),
+    )
+  )
+    throw unsupported(
+      'a row value to merge from several shards',
+      'its columns, or to_jsonb() of it',
+    )
+  return rows.length > 0 ? `union all values ${rows.map(formatTuple)}` : ''
 }
 
 /** What MySQL's final query gives if it only concatenates. */

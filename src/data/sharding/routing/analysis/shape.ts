@@ -14,7 +14,7 @@ export const projectionOf = (select: Select): Expression[] =>
     ...(typeof select.distinct === 'boolean' ? [] : select.distinct),
   ].map(({ expression }) => expression)
 
-function ownCalls(node: SyntaxNode): Call[] {
+export function ownCalls(node: SyntaxNode): Call[] {
   if (node.kind === 'subquery') return []
   return [...(node.kind === 'call' ? [node] : []), ...childrenOf(node).flatMap(ownCalls)]
 }

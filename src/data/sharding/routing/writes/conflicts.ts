@@ -4,14 +4,14 @@
  */
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
-import type { Insert, Item } from '../../../sql/syntax/tree.ts'
+import type { Edit, Insert, Item } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
 import { keyText } from '../../shard-key.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
 import { type Parts, queryPrimaries, type RoutedCall, separated } from '../call.ts'
 import { heldSql } from '../physical.ts'
 import type { Plan } from '../plan.ts'
-import { amongSql } from '../schema.ts'
+import { amongSql, domainOf, literalSql } from '../schema.ts'
 import { constantOf, distinctKeys } from '../values.ts'
 import { targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows } from './new-rows.ts'
@@ -40,7 +40,8 @@ export function globalUniques(plan: Plan, insert: Insert): string[][] {
   const named = conflict.target.map(
     (node) => (node.kind === 'column' && node.path.at(-1)?.name) || '',
   )
-  const uniques = (named.length > 0 ? [named] : (catalog.uniqueKeys.get(table) ?? []))
+  const all = [catalog.uniqueKeys, ...(conflict.constraint ? [] : [catalog.conflictIndexes])]
+  const uniques = (named.length > 0 ? [named] : all.flatMap((indexes) => indexes.get(table) ?? []))
     .map((unique) => unique.map(fold))
     .filter((unique) => !keysOf(plan, table).every((key) => unique.includes(key)))
   const isComputed = (name: string) =>
@@ -113,6 +114,94 @@ function candidatesOf(
   })
 }
 
+const columnIn = ({ schema }: Plan, table: string, name: string) =>
+  schema.catalog.tables.get(table)?.find((column) => column.name === name)
+
+/** What the column would store, such as the date of a timestamp. */
+function storedSql(plan: Plan, table: string, name: string, cell: Item | string): Parts {
+  const type = plan.schema.isPostgres && columnIn(plan, table, name)?.declaredType
+  return ['(', cell, type ? `)::${type}` : ')']
+}
+
+/** Only the database knows which of the new rows are equal in `citext`, or in computed values. */
+async function requireDistinct(
+  { access, plan, request }: RoutedCall,
+  insert: Insert,
+  candidates: readonly Candidate[],
+  edits: readonly Edit[],
+): Promise<void> {
+  const { isPostgres, quote } = plan.schema
+  const { table, shards } = targetOf(plan, insert)
+  const places = candidates.map(({ key, tableKey }) => keyText([...key, ...tableKey]))
+  const numbers = new Map(places.map((place, at) => [place, at]))
+  const isPlain = ([name, { expression }]: Candidate['cells'][number]): boolean => {
+    const column = columnIn(plan, table, name)
+    return (
+      !!column &&
+      /^(text|integer)$/.test(domainOf(column, false)) &&
+      /^(literal|parameter)$/.test(expression.kind)
+    )
+  }
+  if (!isPostgres || numbers.size < 2 || candidates.every(({ cells }) => cells.every(isPlain)))
+    return
+  const names = [...new Set(candidates.flatMap(({ cells }) => cells.map(([name]) => name)))]
+  const tuples = candidates.map(({ cells }, at) => [
+    `(${numbers.get(places[at] ?? '')}`,
+    ...names.flatMap((name) => {
+      const cell = cells.find(([own]) => own === name)?.[1]
+      return [', ', ...(cell ? storedSql(plan, table, name, cell) : ['NULL'])]
+    }),
+    ')',
+  ])
+  const columns = names.map(quote)
+  // The empty branch gives the collations.
+  const query = render(plan.statement, request.values, edits, [
+    `SELECT 1 FROM (SELECT 0 AS holdfast_place, ${columns} FROM ${quote(shards?.names[0] ?? table)} WHERE false UNION ALL VALUES `,
+    ...separated(tuples, ', '),
+    `) AS proposed WHERE (${columns}) IS NOT NULL GROUP BY ${columns} HAVING count(DISTINCT holdfast_place) > 1 LIMIT 1`,
+  ])
+  const found = await queryPrimaries(access, [candidates[0]?.key ?? []], () => query)
+  if (access.client.rowsOf(found).length > 0)
+    throw conflictRefusal(plan, insert, `has rows with the same ${names} and different keys`)
+}
+
+const qualified = ({ schema }: Plan, name: string) => `holdfast_row.${schema.quote(name)}`
+
+/** A condition that the row has the unique values of a candidate, and other keys. */
+function conflictsSql(plan: Plan, table: string, candidates: readonly Candidate[]): Parts {
+  const { schema } = plan
+  const keyNames = keysOf(plan, table)
+  const keys = keyNames.map((name) => qualified(plan, name))
+  const [compared, other] = new Set(
+    candidates.map(({ cells }) => cells.map(([name]) => qualified(plan, name)).join()),
+  )
+  if (!schema.isPostgres || other || candidates.length === 1) {
+    const each = candidates.map(({ cells, key, tableKey }) => [
+      ...cells.flatMap(([name, cell]) => [
+        `${qualified(plan, name)} = `,
+        ...storedSql(plan, table, name, cell),
+        ' AND ',
+      ]),
+      `NOT (${amongSql(schema, keys, [[...key, ...tableKey]])})`,
+    ])
+    return separated(each, ' OR ')
+  }
+  // Postgres is slow to compile a long OR.
+  const tuples = candidates.map(({ cells, key, tableKey }) => {
+    const parts = [...key, ...tableKey].map(
+      (part, at) => [keyNames[at] ?? '', literalSql(schema, part)] as const,
+    )
+    const values = [...parts, ...cells].map(([name, cell]) => storedSql(plan, table, name, cell))
+    return ['(', ...separated(values, ', '), ')']
+  })
+  const columns = [...keys, ...(candidates[0]?.cells ?? [])].map((_, at) => `column${at + 1}`)
+  return [
+    'EXISTS (SELECT FROM (VALUES ',
+    ...separated(tuples, ', '),
+    `) AS proposed WHERE (${compared}) = (${columns.slice(keys.length)}) AND (${keys}) <> (${columns.slice(0, keys.length)}))`,
+  ]
+}
+
 export async function requireLocalConflicts(
   call: RoutedCall,
   insert: Insert,
@@ -121,14 +210,12 @@ export async function requireLocalConflicts(
   const { access, plan, request } = call
   const { schema } = plan
   const { table, shards } = targetOf(plan, insert)
-  const qualified = (name: string) => `holdfast_row.${schema.quote(name)}`
-  const matches = ({ cells, key, tableKey }: Candidate): Parts => [
-    ...cells.flatMap(([name, cell]) => [`${qualified(name)} = (`, cell, ') AND ']),
-    `NOT (${amongSql(schema, keysOf(plan, table).map(qualified), [[...key, ...tableKey]])})`,
-  ]
+  const replacements = edits.filter(({ start, end }) => start < end)
   for (const unique of globalUniques(plan, insert)) {
     const covers = (key: readonly string[]) => key.every((name) => unique.includes(name))
-    const comparisons = candidatesOf(call, insert, { rows, edits }, unique).flatMap((candidate) =>
+    const candidates = candidatesOf(call, insert, { rows, edits }, unique)
+    await requireDistinct(call, insert, candidates, replacements)
+    const comparisons = candidates.flatMap((candidate) =>
       (covers(schema.tableKey(table)) ? [candidate.table] : (shards?.names ?? [])).map((name) => ({
         name,
         candidate,
@@ -139,18 +226,22 @@ export async function requireLocalConflicts(
       const batch = comparisons.splice(0, comparisonsPerQuery)
       const found = await queryPrimaries(access, scope, (view) => {
         const held = view.isMoving
-          ? ` AND ${heldSql(plan, view, schema.shardKey(table).map(qualified))}`
+          ? ` AND ${heldSql(
+              plan,
+              view,
+              schema.shardKey(table).map((name) => qualified(plan, name)),
+            )}`
           : ''
         const selects = [...new Set(batch.map(({ name }) => name))].map((name) => [
           `SELECT 1 FROM ${schema.quote(name)} AS holdfast_row WHERE (`,
-          ...separated(
-            batch.filter((one) => one.name === name).map(({ candidate }) => matches(candidate)),
-            ' OR ',
+          ...conflictsSql(
+            plan,
+            table,
+            batch.flatMap((one) => (one.name === name ? one.candidate : [])),
           ),
           `)${held}`,
         ])
         const parts = [...separated(selects, ' UNION ALL '), ' LIMIT 1']
-        const replacements = edits.filter(({ start, end }) => start < end)
         return {
           ...render(plan.statement, request.values, replacements, parts),
           isPrepared: request.isPrepared,

@@ -5,6 +5,7 @@
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Edit, Select, UpdateOrDelete, Write } from '../../../sql/syntax/tree.ts'
 import { joinedItems } from '../../../sql/syntax/walk.ts'
+import { hasVolatile } from '../../../sql/volatile.ts'
 import { canonicalKey, keySeparator } from '../../shard-key.ts'
 import { compose, type Parts, queryPrimaries, type RoutedCall, textRows } from '../call.ts'
 import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } from '../physical.ts'
@@ -23,6 +24,24 @@ export const otherKeysRefusal = ({ schema }: Plan, { table }: TableUse): Error =
     `Add a condition on ${table}.${schema.shardKey(table)}, or read those rows in a separate statement`,
   )
 
+/** The parts of a split statement would each compute their own random value, where one database computes it once. */
+export function requireRepeatable(
+  { results }: Plan,
+  { with: common, ...tree }: Filtered | Write,
+  isProbed = false,
+): void {
+  const filter = isProbed && 'where' in tree ? tree.where?.expression : undefined
+  const bodies = common?.tables.map(({ body }) => body) ?? []
+  // Each subquery in the values of an INSERT belongs to one row.
+  const subqueries =
+    tree.kind === 'insert' ? [] : [...results.keys()].filter(({ start }) => start > tree.start)
+  if (hasVolatile([filter, ...bodies, ...subqueries]))
+    throw unsupportedSql(
+      'The statement runs in several parts, which would each compute other random values',
+      'Select those values or rows first, or name one shard key and table key',
+    )
+}
+
 /** FROM and WHERE of a query for the statement's rows. */
 export function rowsOf(tree: Filtered): Parts {
   const { from, where } = tree
@@ -39,6 +58,7 @@ export async function findKeys(call: RoutedCall, tree: Filtered, leader: TableUs
   if (stray) throw otherKeysRefusal(plan, stray)
   const named = shardKeysOf(plan.schema, [leader], values)
   if (named) return named
+  requireRepeatable(plan, tree, true)
   const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain' }
   const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
   // One more, for the null of an outer join.

@@ -6,18 +6,18 @@ import type { MysqlHeader, MysqlResult } from '../../../sql/pool/clients.ts'
 import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
-import type { Insert, Span } from '../../../sql/syntax/tree.ts'
+import type { Edit, Insert, Query, Span } from '../../../sql/syntax/tree.ts'
 import type { WriteTarget } from '../../pool/types.ts'
 import { keyText } from '../../shard-key.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
 import { compose, type RoutedCall, runWithoutRows, separated, textRows } from '../call.ts'
-import { namesOf, replace, rewritten, tableEdits } from '../physical.ts'
+import { insertAt, namesOf, replace, rewritten, tableEdits } from '../physical.ts'
 import { followsKey, type TableUse } from '../plan.ts'
 import { literalSql } from '../schema.ts'
 import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { globalUniques, requireLocalConflicts } from './conflicts.ts'
-import { otherKeysRefusal, targetOf } from './find-keys.ts'
+import { otherKeysRefusal, requireRepeatable, targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
 import { redirectUpsert } from './redirected-upsert.ts'
 
@@ -103,6 +103,7 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
       `The INSERT reads ${target.table}, and its rows go to several shards of it`,
       'Select those values first',
     )
+  requireRepeatable(plan, insert)
   return access.write(keys, async (targets) => {
     // RETURNING does not say which rows an upsert skipped, so only neighbours can share a statement.
     const maySkip = insert.conflict?.action === 'ignore' || !!insert.conflict?.conditions[0]
@@ -182,6 +183,19 @@ function combineBatches(
   return combined
 }
 
+const branchesOf = (query: Query): Query[] =>
+  query.kind === 'set operation' ? [query.left, query.right].flatMap(branchesOf) : [query]
+
+/** Outside of its INSERT, a selected parameter is a text, which would change the bytes of a `Buffer`. */
+const binaryCasts = ({ request }: RoutedCall, queries: readonly Query[]): Edit[] =>
+  queries
+    .flatMap((query) => (query.kind === 'select' ? query.outputs : []))
+    .filter(
+      ({ expression: node }) =>
+        node.kind === 'parameter' && ArrayBuffer.isView(request.values[node.index]),
+    )
+    .map(({ end }) => insertAt(end, '::bytea '))
+
 /** Runs the query of an INSERT … SELECT first, and inserts its rows as values. On Postgres, every type survives as text. */
 async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResult> {
   const { access, plan, request } = call
@@ -196,7 +210,8 @@ async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResu
       `The SELECT does not fix one shard key and table key for the new rows of ${table}`,
       remedy,
     )
-  const selected = plan.results.get(insert.source)
+  const branches = branchesOf(insert.source)
+  const selected = plan.results.get(branches[0] as Query)
   const names = insertedColumns(schema, insert)
   const count = selected?.isOpen === false ? selected.columns.length : names.length
   const aliases = Array.from({ length: count }, (_, at) => `holdfast_${at}`)
@@ -213,7 +228,7 @@ async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResu
     source,
     `) AS holdfast_new (${aliases}) LIMIT ${rowsMax + 1}`,
   ]
-  const rows = textRows(access, await call.run(compose(call, query)))
+  const rows = textRows(access, await call.run(compose(call, query, binaryCasts(call, branches))))
   if (rows.length > rowsMax)
     throw unsupportedSql(
       `The SELECT gives more than ${rowsMax} rows to distribute`,

@@ -9,12 +9,13 @@ import { type CanonicalKey, canonicalKey, type KeyKind } from '../../shard-key.t
 import { tableIndex } from '../../table-shards.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
 import { prove } from '../analysis/proof.ts'
+import { ownCalls } from '../analysis/shape.ts'
 import { compose, queryPrimaries, type RoutedCall, separated, textRows } from '../call.ts'
 import { insertAt, replace } from '../physical.ts'
 import type { TableUse } from '../plan.ts'
 import { literalSql, type Schema } from '../schema.ts'
 import { constantOf, type KeyPart, partsOf, storedPart } from '../values.ts'
-import { targetOf } from './find-keys.ts'
+import { requireRepeatable, targetOf } from './find-keys.ts'
 import { requireStoredAsGiven } from './stored-keys.ts'
 
 type Row = Values['rows'][number]
@@ -175,6 +176,13 @@ async function evaluate(
       `The INSERT takes the key ${table}.${name} from another column`,
       'Select it first, and pass it as a value',
     )
+  const calls = cells.flatMap((cell) => (cell ? ownCalls(cell.expression) : []))
+  if (calls.some((one) => schema.catalog.setReturning.has(one.name)))
+    throw unsupportedSql(
+      `The INSERT takes the key ${table}.${name} from a function that returns a set`,
+      'Write SELECT in place of VALUES',
+    )
+  requireRepeatable(call.plan, insert)
   const fallback = cells.some(isDefault) ? await readDefault(call, insert, name) : ''
   const declared = schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type
   // Unlike an assignment, a cast cuts a long text, and on MySQL turns any text into a number.

@@ -11,7 +11,7 @@ import type { WriteTarget } from '../../pool/types.ts'
 import { canonicalKey } from '../../shard-key.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
 import { compose, type RoutedCall, separated, textRows } from '../call.ts'
-import { replace } from '../physical.ts'
+import { insertAt, replace } from '../physical.ts'
 import { amongSql, literalSql } from '../schema.ts'
 import { globalUniques } from './conflicts.ts'
 import { targetOf } from './find-keys.ts'
@@ -43,16 +43,34 @@ export async function redirectUpsert(
   call: RoutedCall,
   insert: Insert,
 ): Promise<SqlResult | undefined> {
+  const { conflict } = insert
+  if (!call.plan.schema.isPostgres || conflict?.constraint) return undefined
+  const uniques = conflict?.target[0]
+    ? globalUniques(call.plan, insert)
+    : call.plan.schema.catalog.uniqueKeys.get(insert.table.name.name)
+  const key = call.plan.schema.shardKey(insert.table.name.name)
+  for (const unique of uniques ?? []) {
+    if (key.every((name) => unique.includes(name))) continue
+    const result = await redirectBy(call, insert, unique)
+    if (result) return result
+  }
+  return undefined
+}
+
+async function redirectBy(
+  call: RoutedCall,
+  insert: Insert,
+  unique: readonly string[],
+): Promise<SqlResult | undefined> {
   const { access, plan, request } = call
   const { schema } = plan
   const { table, shards } = targetOf(plan, insert)
   const [row, second] = insert.source?.kind === 'values' ? insert.source.rows : []
-  const [unique] = insert.conflict?.target[0] ? globalUniques(plan, insert) : []
-  if (!schema.isPostgres || !unique || !row || second || shards || plan.sharded[1]) return undefined
+  if (!row || second || shards || plan.sharded[1]) return undefined
   const cellOf = (name: string) => row.cells[insertedColumns(schema, insert).indexOf(name)] as Item
   const columns = schema.shardKey(table)
   if (
-    !columns.every(cellOf) ||
+    (!insert.columns[0] && !columns.every(cellOf)) ||
     !unique.map(cellOf).every(isConstant) ||
     !ignoresProposedKey(insert, columns)
   )
@@ -76,9 +94,14 @@ export async function redirectUpsert(
       throw new UnavailableError(
         `the row of ${table} that the upsert conflicts with has just changed; try again`,
       )
-    const edits = columns.map((name, at) =>
-      replace(cellOf(name), literalSql(schema, key[at] ?? '')),
-    )
+    const edits = columns.flatMap((name, at) => {
+      const literal = literalSql(schema, key[at] ?? '')
+      if (cellOf(name)) return replace(cellOf(name), literal)
+      return [
+        insertAt(insert.columns.at(-1)?.end ?? 0, `, ${schema.quote(name)}`),
+        insertAt(row.end - 1, `, ${literal}`),
+      ]
+    })
     return send({ ...request, ...render(plan.statement, request.values, edits) })
   })
 }

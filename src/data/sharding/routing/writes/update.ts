@@ -15,7 +15,7 @@ import { followsTable, type Plan, type TableUse } from '../plan.ts'
 import { amongSql, kindOfType } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
-import { andWhere, confine, findKeys, rowsOf, targetOf } from './find-keys.ts'
+import { andWhere, confine, findKeys, requireRepeatable, rowsOf, targetOf } from './find-keys.ts'
 
 export async function executeUpdateOrDelete(
   call: RoutedCall,
@@ -43,6 +43,7 @@ export async function executeUpdateOrDelete(
   if (keys[0] === undefined) return runWithoutRows(access, physical(all))
   if (keys.length === 1 && !isSplit) return access.writeOne(keys[0], physical(all))
   const mustChoose = isSplit && mustChooseRows(plan, tree, target)
+  if (!mustChoose || keys.length > 1) requireRepeatable(plan, tree)
   return access.write(keys, async (databases) => {
     const results: SqlResult[] = []
     for (const database of databases) {

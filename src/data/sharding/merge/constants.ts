@@ -1,0 +1,77 @@
+/**
+ * What Postgres fixes once for a whole statement, and its parts must therefore be told: the types of parameters, and the time.
+ */
+import type { Call, Parameter } from '../../sql/syntax/tree.ts'
+import { descendants, type SyntaxNode } from '../../sql/syntax/walk.ts'
+import { runOne } from '../query/merging/gather.ts'
+import { joinNodes } from '../query/physical.ts'
+import { identifier, raw } from '../query/tree.ts'
+import { parameterNode, print, spanNode } from './printer.ts'
+import { partsOf, resultParts, type Scopes } from './scopes.ts'
+import { type Run, shapeEdits } from './step.ts'
+
+const knownTypes = new WeakMap<Scopes, ReadonlyMap<number, string>>()
+
+/** A parameter gets its type from its first use, which a part of the query can lack. @returns the types by the start of each use. */
+export async function repeatedParameterTypes(run: Run): Promise<ReadonlyMap<number, string>> {
+  const { scopes } = run.partitions
+  const known = knownTypes.get(scopes)
+  if (known) return known
+  const { parameters, text } = run.statement
+  const last = new Map(parameters.map((use) => [use.index, use]))
+  const repeated = [
+    ...new Set(parameters.filter((use) => last.get(use.index) !== use).map(({ index }) => index)),
+  ]
+  const types = new Map<number, string>()
+  if (repeated.length > 0) {
+    const list = repeated.map(
+      (index) =>
+        raw`format_type(pg_typeof(${parameterNode(run, last.get(index) as Parameter)}), -1)`,
+    )
+    const query = raw`select to_json(array[${joinNodes(list, ', ')}])::text as types
+      from (select from (${spanNode({ start: 0, end: text.length })}\n) as whole limit 0) as typed right join (select) as one on true`
+    const { rows } = await runOne(run.merger, print(run, query, shapeEdits(run)))
+    const names: string[] = JSON.parse(String(rows[0]?.types))
+    for (const { index, start } of parameters)
+      types.set(start, names[repeated.indexOf(index)] ?? '')
+    // A cast would rename such an output.
+    for (const { name, item } of [...scopes.results.values()].flat())
+      if (!name && item?.expression.kind === 'parameter') types.delete(item.expression.start)
+  }
+  knownTypes.set(scopes, types)
+  return types
+}
+
+const isClock = (node: SyntaxNode): node is Call =>
+  node.kind === 'call' &&
+  /^(now|(current|transaction|statement)_timestamp|current_time|localtime(stamp)?)$/.test(node.name)
+
+const comparesRows = (node: SyntaxNode): boolean =>
+  ('order' in node && node.order.length > 0) ||
+  (node.kind === 'call' && node.isDistinct) ||
+  (node.kind === 'select' && (!!node.distinct || node.groups.length > 0)) ||
+  node.kind === 'set operation'
+
+/** Each database has its own `now()`, which would set apart the rows that a query sorts or groups by their age. */
+export async function clockReplacements(run: Run): Promise<Run['replacements']> {
+  const { text, tree } = run.statement
+  if (run.targets.length === 1 || !/now|_time|localtime/i.test(text)) return []
+  const nodes = descendants(tree)
+  const calls = nodes
+    .filter((node) => node.kind === 'select')
+    .flatMap((select) => [
+      ...resultParts(select),
+      ...select.groups.flatMap(({ expression }) => partsOf(expression)),
+    ])
+    .filter(isClock)
+  if (calls.length === 0 || !nodes.some(comparesRows)) return []
+  const literals = calls.map((_, at) => `holdfast_${at}`)
+  const outputs = calls.map(({ start, end }, at) => `${text.slice(start, end)} as ${literals[at]}`)
+  const { rows } = await runOne(run.merger, { text: `select ${outputs}`, values: [], literals })
+  // A subquery keeps the name of the output.
+  return calls.map(({ start, end, name }, at) => ({
+    start,
+    end,
+    node: raw`(select ${String(rows[0]?.[`holdfast_${at}`])} as ${identifier(name)})`,
+  }))
+}
