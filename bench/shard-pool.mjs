@@ -11,6 +11,7 @@ import { mysql } from 'holdfast/drivers/mysql'
 import { postgres } from 'holdfast/drivers/postgres'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { mysqlServer, postgresServer } from 'holdfast/testing/engines'
+import mysqlCore from 'mysql2'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 
@@ -32,6 +33,30 @@ async function compare(subject, calls, ours, bare) {
   const [poolUs, bareUs] = [0, 1].map((at) => Math.round(median(warm.map((pair) => pair[at]))))
   const ratio = Number(median(warm.map(([a, b]) => a / b)).toFixed(2))
   console.log(JSON.stringify({ subject, poolUs, bareUs, ratio }))
+}
+
+/** Returns a function that sends the statements of the call with the bare clients, in the same rounds. */
+async function record(engine, real, call) {
+  const { prototype } = engine === 'postgres' ? pg.Client : mysqlCore.PoolConnection
+  const { query } = prototype
+  const samples = []
+  prototype.query = function (request, ...rest) {
+    const at = (this.database ?? this.config.database).endsWith('a') ? 0 : 1
+    const values = request.values ?? rest.find(Array.isArray)
+    const text = request.text ?? request.sql ?? request
+    samples.at(-1)[at].push(() => real[at].query(text, values))
+    return query.call(this, request, ...rest)
+  }
+  for (const _ of range(9)) {
+    samples.push([[], []])
+    await call()
+  }
+  prototype.query = query
+  // The shortest has no periodic check of the buckets or the catalog.
+  const [[a, b]] = samples.sort((one, other) => one.flat().length - other.flat().length)
+  return async () => {
+    for (const at of range(Math.max(a.length, b.length))) await Promise.all([a[at]?.(), b[at]?.()])
+  }
 }
 
 async function measure(engine, pool, real) {
@@ -63,13 +88,17 @@ async function measure(engine, pool, real) {
     () => pool.query(read('orders'), [0, 0]),
     () => home.query(read('orders_0'), [0, 0]),
   )
+  // Not under the key 0, for which MySQL is first asked whether AUTO_INCREMENT would replace it.
   await compare(
     `${engine}: insert one row`,
     1_500,
-    () => pool.query(insert('orders'), [++id, 0]),
-    () => home.query(insert(`orders_${++id % tables}`), [id, 0]),
+    () => pool.query(insert('orders'), [++id, 1]),
+    () => home.query(insert(`orders_${++id % tables}`), [id, 1]),
   )
-  await compare(`${engine}: top 10`, 300, () => pool.query(top('orders')), topByHand)
+  const topByPool = () => pool.query(top('orders'))
+  await compare(`${engine}: top 10, beside a merge in JavaScript`, 300, topByPool, topByHand)
+  const replay = await record(engine, real, topByPool)
+  await compare(`${engine}: top 10, beside the same statements`, 300, topByPool, replay)
 }
 
 async function run(url) {

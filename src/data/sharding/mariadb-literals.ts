@@ -3,6 +3,7 @@
  * hexadecimal, so nothing needs escaping.
  */
 import { ConfigurationError } from '../../errors.ts'
+import { withoutTrace } from '../sql/pool/mysql-trace.ts'
 
 export interface Mysql2Client {
   query(options: object): Promise<readonly [unknown, readonly Field[]]>
@@ -51,8 +52,8 @@ export async function sendAs(
   statement: object,
 ): ReturnType<Mysql2Client['query']> {
   const options = { ...caller.options, ...statement }
-  if (!caller.isPrepared) return client.query(options)
-  const result = await client.execute(options)
+  if (!caller.isPrepared) return withoutTrace(client, () => client.query(options))
+  const result = await withoutTrace(client, () => client.execute(options))
   if (caller.isOneOff) client.unprepare(options)
   return result
 }

@@ -25,6 +25,16 @@ class StaleView extends Error {}
 /** The database that last answered for the scope `any`. */
 const preferred = new WeakMap<Router, string>()
 
+/** Each database with one of its buckets. The others are listed only if the preferred one fails. */
+function* candidates(router: Router): Generator<readonly [shard: string, bucket: number]> {
+  const { owners } = router
+  const last = preferred.get(router) ?? ''
+  const bucket = router.allBuckets().findLast((at) => owners[at] === last)
+  if (bucket !== undefined) yield [last, bucket]
+  const bucketAt = new Map(router.allBuckets().map((at) => [owners[at] ?? '', at]))
+  yield* [...bucketAt].filter(([shard]) => shard !== last)
+}
+
 export function readShards(router: Router, options: ReadOptions = {}): ReadShards {
   const { name, timeoutMs, node } = router.set
   const { clock } = node.runtime
@@ -44,11 +54,8 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
     work: (targets: readonly ReadTarget[]) => Promise<Result>,
     isRepeat: boolean,
   ): Promise<Result> {
-    const bucketAt = new Map(router.allBuckets().map((at) => [router.owners[at] ?? '', at]))
-    const last = preferred.get(router)
-    const choices = [...bucketAt].sort(([a], [b]) => Number(b === last) - Number(a === last))
     let failure: unknown
-    for (const [shard, bucket] of choices) {
+    for (const [shard, bucket] of candidates(router)) {
       try {
         const result = await attempt([bucket], work, isRepeat)
         preferred.set(router, shard)

@@ -2,6 +2,7 @@
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
 import { nameCustomTypes } from './custom-types.ts'
+import { withoutTrace } from './mysql-trace.ts'
 import type { SqlClient, SqlRequest, SqlResult } from './types.ts'
 
 interface PgResult {
@@ -20,11 +21,18 @@ export interface MysqlHeader {
 
 export type MysqlResult = readonly [rows: unknown[] | MysqlHeader, fields: unknown]
 
-type Connection = Record<'query' | 'execute', (statement: object) => Promise<object>>
+type Connection = Record<
+  'query' | 'execute',
+  (statement: object | string, values?: unknown) => Promise<object>
+>
 
 /** Keeps the class, because Sequelize checks its name. */
 const copyWith = (source: object, changes: object): object =>
   Object.assign(Object.create(Object.getPrototypeOf(source)), source, changes)
+
+/** Both clients take a text faster than a statement object, which they copy. */
+const hasOptions = (options: object | undefined): options is object =>
+  Object.keys(options ?? {}).length > 0
 
 const sum = (counts: readonly number[]): number => counts.reduce((total, one) => total + one, 0)
 
@@ -41,9 +49,10 @@ function statementName(text: string): string | undefined {
 
 const postgres: SqlClient = {
   send(connection, { text, values, options }) {
-    const name = options?.name ? statementName(text) : undefined
+    if (!hasOptions(options)) return (connection as Connection).query(text, values)
+    const name = options.name ? statementName(text) : undefined
     const sent = (connection as Connection).query({ ...options, name, text, values })
-    if (!options?.namesTypes) return sent
+    if (!options.namesTypes) return sent
     return sent.then((result) => nameCustomTypes(connection as Connection, result))
   },
   rowsOf: (result) => (result as PgResult).rows,
@@ -110,7 +119,8 @@ const mysql: SqlClient = {
     if (isPrepared && options?.foundRows === false && upsertEnd.test(text))
       return sendUpsert(connection, request)
     const method = isPrepared ? 'execute' : 'query'
-    return (connection as Connection)[method]({ ...options, sql: text, values })
+    const statement = hasOptions(options) ? { sql: text, values, ...options } : text
+    return withoutTrace(connection, () => (connection as Connection)[method](statement, values))
   },
   rowsOf(result) {
     const [rows] = result as MysqlResult

@@ -6,6 +6,7 @@ import { dialects } from '../../sharding/dialects.ts'
 import { unsupportedSql } from '../refusal.ts'
 import type { Call, Expression, ParsedStatement } from '../syntax/tree.ts'
 import { sqlClients } from './clients.ts'
+import { canPipeline, withPreludes } from './pg-pipeline.ts'
 import type { SqlRequest, SqlResult } from './types.ts'
 
 type Engine = keyof typeof sqlClients
@@ -123,25 +124,53 @@ export async function applySettings(
   return restore
 }
 
+/** These take effect only if they are set before the pipeline starts. */
+export const canPipelineSettings = (settings: Settings): boolean =>
+  ![...settings.keys()].some((name) => /^default_transaction_|^statement_timeout/.test(name))
+
+/** The statement that applies the settings also saves the old values, in user variables. */
+async function withMysqlSettings<Result>(
+  connection: unknown,
+  settings: Settings,
+  work: (connection: unknown) => Promise<Result>,
+): Promise<Result> {
+  const saved = [...settings.keys()].map((name, at) => [name, `@holdfast_saved_${at}`] as const)
+  const saves = saved.map(([name, copy]) => [copy, variable(name)] as const)
+  const set = (entries: Iterable<readonly [string, string]>) =>
+    run('mysql', connection, settingsSql('mysql', new Map(entries), false))
+  await set([...saves, ...settings])
+  return work(connection).finally(() => set(saved.toReversed()))
+}
+
 /** Runs a read with the settings. On Postgres they are local to a transaction, so they cannot leak through PgBouncer either. */
 export async function withSettings<Result>(
   engine: Engine,
   connection: unknown,
   settings: Settings,
-  work: () => Promise<Result>,
+  work: (connection: unknown) => Promise<Result>,
 ): Promise<Result> {
-  if (settings.size === 0) return work()
-  if (engine === 'mysql') {
-    const restore = await applySettings(engine, connection, settings)
-    return work().finally(restore)
-  }
+  if (settings.size === 0) return work(connection)
+  if (engine === 'mysql') return withMysqlSettings(connection, settings, work)
   const apply = settingsSql(engine, settings, true)
   if (Object(connection).getTransactionStatus?.() === 'T')
-    return run(engine, connection, apply).then(work)
+    return run(engine, connection, apply).then(() => work(connection))
   // After an error, COMMIT rolls back.
   return run(engine, connection, `BEGIN; ${apply}`)
-    .then(work)
+    .then(() => work(connection))
     .finally(() => run(engine, connection, 'COMMIT'))
+}
+
+/** Like `withSettings`, for work that sends only single queries. On Postgres the settings then share their round trips. */
+export function queryWithSettings<Result>(
+  engine: Engine,
+  connection: unknown,
+  settings: Settings,
+  work: (connection: unknown) => Promise<Result>,
+): Promise<Result> {
+  if (settings.size === 0) return work(connection)
+  if (engine === 'mysql' || !canPipeline(connection) || !canPipelineSettings(settings))
+    return withSettings(engine, connection, settings, work)
+  return work(withPreludes(Object(connection), [{ text: settingsSql(engine, settings, true) }]))
 }
 
 /**

@@ -12,7 +12,7 @@ const { query } = prototype
 const writers = new Set()
 let left = Number.POSITIVE_INFINITY
 prototype.query = function (statement, ...rest) {
-  if (/^UPDATE \W?users/.test(statement.text ?? statement.sql)) writers.add(this)
+  if (/^UPDATE \W?users/.test(statement.text ?? statement.sql ?? statement)) writers.add(this)
   const result = query.call(this, statement, ...rest)
   if (!writers.has(this)) return result
   return result.finally(() => --left === 0 && process.kill(process.pid, 'SIGKILL'))

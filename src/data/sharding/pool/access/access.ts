@@ -3,7 +3,7 @@
  */
 
 import { ClosedError } from '../../../../errors.ts'
-import { withSettings } from '../../../sql/pool/settings.ts'
+import { queryWithSettings, withSettings } from '../../../sql/pool/settings.ts'
 import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { readShards } from '../../reads/read-shards.ts'
@@ -242,7 +242,7 @@ export class StatementAccess implements ShardAccess {
           targets.map(({ view, use }) => ({
             view,
             use: (inner, isSnapshot) =>
-              use((tx) => withSettings(context.engine, tx, settings, () => inner(tx)), isSnapshot),
+              use((tx) => queryWithSettings(context.engine, tx, settings, inner), isSnapshot),
           })),
         ),
       )

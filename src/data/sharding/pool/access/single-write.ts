@@ -2,12 +2,17 @@
  * One write outside a transaction, in one round trip. It carries a fence that fails unless the bucket is `owned`. Nothing is then
  * written, and the caller takes the ordinary path.
  */
-import { textLiteral } from '../../../resharding/rows/row-sql.ts'
 import { nameCustomTypes } from '../../../sql/pool/custom-types.ts'
-import { type Settings, settingsSql, withSettings } from '../../../sql/pool/settings.ts'
+import { canPipeline, type Prelude, sendPipelined } from '../../../sql/pool/pg-pipeline.ts'
+import {
+  canPipelineSettings,
+  type Settings,
+  settingsSql,
+  withSettings,
+} from '../../../sql/pool/settings.ts'
 import type { SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { advisoryKey } from '../../fenced-transaction.ts'
-import { clearGuardOnMysql, guardSettings, guardValues } from '../../guard/settings.ts'
+import { clearGuardOnMysql, digestOf, guardValues, type Variable } from '../../guard/settings.ts'
 import { logicalName } from '../../migrate/names.ts'
 import type { QueryCatalog } from '../../query/logical-catalog.ts'
 import { catalogOf } from '../../query/query-catalog.ts'
@@ -64,61 +69,44 @@ export async function trySingleWrite(
   }
 }
 
-/** The interface of pg for custom queries, which pg-cursor uses too. */
-type PgWire = Record<'parse' | 'bind' | 'execute', (message: object) => void>
-interface PgQuery {
-  requiresPreparation(): boolean
-  prepare(wire: PgWire): void
-  handleDataRow(message: unknown): void
-  handleCommandComplete(message: unknown, wire: PgWire): void
+const postgresFences = new WeakMap<Shard, Prelude>()
+
+/** Its parameters are the scope, the bucket and the guard's values, so one plan serves all keys. */
+function postgresFence(shard: Shard, guard: readonly [Variable, string][]): Prelude {
+  const known = postgresFences.get(shard)
+  if (known) return known
+  // The subquery runs when its column is computed, after the advisory lock. A join would take longer to plan.
+  const columns = [
+    `pg_backend_pid(), pg_advisory_xact_lock_shared(${advisoryKey}, $2::int)`,
+    `coalesce((SELECT '1' FROM holdfast_shard_bucket WHERE scope = $1 AND bucket = $2 AND state = 'owned' FOR SHARE),
+      'the bucket is moving, and Holdfast repeats the write')::int`,
+    ...guard.map(([name], at) => `set_config('holdfast.guard_${name}', $${at + 3}, true)`),
+  ]
+  const { text } = shard.sql(`SELECT ${columns}`)
+  const fence = { text, name: `holdfast_fence_${digestOf(text)}` }
+  postgresFences.set(shard, fence)
+  return fence
 }
 
-/** Postgres runs all messages before a Sync as one transaction, and skips the rest after an error. */
+async function toRefusal(error: unknown): Promise<undefined> {
+  if (isConnectionLost(error)) throw error
+}
+
 function pipelined(
   { set }: PoolContext,
   { shard, bucket, key, settings }: Target,
-  request: SqlRequest,
+  { options, text, values }: SqlRequest,
 ): FencedWrite | undefined {
-  if ([...settings.keys()].some((name) => /^default_transaction_|^statement_timeout/.test(name)))
-    return undefined
-  // The subquery runs when its column is computed, after the advisory lock. A join would take longer to plan.
-  const start = shard.sql(
-    `pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), coalesce((SELECT '1' FROM holdfast_shard_bucket`,
-  ).text
-  const check = `${start} WHERE scope = ${textLiteral(shard.dialect, shard.scope)} AND bucket = ${bucket}
-    AND state = 'owned' FOR SHARE), 'the bucket is moving, and Holdfast repeats the write')::int`
-  const before = [`SELECT ${[check, ...guardSettings(set, shard.dialect, [key], true)]}`]
-  if (settings.size > 0) before.push(settingsSql('postgres', settings, true))
-  return (connection) =>
-    new Promise((resolve, reject) => {
-      const client = Object(connection)
-      const { Query } = client.constructor
-      // pg-native has no such interface.
-      if (!client.connection?.parse || !Query?.prototype.prepare) return resolve(undefined)
-      let pending = before.length
-      function callback(error: unknown, result: SqlResult): void {
-        if (!error) resolve(request.options?.namesTypes ? nameCustomTypes(client, result) : result)
-        else if (pending > 0 && !isConnectionLost(error)) resolve(undefined)
-        else reject(error)
-      }
-      // Unnamed, because pg would take the answer to the fence's Parse for that of the named statement.
-      const { options, text, values } = request
-      const query: PgQuery = new Query({ ...options, name: undefined, text, values, callback })
-      const base: PgQuery = Query.prototype
-      query.requiresPreparation = () => true
-      query.prepare = (wire) => {
-        for (const text of before) {
-          wire.parse({ text })
-          wire.bind({})
-          wire.execute({})
-        }
-        base.prepare.call(query, wire)
-      }
-      query.handleDataRow = (message) => pending > 0 || base.handleDataRow.call(query, message)
-      query.handleCommandComplete = (message, wire) =>
-        pending > 0 ? pending-- : base.handleCommandComplete.call(query, message, wire)
-      client.query(Object.assign(query, { query_timeout: options?.query_timeout }))
-    })
+  if (!canPipelineSettings(settings)) return undefined
+  const guard = guardValues(set, [key], true)
+  const parameters = [shard.scope, String(bucket), ...guard.map(([, value]) => value)]
+  const before: Prelude[] = [{ values: parameters, ...postgresFence(shard, guard) }]
+  if (settings.size > 0) before.push({ text: settingsSql('postgres', settings, true) })
+  return async (connection) => {
+    if (!canPipeline(connection)) return undefined
+    const result = await sendPipelined(connection, before, { text, values, ...options }, toRefusal)
+    return result && options?.namesTypes ? nameCustomTypes(Object(connection), result) : result
+  }
 }
 
 /** Routing has checked the keys of the rows. That leaves the user's triggers, and references that could lead to another key. */

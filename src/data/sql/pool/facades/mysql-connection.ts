@@ -42,7 +42,9 @@ export class Command extends EventEmitter {
     const options = typeof statement === 'string' ? { sql: statement } : Object(statement)
     const isCallback = typeof values === 'function'
     this.sql = options.sql
-    this.statement = { ...options, values: (isCallback ? undefined : values) ?? options.values }
+    this.statement = Object.assign({}, options, {
+      values: (isCallback ? undefined : values) ?? options.values,
+    })
     this.isPrepared = isPrepared
     this.#callback = isCallback ? (values as Callback) : callback
   }
