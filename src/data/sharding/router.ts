@@ -53,14 +53,7 @@ const hopsMax = 100
 export function createRouter(set: ShardSet, { map, version }: StoredMap): Router {
   const owners = [...map.owners]
   const { views, refresh, confirm } = createViewCache(set)
-  const holds = (bucket: number): boolean =>
-    isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
-  function namesOf(buckets: readonly number[]): string[] {
-    const names = buckets.map((bucket) => owners[bucket] ?? '')
-    return names.length === 1 ? names : [...new Set(names)]
-  }
-  const cachedViews: Router['cachedViews'] = (buckets) =>
-    buckets.every(holds) ? namesOf(buckets).map((name) => views.get(name) as ShardView) : undefined
+  const { holds, namesOf, cachedViews } = createLookup(owners, views)
   let { splits } = map
   const liveBuckets = () => [...owners.keys()].filter((bucket) => !isRetired(splits, bucket))
   let [bucketOf, allBuckets] = [bucketFinder(set.placement, splits), liveBuckets()]
@@ -136,6 +129,26 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     },
     reload: async (error) => error instanceof RangeSplitError || reloadOnce(),
   }
+}
+
+function createLookup(owners: readonly string[], views: ReadonlyMap<string, ShardView>) {
+  const holds = (bucket: number): boolean =>
+    isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
+  function namesOf(buckets: readonly number[]): string[] {
+    const names = buckets.map((bucket) => owners[bucket] ?? '')
+    return names.length === 1 ? names : [...new Set(names)]
+  }
+  /** The list of all buckets is one array until the map changes, so reads of all shards need not walk it. */
+  const answers = new WeakMap<readonly number[], readonly ShardView[]>()
+  function cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined {
+    const earlier = answers.get(buckets)
+    if (earlier?.every((view) => views.get(view.shard.name) === view)) return earlier
+    if (!buckets.every(holds)) return undefined
+    const found = namesOf(buckets).map((name) => views.get(name) as ShardView)
+    if (buckets.length > 1) answers.set(buckets, found)
+    return found
+  }
+  return { holds, namesOf, cachedViews }
 }
 
 function createViewCache(set: ShardSet) {
