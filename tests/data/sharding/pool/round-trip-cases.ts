@@ -64,9 +64,9 @@ export function roundTripCases(fixture: PoolFixture): void {
     const [set, shown] = isPostgres
       ? ["SET TIME ZONE 'Asia/Tokyo'", "current_setting('timezone')"]
       : [
-          "SET NAMES latin1, time_zone = '+09:00', sql_mode = '', unique_checks = 0, sql_select_limit = 9, @mine = 1.5",
+          "SET NAMES utf8mb4 COLLATE utf8mb4_bin, time_zone = '+09:00', sql_mode = '', unique_checks = 0, group_concat_max_len = 9999, @mine = 1.5",
           `CONCAT_WS(' ', @@character_set_results, @@collation_connection, @@time_zone, @@sql_mode, @@unique_checks,
-            @@sql_select_limit, @mine)`,
+            @@group_concat_max_len, @mine IS NULL)`,
         ]
     const onReal = () => onEachConnection(fixture, (one) => rowsOf(one, `SELECT ${shown} AS shown`))
     const before = await onReal()
