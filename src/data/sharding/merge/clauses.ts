@@ -43,6 +43,8 @@ const noAliases: AliasRule = () => undefined
 const holesOf = (node: SyntaxNode): Hole[] =>
   'start' in node ? [node as Hole] : childrenOf(node).flatMap(holesOf)
 
+const isCompound = (node: Expression): boolean => !('start' in node) && holesOf(node).length > 0
+
 type Part = Source['replacements'][number]
 
 function fillSpan(text: string, span: Span, unsorted: Part[]): Node {
@@ -152,7 +154,7 @@ function createConverter(source: Source, partitions: Partitions) {
       )
       // An argument can be an expression of GROUP BY.
       const given = hole.arguments
-        .filter(({ expression }) => scopes.isPostgres && !('start' in expression))
+        .filter(({ expression }) => scopes.isPostgres && isCompound(expression))
         .map((item) => ({ ...item, node: convert(item, rule) }))
       return fixed?.node ?? slice(hole, childrenOf(hole).flatMap(holesOf), rule, given)
     }

@@ -61,7 +61,10 @@ export async function clockReplacements(run: Run): Promise<Run['replacements']> 
     .filter((node) => node.kind === 'select')
     .flatMap((select) => [
       ...resultParts(select),
-      ...select.groups.flatMap(({ expression }) => partsOf(expression)),
+      ...[
+        ...select.groups,
+        ...(typeof select.distinct === 'boolean' ? [] : select.distinct),
+      ].flatMap(({ expression }) => partsOf(expression)),
     ])
     .filter(isClock)
   if (calls.length === 0 || !nodes.some(comparesRows)) return []

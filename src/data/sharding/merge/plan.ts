@@ -99,6 +99,11 @@ export function planMerge(
       }
       const { node, subquery } = obstacle
       if (!subquery) {
+        if (ordered)
+          throw refusal(
+            'an order that only a subquery states',
+            'Repeat its ORDER BY in the outer query or aggregate',
+          )
         throw refusal(
           `a join or correlated subquery that needs rows of ${tablesIn(partitions, node)[0]?.name.name} from other shards`,
           'Start from a sharded table and join on the shard key or along a foreign key, or use two queries',
@@ -128,7 +133,7 @@ export function planMerge(
 const isRandom = (scopes: Scopes, query: Query): boolean =>
   scopes.isPostgres &&
   query.kind === 'select' &&
-  [...query.outputs, query.where].some(
+  [...query.outputs, query.where, ...(query.distinct ? query.order : [])].some(
     (item) => item && partsOf(item.expression).some(isVolatile),
   ) &&
   !isCorrelated(scopes, query)
@@ -221,11 +226,8 @@ const canPin = (partitions: Partitions, query: Query): boolean =>
 function orderedSource(partitions: Partitions, select: Select): Query | undefined {
   const { scopes } = partitions
   const [{ body } = {} as Partial<Relation>, other] = relationsOf(scopes, select)
-  if (
-    !body?.order.length ||
-    other ||
-    tablesIn(partitions, select).length > tablesIn(partitions, body).length
-  )
+  if (!body || other || !isPartitioned(partitions, body)) return undefined
+  if (!body.order[0] && !(body.kind === 'select' && orderedSource(partitions, body)))
     return undefined
   const aggregates = resultParts(select).filter((node) => isAggregateCall(scopes, node))
   if (aggregates.length === 0) return select.order.length === 0 ? body : undefined
@@ -236,12 +238,26 @@ function orderedSource(partitions: Partitions, select: Select): Query | undefine
     : body
 }
 
+/** Postgres reads `t.count` as `count(t)`, and evaluates constant rows in FROM once. */
+function requirePlainCalls(scopes: Scopes, node: SyntaxNode): void {
+  const { relation, name = '' } = scopes.bindings.get(node) ?? {}
+  if (relation?.table && scopes.catalog.aggregates.has(name) && !bindColumn(scopes, relation, name))
+    throw refusal(
+      `${relation.alias}.${name}, which is not a column`,
+      `Write ${name}(${relation.alias})`,
+    )
+  const isRows = node.kind === 'values' || (node.kind === 'derived' && node.source.kind === 'call')
+  if (isRows && hasVolatile([node]) && !descendants(node).some((part) => scopes.bindings.has(part)))
+    throw refusal('a random value in VALUES or in a function after FROM', 'Put it into a SELECT')
+}
+
 /** Refuses what carries values from one row to the next, wherever it is. */
 function requireStateless(partitions: Partitions, node: SyntaxNode): void {
   const { scopes } = partitions
   if (node.kind === 'variable' && !node.name.startsWith('@@'))
     throw refusal(`the variable ${node.name}`, 'Use a parameter')
   if (node.kind === 'call' && node.name === 'rownum') throw refusal('rownum()')
+  if (scopes.isPostgres) requirePlainCalls(scopes, node)
   if (!isQuery(node)) return
   if (
     node.with?.isRecursive &&

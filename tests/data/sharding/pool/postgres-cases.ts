@@ -14,11 +14,20 @@ const merged = `
   SELECT json_agg(o) FROM (SELECT id, cents FROM orders WHERE id = 21) o
   SELECT jsonb_agg(to_jsonb(o.*) ORDER BY id) FILTER (WHERE cents > 500) FROM orders o
   SELECT count(*), sum(id) FROM (SELECT u.id FROM users u LEFT JOIN orders o ON user_id = u.id AND cents > 800 ORDER BY 1 OFFSET 1) page
+  SELECT * FROM (SELECT * FROM (SELECT id FROM orders ORDER BY id DESC) a) b LIMIT 15
+  SELECT '1' AS k, coalesce(min(cents), '1') FROM orders GROUP BY 1
+  SELECT DISTINCT ON (user_id, now() - created_at) id FROM orders ORDER BY user_id, now() - created_at
   SELECT count(DISTINCT u.*) FROM users u
   SELECT array_agg(EXISTS (SELECT 1 FROM orders WHERE user_id = u.id) ORDER BY id) FROM users u
   SELECT to_char(created_at::date, 'MM-DD'), count(*) FROM orders GROUP BY created_at::date ORDER BY 1`
 
 const refusals = [
+  ['SELECT u.count FROM users u', /not a column/],
+  ['SELECT x FROM users, random() x', /random/],
+  [
+    'SELECT (SELECT name FROM users WHERE id = user_id) FROM (SELECT * FROM orders ORDER BY id LIMIT 5) o',
+    /Repeat its ORDER BY/,
+  ],
   ["INSERT INTO users (id, email) VALUES (unnest(array[20, 21]), 'a')", /returns a set/],
   ["DELETE FROM order_items WHERE ctid = '(0,1)'", /ctid/],
   [
