@@ -6,7 +6,13 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { Row } from './dialects.ts'
 import type { Shard, Steps } from './shard.ts'
-import { type CanonicalKey, canonicalKey, type KeyKind } from './shard-key.ts'
+import {
+  type CanonicalKey,
+  canonicalKey,
+  type KeyKind,
+  lowercaseCharacters,
+  typeOfKind,
+} from './shard-key.ts'
 
 /** The key columns of each table. */
 export type Tables = ReadonlyMap<string, readonly string[]>
@@ -94,6 +100,9 @@ const kindsOfTypes: readonly (readonly [RegExp, KeyKind])[] = [
   [/^date$/, 'date'],
 ]
 
+/** No two strings of `lowercaseCharacters` are equal in these. That does not hold for the collations of all languages. */
+const lowercaseCollations = /^utf8mb4_(general|unicode|unicode_520|0900_ai|uca1400_ai)_ci$/
+
 /**
  * @param expectedKinds the key types of the other shards.
  * @throws {ConfigurationError} if a key column is missing or cannot be a key.
@@ -109,21 +118,28 @@ export function* readKeyKinds(
   for (const [table, keys] of tables) {
     for (const [at, key] of keys.entries()) {
       const subject = `${role} ${table}.${key} in "${shard.name}"`
-      const { type = 'missing', isLoose } =
-        catalog.get(table)?.find(({ name }) => name === key) ?? {}
+      const {
+        type = 'missing',
+        isLoose,
+        collation = '',
+      } = catalog.get(table)?.find(({ name }) => name === key) ?? {}
       const declared = kindsOfTypes.find(([pattern]) => pattern.test(type))?.[1]
       const isSqlite = shard.dialect.name === 'sqlite'
       const kind = isSqlite && declared === 'uuid' ? undefined : declared
-      if (kind === undefined || kind !== (kinds[at] ?? kind)) {
-        const expected = kinds[at] ?? `integer, text${isSqlite ? '' : ', uuid'} or date`
+      const known = kinds[at] && typeOfKind(kinds[at])
+      if (kind === undefined || kind !== (known ?? kind)) {
+        const expected = known ?? `integer, text${isSqlite ? '' : ', uuid'} or date`
         throw new ConfigurationError(`${subject} is ${type}; expected ${expected}`)
       }
-      if (isLoose || (isSqlite && (yield* isLooseOnSqlite(shard, table, key)))) {
+      // Keys that were placed as exact text may differ only in case.
+      if (lowercaseCollations.test(collation) && expectedKinds[at] !== 'text')
+        kinds[at] = 'lowercase'
+      else if (isLoose || (isSqlite && (yield* isLooseOnSqlite(shard, table, key)))) {
         throw new ConfigurationError(
           `${subject} has a collation that treats different strings as equal; expected a binary one, such as utf8mb4_bin`,
         )
       }
-      kinds[at] = kind
+      kinds[at] ??= kind
     }
   }
   return kinds
@@ -175,8 +191,14 @@ export async function readKeyPage(
       .map((part, at) => comparisonSql(columns[at] ?? '', at === last ? '>' : '=', part, values))
       .join(' AND '),
   )
+  const outputs = columns.map((column, at) => {
+    const text = keyText([column])
+    if (kinds[at] !== 'lowercase') return text
+    // A group must not hide an invalid spelling behind the valid one.
+    return `COALESCE(MAX(IF(${text} REGEXP '[^${lowercaseCharacters}]', ${text}, NULL)), MAX(${text}))`
+  })
   const select = (where: string): string =>
-    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)}${isCounted ? ', count(*) AS size' : ''}
+    `SELECT ${outputs.map((output, at) => `${output} AS holdfast_${at}`)}${isCounted ? ', count(*) AS size' : ''}
      FROM ${quote(table)} WHERE ${where} GROUP BY ${columns} ORDER BY ${columns} LIMIT ${keysPerPage}`
   // Postgres sorts nulls last, where no comparison reaches them.
   const nulls = `(${select(columns.map((column) => `${column} IS NULL`).join(' OR '))}) UNION ALL`

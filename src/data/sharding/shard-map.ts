@@ -27,12 +27,12 @@ export interface ShardSet extends Definition {
   readonly timeoutMs: number
   readonly rowsMax: number
   /** `false`: this process neither installs nor uses the triggers that refuse misplaced writes. */
-  readonly guard?: boolean
+  readonly guard?: boolean | undefined
 }
 
 export interface ShardMap {
-  /** 2 once a range has been split: release 0.2 would put keys into retired buckets. */
-  readonly format: 1 | 2
+  /** 2 once a range has been split: release 0.2 would put keys into retired buckets. 3 with a `lowercase` shard key, which 0.4 lacks. */
+  readonly format: 1 | 2 | 3
   /** The placement at the first start. */
   readonly placement: string
   readonly splits?: Splits
@@ -43,6 +43,8 @@ export interface ShardMap {
   readonly owners: readonly string[]
   /** Whether every database has been given its first buckets. */
   readonly isEnrolled: boolean
+  /** Absent if the shards may be older than the guard. */
+  readonly hasFullGuard?: true
   /** The decision of the resharding that is under way. */
   readonly resharding?: string | undefined
 }
@@ -70,9 +72,9 @@ export async function findMap({ node, name }: ShardSet): Promise<StoredMap | und
   const record = await (await node.port('records')).get(space, name)
   if (record === undefined) return undefined
   const map: ShardMap = JSON.parse(record.value)
-  if (map.format === 1 || map.format === 2) return { map, version: record.version }
+  if ([1, 2, 3].includes(map.format)) return { map, version: record.version }
   throw new FormatTooNewError(
-    `the map of the shards "${name}" has format ${map.format}; expected 1 or 2`,
+    `the map of the shards "${name}" has format ${map.format}; expected 1 to 3`,
   )
 }
 
@@ -82,7 +84,8 @@ export async function writeMap(
   map: ShardMap,
   expected: bigint | 'absent',
 ): Promise<boolean> {
-  const write = { space, key: set.name, value: JSON.stringify(map), expected }
+  const format = map.kinds.includes('lowercase') ? 3 : map.format
+  const write = { space, key: set.name, value: JSON.stringify({ ...map, format }), expected }
   return (await (await set.node.port('records')).put(write)) !== undefined
 }
 
@@ -224,7 +227,7 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
     const owners = set.placement.assign([...set.shards.keys()], [])
     await requirePlacedRows(set, kinds, owners)
     if (set.guard !== false) await requireDistinctCounters(set, ownerShards(set, { owners }))
-    return { ...map, owners }
+    return { ...map, owners, hasFullGuard: true }
   }
   if (await findMap(set)) return undefined
   const length = splits?.ranges.length ?? set.placement.buckets
@@ -257,14 +260,15 @@ async function requireDistinctCounters(set: ShardSet, shards: readonly Shard[]):
 
 /**
  * Finds the usual mistake: a full database is named beside empty ones. Under a hash the first page of keys shows it.
- * Under any other placement the misplaced keys can be anywhere.
+ * Under any other placement the misplaced keys can be anywhere, as can those that are not lowercase.
  */
 async function requirePlacedRows(
   set: ShardSet,
   kinds: readonly KeyKind[],
   owners: readonly string[],
 ) {
-  const isPageEnough = set.placement.isHashed || set.shards.size === 1
+  const isPageEnough =
+    (set.placement.isHashed || set.shards.size === 1) && !kinds.includes('lowercase')
   for (const shard of set.shards.values()) {
     for (const table of set.tables) {
       let keys: readonly CanonicalKey[] = []

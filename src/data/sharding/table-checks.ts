@@ -84,7 +84,7 @@ function* requireSameColumns(
   }
 }
 
-/** Rows that were not placed by our hash show in the first page. Under another rule they can be anywhere. */
+/** Rows that were not placed by our hash show in the first page. Under another rule they can be anywhere, as can invalid keys. */
 async function requirePlaced(
   shard: Shard,
   definition: TableShards,
@@ -110,7 +110,7 @@ async function requirePlaced(
     throw new ConfigurationError(
       `${table} in "${shard.name}" has rows with ${columns} "${keyText(stray)}", which the rule puts into ${names[indexOf(stray)]}; set "key" and "by" of tableShards to the rule that placed the rows, or move them`,
     )
-  } while (by !== 'hash' && keys.length === keysPerPage)
+  } while ((by !== 'hash' || kinds.includes('lowercase')) && keys.length === keysPerPage)
 }
 
 export async function anyExists(

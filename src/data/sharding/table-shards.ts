@@ -107,7 +107,7 @@ function sampleKey(kind: KeyKind, at: number): string | bigint {
   const twoDigits = (number: number): string => String(number).padStart(2, '0')
   const date = `${2000 + (high % 50)}-${twoDigits(1 + (low % 12))}-${twoDigits(1 + (at % 28))}`
   const text = [digits, high.toString(36), uuid, date][at % 4] ?? ''
-  return { integer: BigInt(digits), uuid, date, text }[kind]
+  return { integer: BigInt(digits), uuid, date, text, lowercase: text }[kind]
 }
 
 /** Fingerprints a function by its results for fixed keys, because a bundler or a formatter changes its text. */

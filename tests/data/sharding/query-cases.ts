@@ -152,7 +152,7 @@ export function queryCases({ engine, databases, open, records }: Fixture): void 
   })
 
   it('SH-1, SH-3: a setup that would misplace rows is refused, and a lost map is made again', async () => {
-    const loose = `CREATE TABLE names (name VARCHAR(9) ${engine === 'sqlite' ? 'COLLATE NOCASE' : ''})`
+    const loose = `CREATE TABLE names (name VARCHAR(9) COLLATE ${{ sqlite: 'NOCASE', postgres: '"C"' }[engine] ?? 'utf8mb4_roman_ci'})`
     const { a, b } = await databases(['a', 'b'], ...schema, loose)
     await a.ask(
       `INSERT INTO orders (id, user_id) VALUES ${[...'12345678'].map((id) => `(${id}, ${id})`)}`,

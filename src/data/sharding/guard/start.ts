@@ -10,6 +10,7 @@ import { adoptBroadcast } from '../broadcast/membership.ts'
 import { readHoldings } from '../ownership.ts'
 import { createShard, type Shard } from '../shard.ts'
 import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
+import { adoptBinaryCollations } from './collations.ts'
 import { installGuardIn, warnUnguarded } from './install.ts'
 import { describeLocalUniqueness, readUniqueness } from './uniqueness.ts'
 
@@ -39,7 +40,8 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   )
   for (const problem of describeLocalUniqueness(set, inspected.flat()))
     node.observer.event('shardUniquenessLimited', { name, problem })
-  return stored
+  // A database that is down must not delay the start again.
+  return inspected.every(({ length }) => length > 0) ? adoptBinaryCollations(set, stored) : stored
 }
 
 function installLater(set: ShardSet, shard: Shard, error: unknown, signal: AbortSignal): void {

@@ -16,6 +16,7 @@ export type Fact = readonly [
     | 'key'
     | 'index'
     | 'schema'
+    | 'mode'
     | 'trigger'
     | 'view'
     | 'aggregate'
@@ -78,6 +79,9 @@ function mysqlFacts(names: string): string[] {
     `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
      FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
     fact(`'schema', DATABASE()`),
+    ...['ANSI_QUOTES', 'NO_BACKSLASH_ESCAPES'].map(
+      (mode) => `${fact(`'mode', '${mode}'`)} FROM DUAL WHERE @@sql_mode LIKE '%${mode}%'`,
+    ),
     `${fact(`'trigger', event_object_table`)} FROM information_schema.triggers
      WHERE event_object_schema = DATABASE() AND event_manipulation = 'INSERT' AND trigger_name NOT LIKE 'holdfast%'`,
     `${fact(`'view', table_name`)} FROM information_schema.views WHERE table_schema = DATABASE()`,

@@ -44,6 +44,8 @@ export interface QueryCatalog {
   readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
   readonly foreignKeys: readonly ForeignKey[]
   /** With the partitions of the tables, which also show their rows under another name. */
+  /** The SQL modes of MySQL under which a database reads quotes or backslashes differently from the parser. */
+  readonly quotingModes: ReadonlySet<string>
   readonly views: ReadonlySet<string>
   /** On MySQL, the physical tables with an INSERT trigger of the user. */
   readonly triggered: ReadonlySet<string>
@@ -164,6 +166,7 @@ export function logicalCatalog(
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
     conflictIndexes: new Map(described.map((one) => [one.table, one.conflictIndexes])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),
+    quotingModes: named('mode'),
     views: named('view'),
     triggered: named('trigger'),
     aggregates: dialect === 'mysql' ? new Set(mysqlAggregates) : named('aggregate'),

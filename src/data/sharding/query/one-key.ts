@@ -5,7 +5,7 @@
 import type { AndNode, SelectQueryNode } from 'kysely'
 import type { Tables } from '../catalog.ts'
 import type { Router } from '../router.ts'
-import { type CanonicalKey, canonicalKey, keyText } from '../shard-key.ts'
+import { type CanonicalKey, canonicalKey, dependsOnCollation, keyText } from '../shard-key.ts'
 import type { QueryCatalog } from './logical-catalog.ts'
 import { physicalSource } from './physical.ts'
 import { findKeys, requireRead, resolveSource, type Source, sharesKey } from './route.ts'
@@ -117,7 +117,9 @@ function confine(
         query.where?.where ?? raw``,
       )
     if (sharesKey(condition, source, confined, links)) return true
-    const keys = findKeys(condition, [source])?.map((key) => canonicalKey(key, router.kinds))
+    const named = findKeys(condition, [source])
+    if (named?.some((key) => dependsOnCollation(key, router.kinds))) return false
+    const keys = named?.map((key) => canonicalKey(key, router.kinds))
     if (keys === undefined || keys.length > 1) return false
     for (const key of keys) found.keys.set(keyText(key), key)
     return true

@@ -9,7 +9,7 @@ import type { ReadScope, ReadTarget } from '../pool/types.ts'
 import { readShards } from '../reads/read-shards.ts'
 import type { Router, ShardView } from '../router.ts'
 import type { Shard } from '../shard.ts'
-import { canonicalKey } from '../shard-key.ts'
+import { canonicalKey, dependsOnCollation } from '../shard-key.ts'
 import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
 import {
@@ -59,6 +59,8 @@ export function createScatterGather(router: Router, builder: Builder): Query {
   }
 
   function runRoute(route: Route, signal: AbortSignal | undefined): Promise<readonly Row[]> {
+    if (route.keys?.some((key) => dependsOnCollation(key, router.kinds)))
+      return runRoute({ ...route, keys: undefined }, signal)
     const plan = planPhysical(route, router, dialect === 'postgres')
     return readShards(router, { signal })(scopeOf(route), (targets) => {
       if (!plan.hasUnion && !spansKeys(route)) return runWhole(targets, plan.first(route.query))

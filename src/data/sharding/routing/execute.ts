@@ -25,6 +25,12 @@ export async function executeStatement(
   request: SqlRequest,
 ): Promise<SqlResult> {
   const plan = await loadPlan(access, statement)
+  const [mode] = plan.schema.catalog.quotingModes
+  if (mode)
+    throw unsupportedSql(
+      `The sql_mode of a database has ${mode}, which changes the meaning of quotes or backslashes`,
+      'Remove it on the server, or with SET sql_mode on each new connection of the pools in "databases"',
+    )
   async function run(part: SqlRequest): Promise<SqlResult> {
     const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
     const { keys, holdsConnections } = access

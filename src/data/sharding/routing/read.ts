@@ -7,6 +7,7 @@ import { executeMerged } from '../merge/execute.ts'
 import type { ReadRoute, ReadTarget } from '../pool/types.ts'
 import { isBeyondMerge } from '../query/merging/gather.ts'
 import { withCatalog } from '../query/query-catalog.ts'
+import { requireNoRelevance } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
 import { hasUnion, namesOf, rewritten, tableEdits } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
@@ -21,7 +22,10 @@ export function executeRead(call: RoutedCall): Promise<SqlResult> {
   const { values } = request
   const { router, client } = access
   const keys = shardKeysOf(plan.schema, plan.sharded, values)
-  if (keys === undefined || keys.length > 1) return merge(call)
+  if (keys === undefined || keys.length > 1) {
+    requireNoRelevance(plan, plan.statement)
+    return merge(call)
+  }
   const names = namesOf(plan, values)
   const scope = keys.length > 0 ? keys : 'any'
   function send(targets: readonly ReadTarget[], current = plan): Promise<SqlResult> {

@@ -80,7 +80,7 @@ export function kindOfType(type: string): KeyKind | undefined {
   return type === 'uuid' || type === 'date' ? type : undefined
 }
 
-/** @param isKey the start has checked that the collation of a key tells all strings apart. */
+/** @param isKey the start has checked that the collation of a key tells all valid keys apart. */
 export function domainOf({ type, collation }: QueryColumn, isKey: boolean): string {
   const kind = kindOfType(type)
   const isExact = kind !== 'text' || isKey || /^(default|C|POSIX|.*_bin)$/.test(collation)

@@ -4,7 +4,7 @@
  */
 import { outcomeOf } from '../../../errors.ts'
 import type { Expression } from '../../sql/syntax/tree.ts'
-import { type CanonicalKey, canonicalKey, type KeyKind, keyText } from '../shard-key.ts'
+import { type CanonicalKey, canonicalKey, type KeyKind, keyText, typeOfKind } from '../shard-key.ts'
 import { tableIndex } from '../table-shards.ts'
 import type { Bound } from './analysis/model.ts'
 import type { TableUse } from './plan.ts'
@@ -20,7 +20,7 @@ export const keysMax = 10_000
 const unknown = Symbol('unknown')
 
 /** The casts that leave a canonical value as it is, or fail. */
-const exactCasts: Record<KeyKind, RegExp> = {
+const exactCasts: Record<ReturnType<typeof typeOfKind>, RegExp> = {
   integer: /^(pg_catalog\.)?(int[248]?|integer|smallint|bigint|numeric|signed|text)(\[\])?$/,
   text: /^(pg_catalog\.)?(text|varchar|character varying)(\[\])?$/,
   uuid: /^(pg_catalog\.)?(uuid|text)(\[\])?$/,
@@ -30,7 +30,9 @@ const exactCasts: Record<KeyKind, RegExp> = {
 export function constantOf(node: Expression, values: Values, kind: KeyKind): unknown {
   if (node.kind === 'parameter') return node.index < values.length ? values[node.index] : unknown
   if (node.kind === 'cast')
-    return exactCasts[kind].test(node.type) ? constantOf(node.operand, values, kind) : unknown
+    return exactCasts[typeOfKind(kind)].test(node.type)
+      ? constantOf(node.operand, values, kind)
+      : unknown
   if (node.kind === 'operation' && node.operator === 'array')
     return node.operands.map((operand) => constantOf(operand, values, kind))
   if (node.kind !== 'literal') return unknown
@@ -80,7 +82,8 @@ export function partsOf(
   for (const value of bound.kind === 'array' ? elementsOf(constants[0]) : constants) {
     if (value === null || value === undefined) continue
     // MySQL compares a text with a number as numbers, so 7 equals '07' and '7a'.
-    if (kind === 'text' && typeof value !== 'string' && !schema.isPostgres) return undefined
+    if (typeOfKind(kind) === 'text' && typeof value !== 'string' && !schema.isPostgres)
+      return undefined
     const part = storedPart(value, kind)
     if (part === undefined) return undefined
     parts.push(part)

@@ -41,6 +41,8 @@ function readPrefixed(sql: Reader): Expression {
   const { key, start, end } = sql.next()
   if (key === '*') return { kind: 'star', path: [], start, end }
   const operand = sql.expression(precedence.prefix)
+  // MySQL drops the sign, so `ORDER BY +name` can still mean an output.
+  if (key === '+' && !sql.isPostgres) return operand
   if (key !== '-' || operand.kind !== 'literal' || operand.type !== 'number')
     return operation('other', [operand])
   return { ...operand, value: `-${operand.value}`.replace('--', '') }

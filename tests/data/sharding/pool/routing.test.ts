@@ -21,6 +21,7 @@ const catalog = {
   invisible: none,
   views: none,
   userFunctions: none,
+  quotingModes: none,
 }
 const router = {
   kinds: ['text', 'integer'],

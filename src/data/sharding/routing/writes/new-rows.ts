@@ -5,7 +5,7 @@
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Edit, Insert, Item, Span, Values } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
-import { type CanonicalKey, canonicalKey, type KeyKind } from '../../shard-key.ts'
+import { type CanonicalKey, canonicalKey, type KeyKind, typeOfKind } from '../../shard-key.ts'
 import { tableIndex } from '../../table-shards.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
 import { prove } from '../analysis/proof.ts'
@@ -129,7 +129,7 @@ function selectedPart({ plan, request }: RoutedCall, { source }: Insert, { at, k
   const hasStar = source.outputs.slice(0, at).some(({ expression }) => expression.kind === 'star')
   const output = hasStar ? undefined : source.outputs[at]
   const term = result.columns[at]
-  if (term?.domain !== kind)
+  if (term?.domain !== typeOfKind(kind))
     return output && storedPart(constantOf(output.expression, request.values, kind), kind)
   const bound = prove(plan.schema, { parent: undefined, conditions: equality(term, term) }).boundOf(
     term,

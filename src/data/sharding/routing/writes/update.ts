@@ -42,6 +42,11 @@ export async function executeUpdateOrDelete(
   const isSplit = all.names.get(target.reference)?.length !== 1
   if (keys[0] === undefined) return runWithoutRows(access, physical(all))
   if (keys.length === 1 && !isSplit) return access.writeOne(keys[0], physical(all))
+  if (tree.order[0] && tree.returning[0])
+    throw unsupportedSql(
+      `RETURNING cannot follow ORDER BY over several shard keys or physical tables of ${target.table}`,
+      'Select the rows in that order first, or leave out ORDER BY',
+    )
   const mustChoose = isSplit && mustChooseRows(plan, tree, target)
   if (!mustChoose || keys.length > 1) requireRepeatable(plan, tree)
   return access.write(keys, async (databases) => {
