@@ -8,7 +8,7 @@ const saga = 'src/transactions/saga'
 const composed = 'src/messaging/composed'
 
 /** Both lines: the second, without the first, would go round for ever. */
-const storesIntent = `await ownership.save(intent, handledRequestIds)
+const storesIntent = `await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
       if (next.kind === 'run' && ownership.requests.length > 0) continue\n`
 
 export const features = [
@@ -169,15 +169,15 @@ export const features = [
     'saga',
     `${saga}/executor.ts`,
     storesIntent,
-    "const saving = ownership.save(intent, handledRequestIds)\n    if (next.kind === 'run') saving.catch(() => {})\n    else await saving\n",
+    "const saving = ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)\n    if (next.kind === 'run') saving.catch(() => {})\n    else await saving\n",
     'a step is called while the intent to call it is being stored',
   ),
   mutant(
     'saga-undoes-before-turning-back',
     'saga',
     `${saga}/executor.ts`,
-    'await ownership.save(intent, handledRequestIds)\n',
-    "const saving = ownership.save(intent, handledRequestIds)\n    if (next.kind === 'undo') saving.catch(() => {})\n    else await saving\n",
+    'await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)\n',
+    "const saving = ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)\n    if (next.kind === 'undo') saving.catch(() => {})\n    else await saving\n",
     'a compensation is called while the turn back is being stored',
   ),
   mutant(

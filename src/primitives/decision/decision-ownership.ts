@@ -130,12 +130,12 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     )
   }
 
-  save(state: State, handledRequestIds: readonly string[] = []): Promise<void> {
+  save(state: Proposal<State>, handledRequestIds: readonly string[] = []): Promise<void> {
     return this.#writeOrThrow(
       (from, stamp) => ({
         ...from,
         stamp,
-        state,
+        state: evaluate(state),
         requests: pendingRequests(from, handledRequestIds),
       }),
       () => this.#renewalIfDue(),
@@ -194,7 +194,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     writeOptions: WriteOptions,
   ): Promise<Decided<Outcome>> {
     const change: Change = ({ format, epoch, owner, ...from }, stamp) => {
-      const proposed = typeof outcome === 'function' ? (outcome as () => Outcome)() : outcome
+      const proposed = evaluate(outcome)
       const first = from.status === 'open' ? proposed : from.outcome
       const next = { format, status, epoch, stamp, outcome: first, state }
       if (status === 'settled') return { ...next, requests: [] }
@@ -260,7 +260,9 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
 
   /** A write renews the lease only when a heartbeat is due, because moving the due time costs more. */
   #renewalIfDue(): WriteOptions {
-    return this.#context.runtime.clock.monotonicMs() < this.atMs ? {} : this.#renewal
+    // Not `atMs`, which also advances when a heartbeat is skipped because of a write.
+    const dueAtMs = this.#validUntilMs - (2 * this.#options.ttlMs) / 3
+    return this.#context.runtime.clock.monotonicMs() < dueAtMs ? {} : this.#renewal
   }
 
   #recordWrite(
@@ -305,6 +307,10 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     this.stop(error)
     return error
   }
+}
+
+function evaluate<Value>(proposal: Proposal<Value>): Value {
+  return typeof proposal === 'function' ? (proposal as () => Value)() : proposal
 }
 
 function pendingRequests(

@@ -76,7 +76,7 @@ export function decisions(
         .map(({ key, value }) => toDecision<State, Outcome>(key, decodeDocument(key, value)))
     },
 
-    async request(key, request, epoch) {
+    async request(key, request, epoch, when) {
       requireText('request id', request.id, 200)
       return retryOnConflict(key, async (current) => {
         if (current === undefined) return 'absent'
@@ -84,6 +84,7 @@ export function decisions(
         const { status, owner, requests } = document
         if (status === 'settled') return 'settled'
         if (requests.some((pending) => pending.id === request.id)) return 'stored'
+        if (when?.(toDecision(key, document)) === false) return 'settled'
         if (epoch !== undefined && epoch !== document.epoch) return 'absent'
         if (requests.length >= requestsMax) return 'full'
         const next = { ...document, requests: [...requests, request] }

@@ -33,6 +33,8 @@ export interface Decisions {
     key: string,
     request: StoredRequest,
     epoch?: number,
+    /** Checked atomically with the write. If it returns `false`, the result is `settled`. */
+    when?: (decision: Decision<never, never>) => boolean,
   ): Promise<'stored' | 'full' | 'absent' | 'settled'>
   /**
    * Sets the outcome regardless of the owner, even for a key that was never opened. The first outcome wins and is
@@ -104,7 +106,7 @@ export interface Ownership<State, Outcome> {
    * Stores the state.
    * @param handledRequestIds the ids of handled requests, which are removed.
    */
-  save(state: State, handledRequestIds?: readonly string[]): Promise<void>
+  save(state: Proposal<State>, handledRequestIds?: readonly string[]): Promise<void>
   /** Makes the outcome final and keeps the ownership for follow-up work. */
   resolve(outcome: Proposal<Outcome>, state: State): Promise<Decided<Outcome>>
   /** Ends it, with this outcome if it has none yet. */

@@ -47,6 +47,8 @@ export interface RemoteBranch<Input = unknown, Result = unknown> {
   addressOf(protocol: BranchProtocol, operation: BranchOperation): string
   /** The same with its query, as a callee registers it. Only a branch over HTTP has it. */
   urlOf?(protocol: BranchProtocol, operation: BranchOperation): string
+  /** A hash that is equal for steps whose XA decisions reach the same target, or `undefined` if that cannot be known. */
+  hashXaTarget?(step: string, salt: string): string | undefined
   /**
    * Sends one request, with the current trace context. It neither retries nor follows redirects.
    * @throws an error with the outcome `not-applied` or `invalid` if nothing was sent, and `unknown` for any other failure.

@@ -41,17 +41,25 @@ export function adoptedPlan(
   }
 }
 
-/** Steps with one address can reach different databases by their query or headers, so then the name must match too. */
+/** Another database would acknowledge the rollback of a branch that it never had. */
 function findStep(
-  { name, address }: BranchState,
-  state: CommitState,
+  { name, targetHash }: BranchState,
+  { gid = '' }: CommitState,
   known: readonly PlanStep[],
 ): PlanStep | undefined {
-  const candidates = known.filter((step) => step.address === address)
-  const hasQuery = candidates.some(({ remote }) => remote?.urlOf?.('xa', 'commit').includes('?'))
-  const isUnique =
-    !hasQuery &&
-    state.steps.filter((step) => step.address === address && isDeclared(step)).length === 1 &&
-    candidates.every((step) => step.name === candidates[0]?.name)
-  return candidates.find((step) => isUnique || step.name === name)
+  const same = targetHash ? known.filter((step) => hashTarget(step, gid) === targetHash) : []
+  return same.find((step) => step.name === name) ?? same[0]
+}
+
+const hashTarget = ({ remote, name }: PlanStep, gid: string): string | undefined =>
+  remote?.hashXaTarget?.(name, gid)
+
+/** Records in a new transaction what another version needs to recognise its remote steps. */
+export function withTargetHashes(plan: CommitPlan, state: CommitState): CommitState {
+  if (plan.protocol.adopt === undefined) return state
+  const steps = state.steps.map((step, index) => {
+    const targetHash = hashTarget(plan.steps[index] as PlanStep, state.gid ?? '')
+    return targetHash === undefined ? step : { ...step, targetHash }
+  })
+  return { ...state, steps }
 }

@@ -19,7 +19,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { isSameInput } from '../saga/inputs.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
 import { randomGid } from '../steps/step-ids.ts'
-import { adoptedPlan } from './adoption.ts'
+import { adoptedPlan, withTargetHashes } from './adoption.ts'
 import { blockOnChangedDefinition, coordinate, newXid } from './phases.ts'
 import {
   type CommitPlan,
@@ -178,10 +178,8 @@ export class Coordinator {
     const steps = await initialBranches(plan, { input, checked })
     const span = { kind: 'producer', attributes: { name, id, version } } as const
     const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
-      this.#runner.open(
-        this.#decisionKind(plan),
-        id,
-        (isOwned): CommitState => ({
+      this.#runner.open(this.#decisionKind(plan), id, (isOwned) =>
+        withTargetHashes(plan, {
           format: 2,
           secret: plan.joins && runtime.random.id('commit-secret'),
           gid: randomGid(runtime),

@@ -3,7 +3,6 @@
  * need no definition here.
  */
 
-import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import { LimitExceededError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
@@ -17,6 +16,7 @@ import {
   type CommitState,
   commitKey,
   isBlocked,
+  isUndecided,
   rollbackDecision,
   type StoredCommit,
   toCommitView,
@@ -58,7 +58,8 @@ export function commitOperator(
   async function sendRequest(id: string, body: CommitRequest, epoch?: number): Promise<boolean> {
     const key = commitKey(name, id)
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
-    const result = await (await openLog()).request(key, { id: requestId, body }, epoch)
+    const when = body.kind === 'cancel' ? isUndecided : undefined
+    const result = await (await openLog()).request(key, { id: requestId, body }, epoch, when)
     if (result === 'full')
       throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
     // The owner sees the request at its next write. If the owner is this process, trigger one now.
@@ -91,7 +92,7 @@ export function commitOperator(
     async cancel(id, reason) {
       requireText('reason', reason, 500)
       const decision = await read(id)
-      if (decision?.outcome !== undefined || decision?.state?.arbiter !== undefined) return false
+      if (decision !== undefined && !isUndecided(decision)) return false
       if (isBlocked(decision)) return false
       const ifAbsent = { when: (existing: unknown) => existing === undefined }
       const early = await (await openLog()).decide(
@@ -99,13 +100,7 @@ export function commitOperator(
         rollbackDecision(reason),
         ifAbsent,
       )
-      if (early !== undefined) return early.won
-      if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
-      // The decision may have come just before the request.
-      const after = await read(id).catch((error: unknown) => {
-        throw afterPossibleEffect(error)
-      })
-      return after?.outcome?.status !== 'committed'
+      return early?.won ?? sendRequest(id, { kind: 'cancel', reason })
     },
     async retry(id) {
       const decision = await read(id)

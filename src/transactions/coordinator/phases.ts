@@ -113,7 +113,7 @@ async function settleByForce(round: Round, protocol: CommitProtocol<never>): Pro
   const { ownership, state } = round
   if (ownership.outcome !== undefined) return settle(round, ownership.outcome)
   const isCommitted =
-    state.arbiter !== undefined &&
+    (state.arbiter !== undefined || state.isVoteOver) &&
     (await checkCommitted(round, protocol.participants(round), false))
   return settle(round, isCommitted ? { status: 'committed' } : rollbackDecision('forced'))
 }

@@ -71,6 +71,8 @@ export interface BranchState {
   failed?: readonly FailedAttempt[]
   /** The target of a remote step. Items have that of their parent. */
   address?: string
+  /** For a remote XA step: see `RemoteBranch.hashXaTarget`. */
+  readonly targetHash?: string
   /** What the branch gets in place of the transaction's input. */
   input?: unknown
   /** A step of `each`. It is never called itself, and is `prepared` once its items are known. */
@@ -130,7 +132,7 @@ export function listBranches(steps: readonly BranchState[]): BranchState[] {
 }
 
 function withoutValues(step: BranchState) {
-  const { result, failed, input, isList, parent, item, joined, ...shown } = step
+  const { result, failed, input, isList, parent, item, joined, targetHash, ...shown } = step
   return shown
 }
 
@@ -162,6 +164,10 @@ export const rollbackDecision = (reason: string): CommitDecision => ({
 
 export const isBlocked = (stored: Pick<StoredCommit, 'state' | 'epoch'> | undefined): boolean =>
   stored?.state?.blocked !== undefined && stored.state.blocked.epoch === stored.epoch
+
+/** Whether neither the log nor a database can have decided yet. */
+export const isUndecided = ({ outcome, state }: Pick<StoredCommit, 'outcome' | 'state'>): boolean =>
+  outcome === undefined && state?.arbiter === undefined && !state?.isVoteOver
 
 /** For callers that have no definition. Each reads the record again, so nothing is shared. */
 const asStored: ResultReader = (stored) => stored

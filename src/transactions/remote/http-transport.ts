@@ -17,6 +17,8 @@ import { bodyBytesMax, fromBody, idHeader, parseHttpUrl, timeoutHeader, toBody }
 export type HeaderValues = Readonly<Record<string, string>>
 
 export interface Transport extends Omit<RemoteBranch, 'send'> {
+  /** It has URLs, and none has credentials. */
+  readonly isAnonymous?: boolean
   send(caller: BranchCaller, request: BranchRequest, headers: HeaderValues): Promise<BranchResponse>
 }
 
@@ -40,6 +42,7 @@ function toTarget(operation: string, value: unknown) {
     address: url.origin + url.pathname,
     prefix: href + (href.includes('?') ? '&' : '?'),
     secrets: [search, url.password, ...searchParams.values()],
+    isAnonymous: url.username === '' && url.password === '',
     rejectsScalars: false,
   }
 }
@@ -54,6 +57,7 @@ export function httpTransport(urls: readonly (readonly [string, unknown])[]): Tr
     )
   }
   return {
+    isAnonymous: [...targets.values()].every(({ isAnonymous }) => isAnonymous),
     addressOf: (protocol, operation) => targetOf(protocol, operation).address,
     urlOf(protocol, operation) {
       const { address, search } = targetOf(protocol, operation)

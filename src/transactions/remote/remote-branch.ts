@@ -14,6 +14,7 @@ import { requireObject, requireOneOf, requireOptions } from '../../ports/argumen
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { optionNames, unknownOptions } from '../../ports/options/option-names.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
+import { deriveGid } from '../../primitives/remote-branch/ids.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type {
   BranchCaller,
@@ -64,11 +65,21 @@ export function remoteBranch<Input = unknown, Result = unknown>(
 ): RemoteBranch<Input, Result> {
   requireOptions('options of remoteBranch()', options)
   const misuses = unknownOptions('remoteBranch()', options, names)
-  const transport = transportOf(target)
+  const { isAnonymous, ...transport } = transportOf(target)
   const { headers = {} } = options
   const source = typeof headers === 'function' ? headers : toHeaders(headers)
   return {
     ...transport,
+    hashXaTarget(step, salt) {
+      if (typeof source === 'function') return undefined
+      // Credentials are rotated, and an RPC client hides its server, so the step's name stands for them.
+      const { authorization, ...others } = source
+      const name = isAnonymous && authorization === undefined ? '' : step
+      const urls = branchOperations.xa.map((operation) =>
+        (transport.urlOf ?? transport.addressOf)('xa', operation),
+      )
+      return deriveGid(salt, name, ...urls, ...Object.entries(others).sort().flat()).slice(0, 12)
+    },
     async send(caller, request) {
       for (const misuse of misuses) reportMisuse(caller, misuse)
       const { protocol, operation, gid, signal } = request

@@ -67,7 +67,11 @@ async function parkUnstorable(
   ownership: SagaOwnership,
   error: unknown,
 ): Promise<ExecutionResult> {
-  const { state, requests } = ownership
+  const { requests } = ownership
+  const cancel = requests.find(({ id }) => id === 'cancel')
+  const state = cancel
+    ? applyRequest(execution.plan, ownership.state, cancel.body)
+    : ownership.state
   const { direction, steps } = state
   const step =
     steps.find(({ status }) => ['running', 'undoing', 'waiting'].includes(status)) ?? steps.at(-1)
@@ -124,8 +128,9 @@ async function runSteps(
       }
       if (next.kind === 'run') state = withEarlyInput(execution, state, next.index, input)
       const intent = recordIntent(state, next, clock.wallMs())
-      // Nothing has been called yet, so a cancellation that came before the pivot's intent is in time.
-      await ownership.save(intent, handledRequestIds)
+      // A cancel that comes first keeps the intent out of the log, or a successor would take the pivot for begun.
+      const isOvertaken = () => next.kind === 'run' && ownership.requests.length > requests.length
+      await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
       if (next.kind === 'run' && ownership.requests.length > 0) continue
       execution.saved(ownership)
       state = intent

@@ -31,8 +31,9 @@ export function createOperatorActions(
     requestId: string,
     body: SagaRequest,
     epoch?: number,
+    when?: (decision: StoredSaga) => boolean,
   ): Result {
-    const result = await stored.request(key, { id: requestId, body }, epoch)
+    const result = await stored.request(key, { id: requestId, body }, epoch, when)
     if (result === 'settled') return 'ended'
     if (result !== 'stored') return result
     // The owner sees the request at its next write or heartbeat. If the owner is this process, trigger one now.
@@ -71,12 +72,14 @@ export function createOperatorActions(
   }
 
   return {
-    async cancel(name, id, reason) {
+    async cancel(name, id, reason, applies = () => true) {
       requireText('reason', reason, 500)
       const key = keyOf(name, id)
       const outcome = { status: 'cancelled', reason } as const
+      const when = ({ status, state }: StoredSaga) =>
+        status === 'open' && (!state || applies(state))
       for (;;) {
-        const result = await sendRequest(key, 'cancel', { kind: 'cancel', reason })
+        const result = await sendRequest(key, 'cancel', { kind: 'cancel', reason }, undefined, when)
         if (result !== 'absent') return result
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         // Only if the saga still does not exist. One that has begun must be rolled back.

@@ -309,8 +309,9 @@ function createMethods(
         keyOf(name, id),
       )
       const state = decision?.status === 'open' ? decision.state : null
-      if (state && !isCancellable(sagas.definitionOf(name, state.version), state)) return false
-      return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason))
+      const applies = (at: SagaState) => isCancellable(sagas.definitionOf(name, at.version), at)
+      if (state && !applies(state)) return false
+      return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason, applies))
     },
     async retry(id) {
       requireText('id', id, 200)

@@ -2,6 +2,7 @@
  * The interface of the saga engine. An executor stores the intent of each call before making it, and its result before the
  * next. After a crash another executor resumes from the last write, and the record's version fences off the first.
  */
+
 import type { Observer } from '../../observability/observer.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
@@ -51,7 +52,13 @@ export interface SagaEngine extends AsyncDisposable {
   /** Instances in order of name and id, after `after` (a `cursor`). `limit` 1 to 1_000. */
   list(page: { readonly after?: string; readonly limit: number }): Promise<readonly SagaView[]>
   /** Rolls the saga back, unless its pivot has begun. Cancelling an unknown id prevents it from starting. */
-  cancel(name: string, id: string, reason: string): Promise<OperatorResult>
+  cancel(
+    name: string,
+    id: string,
+    reason: string,
+    /** Checked atomically with the request. If it returns `false`, the result is `ended`. */
+    applies?: (state: SagaState) => boolean,
+  ): Promise<OperatorResult>
   /** Lets a parked saga try again. */
   retry(name: string, id: string): Promise<OperatorResult>
   retryAll(name: string): Promise<number>

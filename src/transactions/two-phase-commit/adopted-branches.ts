@@ -41,7 +41,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
 
   /** Leaves the transaction to a process that has more. */
   function block({ name: step }: BranchState): never {
-    const reason = `no definition in this process has the database or service of step "${step}". Deploy one that has it, such as version ${state.version}, or force the transaction`
+    const reason = `no definition in this process is known to have the database or service of step "${step}". Deploy one that has it, such as version ${state.version}, or force the transaction`
     state.blocked = { step, reason, epoch: round.ownership.epoch }
     throw new ConfigurationError(reason)
   }
@@ -94,7 +94,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
       if (!local.includes(step)) return block(step)
       const store = await locate(
         step,
-        outcome === 'rolled-back' ? storeOfSameName(step) : undefined,
+        outcome === 'rolled-back' && step.status !== 'prepared' ? storeOfSameName(step) : undefined,
       )
       return store.prepares
         ? store.finish({ key: keyOf(step), label: labelOf(round.id) }, outcome)

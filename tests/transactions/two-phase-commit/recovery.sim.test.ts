@@ -250,3 +250,44 @@ it(
     await second.node.stop()
   }),
 )
+
+it(
+  'while recovery waits, cancel is too late and force follows a database that is back',
+  withNode(async (context) => {
+    const { banks, pass, view } = await interrupted(
+      context,
+      'two-phase',
+      'before source finish',
+      'before source prepare',
+    )
+    banks[1].model.crash(1e9)
+    const transfer = transfers(context.node, 'two-phase', banks)
+    await context.node.start()
+    while ((await view())?.status !== 'parked') await pass(5_000)
+    expect.soft(await transfer.cancel(id, 'stuck')).toBe(false)
+    await pass(1_000)
+    banks[1].model.crash(0)
+    expect(await transfer.force(id, 'stuck')).toBe(true)
+    await pass(10_000)
+    expect(faultInBooks(banks, id, 'committed')).toBeUndefined()
+  }),
+)
+
+it(
+  'does not roll back a prepared step in another database that has taken its name',
+  withNode(async ({ node, another, world }) => {
+    const [old, moved] = banksOf(world)
+    const first = another()
+    const place = release(first, 'place', 1)
+    const database = old.model.database(async (at) => {
+      if (at === 'after source prepare') await release(another(), 'place').cancel(id, 'unwanted')
+      if (at === 'before source finish') throw new Error('down')
+    })
+    await place.step('a', { database, run() {} }).run(1, { id, until: 'decided' })
+    await first.stop()
+    const next = release(node, 'place').step('a', stepOn(moved))
+    await node.start()
+    await sleep(node.runtime.timers, 5_000)
+    expect(await next.find(id)).toMatchObject({ status: 'parked' })
+  }),
+)

@@ -76,3 +76,43 @@ it(
     expect(await deploy(fixture, 2, 'a')).toEqual(['ended', 'aa'])
   }),
 )
+
+const at = (query: string, headers = {}) =>
+  remoteBranch(`http://127.0.0.1/stock${query}`, { headers })
+
+it.each([
+  ['another query', 'parked', 'a', at('?shard=1'), at('?shard=2')],
+  ['no query', 'parked', 'b', at('?shard=1'), at('')],
+  ['other headers', 'parked', 'a', at('', { shard: '1' }), at('', { shard: '2' })],
+  ['computed headers', 'parked', 'a', at('', () => ({ shard: '1' })), at('', () => ({}))],
+  [
+    'another name and token',
+    'parked',
+    'b',
+    at('', { authorization: '1' }),
+    at('', { authorization: '2' }),
+  ],
+  ['another token', 'ended', 'a', at('', { authorization: '1' }), at('', { authorization: '2' })],
+  ['another name', 'ended', 'b', at('?shard=1'), at('?shard=1')],
+])('a step with %s leaves it %s', (_, status, name, before, after) =>
+  withNode(async (fixture) => {
+    const release = (node: HoldfastNode, version: number) =>
+      twoPhaseCommit(node, 'place', { version })
+    const first = await fakeServices(fixture, () => 503)
+    await release(first.node, 1)
+      .step('a', { remote: before })
+      .run(1, { id: 'order', until: 'decided' })
+    await first.crash()
+    const { node, calls } = await fakeServices(fixture)
+    const place = release(node, 2).step(name, { remote: after })
+    await node.start()
+    await sleep(node.runtime.timers, 60_000)
+    expect([(await place.find('order'))?.status, calls.length]).toEqual([
+      status,
+      status === 'ended' ? 1 : 0,
+    ])
+    release(node, 1).step('a', { remote: before })
+    expect(await place.wait('order')).toMatchObject({ status: 'rolled-back' })
+    await node.stop()
+  })(),
+)

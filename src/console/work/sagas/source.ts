@@ -8,6 +8,7 @@ import { decisions, retainMsDefault } from '../../../primitives/decision/decisio
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { commitOperator } from '../../../transactions/coordinator/operator.ts'
 import { runOperatorAction } from '../../../transactions/find-transactions/stored-transactions.ts'
+import { isCancellable } from '../../../transactions/saga/definition-registry.ts'
 import { createInputStore } from '../../../transactions/saga/inputs.ts'
 import { getNodeSagas } from '../../../transactions/saga/node-sagas.ts'
 import { sagaPrefix } from '../../../transactions/saga/view.ts'
@@ -67,7 +68,11 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     }
     if (!decision.key.startsWith(sagaPrefix))
       return commitOperator(node, name).cancel(id, cancelReason)
-    return (await (await getNodeSagas(node).engine()).cancel(name, id, cancelReason)) === 'asked'
+    const engine = await getNodeSagas(node).engine()
+    const result = await engine.cancel(name, id, cancelReason, (state) =>
+      isCancellable(undefined, state),
+    )
+    return result === 'asked'
   }
 
   const source: WorkSource = {

@@ -83,7 +83,7 @@ function describeCommit(stored: StoredCommit): Description {
       : outcome
         ? ['retry', 'skip', 'force']
         : ['retry', 'force'],
-    canCancel: outcome === undefined && state?.arbiter === undefined,
+    canCancel: outcome === undefined && state?.arbiter === undefined && !state?.isVoteOver,
     canForce: state?.isDeferred === true,
   }
 }
