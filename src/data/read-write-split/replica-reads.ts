@@ -3,6 +3,7 @@
  * so it costs no round trip. The next read gets a new one, and uses a replica only if that has reached it.
  */
 import { isHoldfastError } from '../../errors.ts'
+import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
@@ -23,6 +24,10 @@ export interface ReplicaRead<Result> {
 
 export interface ReplicaReads {
   readonly primary: Database<unknown>
+  /** The sessions that keep a connection of the primary until they close, even while nobody uses them. */
+  readonly pinned: Set<object>
+  /** A connection of the primary. If pinned sessions may have filled its pool, it can be an extra one. */
+  readonly connect: Database<unknown>['session']
   /** Call it after a write may have committed, and before its caller continues. */
   noteWrite(): void
   /** Later reads include this position. */
@@ -107,7 +112,18 @@ export function createReplicaReads(
     })
   }
 
-  return { primary, ...writes, read }
+  return { primary, ...primaryConnections(node, primary), ...writes, read }
+}
+
+function primaryConnections({ runtime }: HoldfastNode, primary: Database<unknown>) {
+  const pinned = new Set<object>()
+  let store: ReturnType<BranchDatabase<unknown>['branches']> | undefined
+  function connect() {
+    if (pinned.size === 0) return primary.session()
+    store ??= (primary as Partial<BranchDatabase<unknown>>).branches?.(runtime)
+    return (store?.prepares && store.session?.('unbounded')) || primary.session()
+  }
+  return { pinned, connect }
 }
 
 /** A statement that was too slow or too large for a replica must not load the primary too. */

@@ -56,7 +56,7 @@ export class SplitSession implements PoolSession {
     if (this.#held === undefined && statements !== undefined) {
       if (kinds.every((kind) => kind === 'read' || kind === 'call'))
         return this.#read(request, kinds.includes('call'))
-      if (kinds[0] === 'follow-up') {
+      if (kinds[0]?.startsWith('follow-up')) {
         throw unsupportedSql(
           'The statement depends on the connection of an earlier one',
           'Run both in a transaction, or use RETURNING or the insertId of the result',
@@ -119,7 +119,7 @@ export class SplitSession implements PoolSession {
   async #write(held: Held, request: SqlRequest, kinds: readonly StatementKind[]) {
     const isAlone = kinds.length === 1
     const keepsState = kinds.some(
-      (kind) => kind === 'stateful' || kind === 'setting' || (kind === 'lock' && !isAlone),
+      (kind) => kind === 'stateful' || kind.endsWith('setting') || (kind === 'lock' && !isAlone),
     )
     const ends = kinds.lastIndexOf('end') > kinds.lastIndexOf('begin')
     // A text of several statements can fail halfway, and a failed COMMIT ends its transaction too.
@@ -139,7 +139,7 @@ export class SplitSession implements PoolSession {
 
   async #onPrimary(work: (held: Held) => Promise<SqlResult>): Promise<SqlResult> {
     const state = { isInTransaction: false, isStateful: false, locks: 0 }
-    const held: Held = this.#held ?? { ...(await this.#reads.primary.session()), ...state }
+    const held: Held = this.#held ?? { ...(await this.#reads.connect()), ...state }
     this.#held = held
     let isClean = true
     try {
@@ -155,6 +155,7 @@ export class SplitSession implements PoolSession {
   }
 
   async #releaseUnlessNeeded(held: Held, isClean: boolean): Promise<void> {
+    if (held.isStateful && this.#held) this.#reads.pinned.add(this)
     if (!held.isStateful && held.locks <= 0)
       this.#release(isClean && held.restore !== undefined && (await succeeds(held.restore())))
     else if (!isClean && !(await succeeds(held.ask('SELECT 1')))) this.#release(false)
@@ -163,6 +164,7 @@ export class SplitSession implements PoolSession {
   #release(isClean: boolean): void {
     this.#held?.release(isClean)
     this.#held = undefined
+    this.#reads.pinned.delete(this)
   }
 }
 

@@ -19,6 +19,7 @@ export type StatementKind =
   | 'stateful'
   /** It reads what the previous statement left in its connection. */
   | 'follow-up'
+  | 'follow-up setting'
   | 'listen'
 
 const functionKinds: readonly (readonly [RegExp, StatementKind])[] = [
@@ -46,7 +47,10 @@ export function kindOfCommand(
 ): StatementKind {
   if (keyword === 'listen') return 'listen'
   // On Postgres, these end with the transaction.
-  if (/^\s*(set\s+constraints|lock\b[^;]*\bmode)\b/i.test(text)) return 'write'
+  if (/^\s*(set\s+constraints|lock\b(?!.*\b(read|write|instance)\b))[^;]*$/is.test(text))
+    return 'write'
+  // On MySQL, these can assign variables.
+  if (/^(call|do)$/i.test(keyword) && /[(,\s]@[\w`]/.test(text)) return 'stateful'
   return statelessCommands.test(keyword) && !isTemporary(text) ? 'write' : 'stateful'
 }
 
@@ -62,6 +66,8 @@ function classify({ tree, text }: ParsedStatement): StatementKind {
         : 'write'
     case 'setting':
       if (tree.names.some((name) => name.endsWith('autocommit'))) return 'stateful'
+      if (/\b(last_insert_id|row_count|found_rows)\s*\(\s*\)/i.test(text))
+        return 'follow-up setting'
       return tree.isLocal ? 'write' : 'setting'
     case 'show':
     case 'ddl':

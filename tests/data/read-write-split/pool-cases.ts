@@ -37,6 +37,25 @@ function setUp({ node, primary, replica, servers }) {
   }
 }
 
+/** More connections keep state than the primary's own pool has. */
+async function expectConnectionState(pool, dialect) {
+  const isMysql = dialect === 'mysql'
+  if (isMysql) {
+    await expect(pool.query('SET @id = LAST_INSERT_ID()')).rejects.toThrow('in a transaction')
+    await pool.query('CREATE PROCEDURE echo(a int, OUT b int) SET b = a')
+  }
+  const clients = []
+  for (let at = 0; at < 11; at++) {
+    clients.push(await (pool.connect?.() ?? pool.getConnection()))
+    await clients[at].query(isMysql ? `CALL echo(${at}, @b)` : `PREPARE b AS SELECT ${at}`)
+  }
+  for (const [at, client] of clients.entries()) {
+    expect(await firstRow(client, isMysql ? 'SELECT @b' : 'EXECUTE b')).toEqual([String(at)])
+    client.release()
+  }
+  await pool.end()
+}
+
 export async function expectPoolSplitting(pair) {
   const { sql, ports, split, look } = setUp(pair)
   const [onPrimary, onReplica] = ports
@@ -76,6 +95,7 @@ export async function expectPoolSplitting(pair) {
   await client.query('CREATE TEMPORARY TABLE notes (id int PRIMARY KEY)')
   expect(await look(client)).toEqual([onPrimary, '0'])
   client.release()
+  await expectConnectionState(own.pool({ max: 12 }), pair.primary.dialect)
   await Promise.all([pool, stale, otherPool].map((one) => one.end()))
   await Promise.all([own.stop(), other.stop()])
 }

@@ -33,7 +33,10 @@ for (const [engine, { start, follow }] of Object.entries(servers)) {
         await replica.query(follow(source.port))
         await replica.query('START REPLICA')
         await primary.query('CREATE TABLE orders (id integer PRIMARY KEY)')
-        await using node = holdfast({ namespace: 'shop', observe: [] })
+        await using node = holdfast({
+          namespace: `shop-${crypto.randomUUID().slice(0, 8)}`,
+          observe: [],
+        })
         await expectSplitting({
           node,
           primary: mariadb(primary),

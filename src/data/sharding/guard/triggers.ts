@@ -155,7 +155,9 @@ function* planOnMysql({ dialect }: Shard, context: RuleContext): Steps<Plan> {
       try {
         yield* query(text)
       } catch (error) {
-        if ((error as { errno?: number }).errno !== mysqlErrors.triggerExists) throw error
+        // A new database gets its tables with the resharding.
+        if (![mysqlErrors.triggerExists, mysqlErrors.noTable].includes(Object(error).errno))
+          throw error
       }
     }
     yield* query('SET lock_wait_timeout = @holdfast_wait')

@@ -218,7 +218,9 @@ export class PoolTransaction {
   async limitLockWaits(): Promise<void> {
     const holders = new Set(this.progress.writers)
     if (this.lockHolder) holders.add(this.lockHolder)
-    if (holders.size > 1) for (const local of holders) await local.limitLockWaits()
+    const shards = new Set([...holders].map(({ shard }) => shard))
+    if (this.session.pinned) shards.add(this.context.home)
+    if (shards.size > 1) for (const local of holders) await local.limitLockWaits()
   }
 
   async savepoint(name: string): Promise<void> {

@@ -28,6 +28,21 @@ export function deadlockCases(fixture: PoolFixture): void {
     await fixture.expectSameTables()
   })
 
+  it('limits the lock waits of a session with an advisory lock in another database', async () => {
+    await fixture.withConnection(fixture.pool, async (connection) => {
+      await connection.query(
+        `SELECT ${isPostgres ? 'pg_advisory_lock(91)' : 'GET_LOCK(UUID(), 0)'}`,
+      )
+      await connection.query('BEGIN')
+      await connection.query(rename(fixture.usersIn.b[0], 'x'))
+      const seconds = isPostgres
+        ? "extract(epoch FROM current_setting('lock_timeout')::interval)"
+        : '@@innodb_lock_wait_timeout'
+      const [row] = await rowsOf(connection, `SELECT ${seconds} AS seconds`)
+      expect([2, 3, 4]).toContain(Math.floor(row.seconds))
+    })
+  })
+
   if (!isPostgres) return
 
   it('checks its buckets without a second connection, which a pooler may not have', async () => {

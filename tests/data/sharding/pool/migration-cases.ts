@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
 import { type PoolFixture, rowsOf } from './fixture.ts'
 
@@ -45,6 +45,22 @@ export function migrationCases(fixture: PoolFixture): void {
     ['CREATE TABLE backup AS SELECT * FROM users', /move between databases/],
     ['CREATE TEMPORARY TABLE scratch (id int)', /temporary/],
   ])('refuses %s', (text, reason) => fixture.refused(text, reason))
+
+  it.runIf(fixture.engine === 'postgres')('creates a function of an unsharded table', async () => {
+    await fixture.same(
+      "CREATE FUNCTION note_count() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM notes'",
+    )
+    await fixture.same('SELECT note_count()')
+  })
+
+  it('does not warn of the guard of tables that are missing', async () => {
+    const { shop, node } = await emptyShop(fixture.engine, fixture.serverUrl)
+    await shop.migrate(schema)
+    await node.start()
+    const event = vi.spyOn(node.observer, 'event')
+    await shop.migrate('DROP TABLE items')
+    expect(event).not.toHaveBeenCalledWith('shardGuardMissing', expect.anything())
+  })
 
   it('says where each() has committed', async () => {
     const tables = ['orders_0', 'orders_1']

@@ -25,6 +25,13 @@ const asWritten = (sql: TokenCursor, on: PhysicalDdl['on']): PhysicalDdl[] => [
   { on, text: edited(sql) },
 ]
 
+/** The body of a function can name a table that only the default database has, so only that one checks it. */
+function expandShared(sql: TokenCursor, command: string): PhysicalDdl[] {
+  const all = asWritten(sql, 'all')
+  if (!sql.isPostgres || !/^create (function|procedure)$/.test(command)) return all
+  return [{ on: 'others', text: 'SET LOCAL check_function_bodies = off' }, ...all]
+}
+
 function skipPast(sql: TokenCursor, key: string): boolean {
   while (!sql.isDone && !sql.at(key)) sql.skip()
   return sql.take(key)
@@ -184,7 +191,7 @@ export function expandDdl(context: DdlContext, sql: TokenCursor): PhysicalDdl[] 
       'A temporary object would exist on only one connection of one database',
       'Use it inside shard(key).transaction() or each()',
     )
-  if (sharedObjects.has(kind)) return asWritten(sql, 'all')
+  if (sharedObjects.has(kind)) return expandShared(sql, `${verb} ${kind}`)
   if (kind === 'table') return expandTable(context, sql, verb)
   if (kind.endsWith('view')) return expandView(context, sql, verb, kind !== 'view')
   if (kind === 'column' && sql.peek(1).key === '.')
