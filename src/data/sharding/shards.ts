@@ -69,7 +69,8 @@ export interface ShardsOptions<Tx> {
   readonly defaultDatabase?: string
   /**
    * Whether the start installs row triggers that refuse a misplaced write in `shard(key).transaction()`. With `false` this
-   * process does not use them either, and the first start only warns of generated ids that repeat.
+   * process does not use them either, and the first start only warns of generated ids that repeat. On MySQL and MariaDB,
+   * shards that were created before release 0.5 check inserts and updates only after an explicit `true`.
    * @defaultValue true
    */
   readonly guard?: boolean
@@ -193,8 +194,8 @@ export function shards<Tx>(
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
   const placement = requirePlacement(`placement ${subject}`, options.placement)
   const definition = parseDefinition(node, subject, options, placement.columns)
-  const { guard = true } = options
-  requireBoolean(`guard ${subject}`, guard)
+  const { guard } = options
+  if (guard !== undefined) requireBoolean(`guard ${subject}`, guard)
   requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
   if (defaultDatabase !== undefined)

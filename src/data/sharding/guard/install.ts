@@ -8,6 +8,7 @@ import { findLooseKeys } from '../../resharding/rows/references.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import type { Shard } from '../shard.ts'
 import { openMap, type ShardMap, type ShardSet } from '../shard-map.ts'
+import { guardTag } from './settings.ts'
 import { planTriggers } from './triggers.ts'
 
 /** Each failure may have held up the writers of a table for the lock timeout. */
@@ -38,6 +39,19 @@ export function warnUnguarded(set: ShardSet, shard: Shard, reason: string, remed
   set.node.observer.event('shardGuardMissing', fields)
 }
 
+/**
+ * On MySQL any INSERT or UPDATE trigger hides `LAST_INSERT_ID(expr)` from `insertId`, so shards of earlier releases must opt in. Triggers that
+ * exist are kept, whatever the options of this process are, and also after the loss of the map.
+ */
+export async function isGuardFull(set: ShardSet, map: ShardMap, shard: Shard): Promise<boolean> {
+  if (shard.dialect.name !== 'mysql' || set.guard || map.hasFullGuard) return true
+  const { rows } = await shard.run(
+    shard.sql(`SELECT 1 FROM information_schema.triggers WHERE event_object_schema = DATABASE()
+      AND event_manipulation = 'UPDATE' AND trigger_name LIKE 'holdfast_guard_${guardTag(set)}%' LIMIT 1`),
+  )
+  return rows.length > 0
+}
+
 /** Warns of what the user must fix, and throws what another attempt may overcome. */
 export async function installGuardIn(
   set: ShardSet,
@@ -49,16 +63,16 @@ export async function installGuardIn(
   const { dialect } = shard
   const warn = (reason: string, remedy: string): void =>
     warnUnguarded(set, shard, reason, `${remedy}, or set guard: false`)
-  function* readPlan() {
+  function* readPlan(isFull: boolean) {
     const { readGuardedForeignKeys: read } = engines[dialect.name]
     const all = read ? yield* read(shard, set.tables) : []
     const foreignKeys = findLooseKeys({ schema: { foreignKeys: all } }, set).sort((one, other) =>
       JSON.stringify(one) < JSON.stringify(other) ? -1 : 1,
     )
-    return yield* planTriggers[dialect.name](shard, { set, map, dialect, foreignKeys })
+    return yield* planTriggers[dialect.name](shard, { set, map, dialect, foreignKeys, isFull })
   }
   try {
-    const plan = await shard.read(readPlan(), signal)
+    const plan = await shard.read(readPlan(await isGuardFull(set, map, shard)), signal)
     if (plan.size === 0) return
     if (shard.database.migrate === false)
       return warn('its driver has migrate: false', 'start once without that option')

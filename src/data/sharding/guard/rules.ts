@@ -30,6 +30,7 @@ export interface RuleContext {
   readonly map: ShardMap
   readonly dialect: Dialect
   readonly foreignKeys: readonly LooseKey[]
+  readonly isFull: boolean
 }
 
 const concat = ({ name }: Dialect, parts: readonly string[]): string =>

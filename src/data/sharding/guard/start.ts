@@ -11,7 +11,7 @@ import { readHoldings } from '../ownership.ts'
 import { createShard, type Shard } from '../shard.ts'
 import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
 import { adoptBinaryCollations } from './collations.ts'
-import { installGuardIn, warnUnguarded } from './install.ts'
+import { installGuardIn, isGuardFull, warnUnguarded } from './install.ts'
 import { describeLocalUniqueness, readUniqueness } from './uniqueness.ts'
 
 /** The longest that a silent database delays the start. */
@@ -23,6 +23,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   const { node, name } = set
   const stored = await adoptBroadcast(set)
   const { map } = stored
+  const partlyGuarded: string[] = []
   const inspected = await Promise.all(
     [...set.shards.values()].map(async (shard) => {
       const probe = createShard(shard, node.runtime.timers, Math.min(probeMs, set.timeoutMs))
@@ -30,6 +31,8 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
         if (map.owners.includes(shard.name)) await readHoldings(probe)
         else await probe.run(probe.sql('SELECT 1'))
         await installGuardIn(set, map, shard, signal)
+        if (set.guard !== false && !(await isGuardFull(set, map, shard)))
+          partlyGuarded.push(shard.name)
         return [await shard.read(readUniqueness(shard, set.tables), signal)]
       } catch (error) {
         if (error instanceof ConfigurationError) throw error
@@ -40,6 +43,15 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   )
   for (const problem of describeLocalUniqueness(set, inspected.flat()))
     node.observer.event('shardUniquenessLimited', { name, problem })
+  if (partlyGuarded.length > 0) {
+    node.observer.event('shardGuardMissing', {
+      name,
+      database: partlyGuarded.sort().join('", "'),
+      reason:
+        'for INSERT and UPDATE: their triggers would make insertId 0 after LAST_INSERT_ID(expr), on every connection',
+      remedy: 'read that value with SELECT LAST_INSERT_ID() if you use it, then set guard: true',
+    })
+  }
   // A database that is down must not delay the start again.
   return inspected.every(({ length }) => length > 0) ? adoptBinaryCollations(set, stored) : stored
 }

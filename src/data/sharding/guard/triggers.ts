@@ -126,7 +126,10 @@ function listChanges(
 ): string[] {
   const verb = context.dialect.name === 'sqlite' ? 'CREATE TEMP' : 'CREATE'
   const wanted = new Map(
-    events.map(define).map((text) => [`${prefixOf(context, table)}_${digestOf(text)}`, text]),
+    events
+      .filter((event) => context.isFull || event === 'DELETE')
+      .map(define)
+      .map((text) => [`${prefixOf(context, table)}_${digestOf(text)}`, text]),
   )
   const isHere = (name: string): boolean => present.get(name)?.toLowerCase() === table.toLowerCase()
   const drop = (name: string): string => `DROP TRIGGER IF EXISTS ${context.dialect.quote(name)}`

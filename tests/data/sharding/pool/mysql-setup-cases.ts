@@ -24,6 +24,31 @@ async function everywhere({ twin, real }: PoolFixture, ...texts: string[]) {
   for (const pool of [twin, real.a, real.b]) for (const text of texts) await pool.query(text)
 }
 
+export function mysqlUpgradeCases(fixture: PoolFixture): void {
+  if (fixture.engine === 'postgres') return
+
+  it('keeps insertId for shards of an earlier release, until guard: true', async () => {
+    await everywhere(fixture, 'CREATE TABLE tallies (id int PRIMARY KEY, n int)')
+    const open = (options = {}) =>
+      start(fixture, 'tallies', { tables: { tallies: 'id' }, ...options })
+    const records = await (await open({ guard: false })).node.port('records')
+    const { value, version: expected } = await records.get('shards', 'tallies')
+    const old = JSON.stringify({ ...JSON.parse(value), hasFullGuard: undefined })
+    await records.put({ space: 'shards', key: 'tallies', value: old, expected })
+
+    const { set, warnings } = await open()
+    const write = (text: string) => set.shard(1).transaction((tx) => rowsOf(tx, text))
+    const next =
+      'INSERT INTO tallies VALUES (1, LAST_INSERT_ID(7)) ON DUPLICATE KEY UPDATE n = LAST_INSERT_ID(n + 1)'
+    expect([await write(next), await write(next)]).toMatchObject([{ insertId: 7 }, { insertId: 8 }])
+    expect(warnings).toHaveLength(1)
+
+    await open({ guard: true })
+    expect((await open()).warnings).toEqual([])
+    await expect(write('UPDATE tallies SET id = 2')).rejects.toThrow('a changed shard key')
+  })
+}
+
 export function lowercaseKeyCases(fixture: PoolFixture): void {
   if (fixture.engine === 'postgres') return
 
