@@ -25,7 +25,9 @@ export function featureCases(fixture: PoolFixture): void {
         await tx.query('COMMIT')
       }),
     kysely: (pool, work) =>
-      new Kysely({ dialect: new (isPostgres ? PostgresDialect : MysqlDialect)({ pool: pool.pool ?? pool }) })
+      new Kysely({
+        dialect: new (isPostgres ? PostgresDialect : MysqlDialect)({ pool: pool.pool ?? pool }),
+      })
         .transaction()
         .execute((tx) => work(tx, (text) => sql.raw(text).execute(tx))),
   }
