@@ -36,6 +36,8 @@ export class SplitSession implements PoolSession {
   #parse: Parse | undefined
   #settings: Settings = noSettings
   #held: Held | undefined
+  /** The result of SHOW WARNINGS, if the last statement was a write on MySQL that succeeded. */
+  #warnings: SqlResult | 'none' | undefined
 
   constructor(reads: ReplicaReads, readYourWrites: boolean) {
     this.#reads = reads
@@ -48,6 +50,13 @@ export class SplitSession implements PoolSession {
   }
 
   readonly execute = async (request: SqlRequest): Promise<SqlResult> => {
+    if (this.#warnings && !this.#held && /^\s*show\s+warnings[\s;]*$/i.test(request.text)) {
+      if (this.#warnings !== 'none') return this.#warnings
+      return this.#onPrimary(({ tx }) =>
+        this.#send(tx, { ...request, text: 'SHOW WARNINGS LIMIT 0' }),
+      )
+    }
+    this.#warnings = undefined
     this.#parse ??= await loadParser(this.#engine)
     const statements = orUndefined(() => this.#parse?.(request.text))
     const kinds = statements?.map(kindOf) ?? [kindOfCommand(request.text)]
@@ -134,7 +143,20 @@ export class SplitSession implements PoolSession {
       const [answer] = Object.values(sqlClients[this.#engine].rowsOf(result)[0] ?? {})
       if (!/^(f|false|0|null)$/.test(String(answer))) held.locks += kinds[0] === 'lock' ? 1 : -1
     }
+    if (!held.isInTransaction && !held.isStateful && held.locks <= 0)
+      await this.#keepWarnings(held, request, result)
     return result
+  }
+
+  /** Sequelize asks for them after a write, when the connection is back in its pool. */
+  async #keepWarnings({ tx }: Held, { options }: SqlRequest, result: SqlResult): Promise<void> {
+    const count = Object(result)[0]?.warningStatus
+    if (count === 0) this.#warnings = 'none'
+    if (!count) return
+    // The write has been applied, so it must not fail here. SHOW WARNINGS is then refused.
+    this.#warnings = await this.#send(tx, { text: 'SHOW WARNINGS', values: [], options }).catch(
+      () => undefined,
+    )
   }
 
   async #onPrimary(work: (held: Held) => Promise<SqlResult>): Promise<SqlResult> {

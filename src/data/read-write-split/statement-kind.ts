@@ -70,6 +70,7 @@ function classify({ tree, text }: ParsedStatement): StatementKind {
         return 'follow-up setting'
       return tree.isLocal ? 'write' : 'setting'
     case 'show':
+      return /\bshow\s+(warnings|errors|count)\b/i.test(text) ? 'follow-up' : 'write'
     case 'ddl':
       return isTemporary(text) ? 'stateful' : 'write'
     case 'other':
@@ -92,7 +93,10 @@ function classifyData(tree: SqlStatement, text: string): StatementKind {
   const locking = special.find((kind) => kind === 'lock' || kind === 'unlock')
   // Only the result of a lone call tells whether the lock is held.
   if (locking) return special.length === 1 && isLoneCall(tree) ? locking : 'stateful'
-  if (special.includes('follow-up')) return 'follow-up'
+  const countsWarnings = nodes.some(
+    (node) => node.kind === 'variable' && /^@@(\w+\.)?(warning|error)_count$/i.test(node.name),
+  )
+  if (countsWarnings || special.includes('follow-up')) return 'follow-up'
   const writes = nodes.some((node) => 'returning' in node || ('locking' in node && node.locking))
   if (writes || special.length > 0 || /\bnext\s+value\s+for\b/i.test(text)) return 'write'
   return calls.every(({ name }) => commonFunctions.test(name)) ? 'read' : 'call'

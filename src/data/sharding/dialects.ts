@@ -72,6 +72,39 @@ function selectAsLiterals(
 const postgresLiteral = (column: string): string =>
   `format('%L::%s', ${column}, format_type(pg_typeof(coalesce(${column}, NULL)), -1))`
 
+/** Null, unless the session rounds floats or prints ambiguous abbreviations of time zones. Then it is SQL that sets these formats. */
+const lossyFormats = `CASE WHEN current_setting('DateStyle') NOT LIKE 'ISO%' OR current_setting('extra_float_digits')::int < 1
+  THEN format('set_config(''DateStyle'', %L, true) || set_config(''extra_float_digits'', %L, true)',
+    current_setting('DateStyle'), current_setting('extra_float_digits')) END`
+const exactFormats = `set_config('DateStyle', 'ISO', true) || set_config('extra_float_digits', '3', true)`
+/** Literals that no format has changed. */
+const exactLiteral =
+  /^NULL|::(smallint|integer|bigint|numeric|boolean|text|character varying|bpchar|uuid|jsonb?|bytea)(\[\])?$|^'\d{4}-[^']*'::(date|timestamp [a-z ]+)$/
+
+async function queryPostgresLiterals(
+  client: PgClient,
+  { text, values, literals = [] }: Statement,
+): Promise<QueryResult> {
+  const list = literals.map((column) => `${postgresLiteral(column)} AS ${column}`)
+  let { rows } = await client.query(
+    `SELECT ${[...list, `${lossyFormats} AS holdfast_formats`]} FROM (${text}) AS found`,
+    values,
+  )
+  const restore = rows[0]?.holdfast_formats
+  if (
+    restore &&
+    rows.some((row) => literals.some((name) => !exactLiteral.test(String(row[name]))))
+  ) {
+    // The formats change only while a row is printed. OFFSET keeps the query's own expressions out of that list.
+    const exact = `SELECT ${exactFormats}, ${list}, ${restore} FROM (SELECT * FROM (${text}) AS found OFFSET 0) AS found`
+    rows = (await client.query(exact, values)).rows
+  }
+  return {
+    rows: rows.map((row) => Object.fromEntries(literals.map((name) => [name, row[name]]))),
+    changed: rows.length,
+  }
+}
+
 /** `quote` ends a text at its first zero byte. */
 const sqliteLiteral = (column: string): string =>
   `CASE WHEN typeof(${column}) = 'text' AND instr(CAST(${column} AS BLOB), x'00')
@@ -82,9 +115,11 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     ...standard,
     name: 'postgres',
     run: (tx, statement) =>
-      (tx as PgClient)
-        .query(selectAsLiterals(statement, postgresLiteral), statement.values)
-        .then(({ rows, rowCount }) => ({ rows, changed: rowCount ?? 0 })),
+      statement.literals
+        ? queryPostgresLiterals(tx as PgClient, statement)
+        : (tx as PgClient)
+            .query(statement.text, statement.values)
+            .then(({ rows, rowCount }) => ({ rows, changed: rowCount ?? 0 })),
   },
   sqlite: {
     ...standard,

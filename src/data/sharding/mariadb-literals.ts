@@ -12,7 +12,7 @@ export interface Mysql2Client {
   readonly config?: { readonly typeCast?: TypeCast | boolean; readonly rowsAsArray?: boolean }
 }
 
-type TypeCast = (
+export type TypeCast = (
   field: {
     readonly name: string
     readonly type: string
@@ -44,6 +44,22 @@ export interface Caller {
   readonly isPrepared?: boolean | undefined
   /** The text has rows in it, so it must not stay prepared. */
   readonly isOneOff?: boolean
+}
+
+/** Holdfast's own statements need plain rows, and `?` as the placeholder. */
+export function requireClientOptions(shard: string, connection: unknown): void {
+  const client = Object(connection)
+  const { nestTables, typeCast, queryFormat } = client.config ?? {}
+  const option = (nestTables && 'nestTables') || (typeCast === false && 'typeCast: false')
+  const subject = `the mysql2 pool of shard "${shard}"`
+  if (option)
+    throw new ConfigurationError(
+      `${subject} has ${option}; remove it there, and pass it with the queries that need it`,
+    )
+  if (queryFormat && client.format('SELECT ?', [1]).includes('SELECT ?'))
+    throw new ConfigurationError(
+      `${subject} has a queryFormat that ignores "?"; let it pass arrays of values to format() of mysql2, or use namedPlaceholders instead`,
+    )
 }
 
 export async function sendAs(

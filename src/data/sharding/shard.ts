@@ -19,6 +19,7 @@ import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
 import { type Dialect, dialects, type QueryResult, type Statement } from './dialects.ts'
+import { requireClientOptions } from './mariadb-literals.ts'
 
 export type Steps<Result> = Generator<Statement, Result, QueryResult>
 
@@ -118,6 +119,7 @@ export function createShard(
         if (isDone) return opened.release(true)
         session = opened
         try {
+          if (dialect.name === 'mysql') requireClientOptions(name, opened.tx)
           resolve(await work(opened.tx))
           end(true)
         } catch (cause) {

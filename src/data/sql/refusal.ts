@@ -7,3 +7,9 @@ const sentence = (text: string) => (text.endsWith('.') ? text : `${text}.`)
 export function unsupportedSql(reason: string, remedy: string): InvalidArgumentError {
   return new InvalidArgumentError(`${sentence(reason)} ${sentence(remedy)}`)
 }
+
+export const quotingModeRefusal = (mode: string): InvalidArgumentError =>
+  unsupportedSql(
+    `The sql_mode of a database has ${mode}, which changes the meaning of quotes or backslashes`,
+    'Remove it on the server, or with SET sql_mode on each new connection of the pools in "databases"',
+  )

@@ -20,7 +20,7 @@ import { findMatches, pinKeys, stageRows } from './subqueries.ts'
 
 const resolved = new WeakMap<Query, Scopes>()
 
-function scopesOf(tree: Query, catalog: QueryCatalog, isPostgres: boolean): Scopes {
+export function scopesOf(tree: Query, catalog: QueryCatalog, isPostgres: boolean): Scopes {
   if (resolved.get(tree)?.catalog !== catalog)
     resolved.set(tree, resolveScopes(tree, catalog, isPostgres))
   return resolved.get(tree) as Scopes

@@ -43,8 +43,14 @@ export interface MergePlan {
 export const refusal = (feature: string, remedy = 'Add a condition on one shard key'): Error =>
   unsupportedSql(`A query over several shard keys cannot have ${feature}`, remedy)
 
+export const impliedOrderRefusal = (): Error =>
+  refusal(
+    'an order that only a subquery states',
+    'Repeat its ORDER BY in the outer query or aggregate',
+  )
+
 /** Returns `undefined` if a count is not a plain number. */
-function pageOf({ limit, offset }: Query, values: readonly unknown[]): Page | undefined {
+export function pageOf({ limit, offset }: Query, values: readonly unknown[]): Page | undefined {
   function countOf(item: Item | undefined, otherwise: number): number {
     let node = item?.expression
     while (node?.kind === 'cast') node = node.operand
@@ -99,11 +105,7 @@ export function planMerge(
       }
       const { node, subquery } = obstacle
       if (!subquery) {
-        if (ordered)
-          throw refusal(
-            'an order that only a subquery states',
-            'Repeat its ORDER BY in the outer query or aggregate',
-          )
+        if (ordered) throw impliedOrderRefusal()
         throw refusal(
           `a join or correlated subquery that needs rows of ${tablesIn(partitions, node)[0]?.name.name} from other shards`,
           'Start from a sharded table and join on the shard key or along a foreign key, or use two queries',

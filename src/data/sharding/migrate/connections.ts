@@ -1,10 +1,12 @@
 /** A migration holds one connection and one lock in each database. */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../../errors.ts'
 import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { sqlClients } from '../../sql/pool/clients.ts'
 import type { Send } from '../../sql/pool/types.ts'
+import { quotingModeRefusal } from '../../sql/refusal.ts'
 import type { SqlDialect } from '../../sql/syntax/tokens.ts'
 import type { Row } from '../dialects.ts'
 import { digestOf } from '../guard/settings.ts'
@@ -29,6 +31,15 @@ export const engineOf = ({ shards }: ShardSet): SqlDialect =>
 
 export const ask = async (shard: Shard, text: string): Promise<readonly Row[]> =>
   (await shard.run({ text, values: [] })).rows
+
+/** The server must divide a migration into the same tokens as the parser. */
+export async function requireDefaultQuoting(shards: readonly Shard[]): Promise<void> {
+  for (const shard of shards.filter(({ dialect }) => dialect.name === 'mysql')) {
+    const [row] = await ask(shard, 'SELECT @@sql_mode AS modes')
+    const [mode] = /ANSI_QUOTES|NO_BACKSLASH_ESCAPES/.exec(String(row?.modes)) ?? []
+    if (mode) throw quotingModeRefusal(mode)
+  }
+}
 
 export function connectedShard(shard: Shard, lend: Use): ConnectedShard {
   const use: Use = (work) =>

@@ -16,6 +16,7 @@ import {
   ask,
   type ConnectedShard,
   engineOf,
+  requireDefaultQuoting,
   typedError,
   withConnections,
   withSpareConnections,
@@ -211,6 +212,7 @@ async function createSchemaIn(
     signal,
     async (shards) => {
       const shard = shards[0] as ConnectedShard
+      await requireDefaultQuoting(shards)
       let hasApplied = false
       try {
         for (const { source, parsed } of parts.flatMap(({ statements }) => statements)) {
@@ -243,6 +245,7 @@ export async function migrate(
   if (database !== undefined) return createSchemaIn(set, database, parts, signal)
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
   await withMigrationConnections(set, options, async (shards) => {
+    await requireDefaultQuoting(shards)
     if (discardUnfinished) await exclusively(set, shards, true, discard)
     await applyParts(set, shards, parts, `${high}.${low}`, id !== undefined)
   })

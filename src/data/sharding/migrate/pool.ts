@@ -13,7 +13,13 @@ import { databaseError, unknownCommitError } from '../pool/errors.ts'
 import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
-import { connectedShard, lockAll, sortedShards, withSpareConnections } from './connections.ts'
+import {
+  connectedShard,
+  lockAll,
+  requireDefaultQuoting,
+  sortedShards,
+  withSpareConnections,
+} from './connections.ts'
 import { executeData } from './data.ts'
 import { type Draft, openDraft, prepareCommit } from './draft.ts'
 import { migrate, refreshGuard } from './migrate.ts'
@@ -134,7 +140,9 @@ function isUnsharded(session: SessionState, ddl: TokenizedStatement): Promise<bo
   if (isConcurrent || session.transaction?.progress.migration || set.defaultDatabase === undefined)
     return false
   return inTransaction(session, async (transaction) => {
-    const expanded = await expand(set, connected(await transaction.localOf(home)), ddl)
+    const shard = connected(await transaction.localOf(home))
+    await requireDefaultQuoting([shard])
+    const expanded = await expand(set, shard, ddl)
     return (
       expanded.every(({ on }) => on === 'default') &&
       !ddl.tokens.some(({ value }) => set.tableShards.has(value))

@@ -2,9 +2,9 @@
  * Raw SQL in a query of Kysely. It is not parsed, so it is allowed only if it can neither read a table nor change the meaning
  * of the conditions around it.
  */
-import type { RawNode } from 'kysely'
+import type { RawNode, SelectQueryNode } from 'kysely'
 import type { SqlDialect } from '../../../ports/transaction.ts'
-import { findBelow, is, type Node, unsupported } from './tree.ts'
+import { findBelow, is, isAggregate, type Node, unsupported } from './tree.ts'
 
 /** Kysely keeps the direction of an order as raw SQL. */
 export const isDirection = (node: RawNode, parent: object): boolean =>
@@ -50,6 +50,40 @@ export function requireSelfContained(query: Node, dialect: SqlDialect): void {
     throw unsupported(
       'raw SQL with a subquery, a clause, a comment, or OR outside parentheses',
       'one expression, or such SQL through pool()',
+    )
+  })
+}
+
+/** The parts of a condition of which it matters only whether they are zero. */
+function testedParts(node: Node | undefined): (Node | undefined)[] {
+  if (is(node, 'AndNode') || is(node, 'OrNode')) return [node.left, node.right].flatMap(testedParts)
+  return is(node, 'ParensNode') ? testedParts(node.node) : [node]
+}
+
+const codeOf = (node: Node): string =>
+  textOf(node)
+    .toLowerCase()
+    .replaceAll(/'[^']*'|"[^"]*"|`[^`]*`/g, ' x ')
+
+const isMatch = (node: Node): boolean => is(node, 'RawNode') && /\bagainst\s*\(/.test(codeOf(node))
+
+/** Each physical table of MySQL scores MATCH by its own rows. In natural language mode, the scores are also the default order. */
+export function requireNoScores(query: SelectQueryNode): void {
+  const tested = testedParts(query.where?.where)
+  findBelow(query, (node) => {
+    if (!isMatch(node)) return false
+    const [, search] =
+      /^\s*match\s*\([^()]*\)\s*against\s*\(([^()]+)\)\s*(>\s*0\s*)?$/.exec(codeOf(node)) ?? []
+    const hasOwnOrder =
+      search?.includes('boolean') ||
+      query.orderBy ||
+      query.groupBy ||
+      findBelow([query.selections], isAggregate)
+    if (search && !search.includes('expansion') && hasOwnOrder && tested.includes(node))
+      return false
+    throw unsupported(
+      'a MATCH whose scores come from several physical tables',
+      'it as a where() of its own, without query expansion, and an order by a column',
     )
   })
 }

@@ -27,7 +27,7 @@ import { type ResolvedQuery, resolveNames } from './names.ts'
 import { routeOneKey } from './one-key.ts'
 import { andWhere, type PhysicalPlan, planPhysical, type Rewrite } from './physical.ts'
 import { catalogOf, type QueryCatalog, withCatalog } from './query-catalog.ts'
-import { requireSelfContained } from './raw-sql.ts'
+import { requireNoScores, requireSelfContained } from './raw-sql.ts'
 import { isKey, type Route, requireRead, routeQuery } from './route.ts'
 import { groupDependents, keyLinks, requireOrderInUnion, starredTables } from './table-keys.ts'
 import { findBelow, is, type Node, raw, rewrite } from './tree.ts'
@@ -62,6 +62,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
     if (route.keys?.some((key) => dependsOnCollation(key, router.kinds)))
       return runRoute({ ...route, keys: undefined }, signal)
     const plan = planPhysical(route, router, dialect === 'postgres')
+    if (dialect === 'mysql' && (plan.hasUnion || spansKeys(route))) requireNoScores(route.query)
     return readShards(router, { signal })(scopeOf(route), (targets) => {
       if (!plan.hasUnion && !spansKeys(route)) return runWhole(targets, plan.first(route.query))
       return withCatalog(router, targets, starredTables(route.query, route.sources), (catalog) =>

@@ -1,14 +1,17 @@
 /**
  * Routes one query or write of the pool. It gives what one database would give, or is refused before it changes anything.
  */
+
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
-import { unsupportedSql } from '../../sql/refusal.ts'
+import { quotingModeRefusal, unsupportedSql } from '../../sql/refusal.ts'
 import { loadParser } from '../../sql/syntax/parser.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
+import { matchesOf, requireNoRelevance } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
 import { checkDefinitions } from './definitions.ts'
+import { withIntegerTypes } from './integer-types.ts'
 import { executeLookup } from './lookup.ts'
 import { hasUnion, namesOf, rewritten } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
@@ -26,11 +29,7 @@ export async function executeStatement(
 ): Promise<SqlResult> {
   const plan = await loadPlan(access, statement)
   const [mode] = plan.schema.catalog.quotingModes
-  if (mode)
-    throw unsupportedSql(
-      `The sql_mode of a database has ${mode}, which changes the meaning of quotes or backslashes`,
-      'Remove it on the server, or with SET sql_mode on each new connection of the pools in "databases"',
-    )
+  if (mode) throw quotingModeRefusal(mode)
   async function run(part: SqlRequest): Promise<SqlResult> {
     const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
     const { keys, holdsConnections } = access
@@ -41,9 +40,9 @@ export async function executeStatement(
   const hidden = plan.unsharded || plan.functions[0] ? await checkDefinitions(call) : 'none'
   if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
   if (plan.hasRowAddress) requireOneTable(call)
+  requireComparableScores(call)
   const changes = plan.targets.size > 0 || plan.locking.length > 0
-  if (plan.sharded.length > 0)
-    return changes ? executeFenced(call) : (executeLookup(call) ?? executeRead(call))
+  if (plan.sharded.length > 0) return withIntegerTypes(call, changes ? executeFenced : executePlain)
   if (plan.sources.some(({ kind }) => kind === 'broadcast'))
     return changes ? access.broadcast(asWritten(call)) : executeRead(call)
   return changes ? executeUnsharded(call, true) : access.tableless(request)
@@ -74,6 +73,16 @@ function requireOneTable({ plan, request: { values } }: RoutedCall): void {
   if (keys === undefined || keys.length > 1 || hasUnion(namesOf(plan, values)))
     throw unsupportedSql('ctid identifies a row only in one physical table', 'Use the primary key')
 }
+
+function requireComparableScores({ plan, request: { values } }: RoutedCall): void {
+  for (const { call, table } of matchesOf(plan)) {
+    const keys = shardKeysOf(plan.schema, plan.sharded, values)
+    if (keys === undefined || keys.length > 1 || (table && namesOf(plan, values).get(table)?.[1]))
+      requireNoRelevance(plan, call)
+  }
+}
+
+const executePlain = (call: RoutedCall) => executeLookup(call) ?? executeRead(call)
 
 const asWritten = ({ plan, request }: RoutedCall): SqlRequest =>
   rewritten(plan, request, { names: new Map(), values: request.values })

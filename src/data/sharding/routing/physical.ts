@@ -1,6 +1,7 @@
 /**
  * Edits that replace logical tables by physical ones. Several physical tables become a `UNION ALL` under the logical name.
  */
+
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
@@ -10,6 +11,7 @@ import { descendants } from '../../sql/syntax/walk.ts'
 import { physicalName } from '../migrate/names.ts'
 import type { ShardView } from '../router.ts'
 import type { Source } from './analysis/model.ts'
+import { matchesOf } from './analysis/relevance.ts'
 import { qualifierOf } from './analysis/scope.ts'
 import type { Plan } from './plan.ts'
 import { amongSql, literalSql } from './schema.ts'
@@ -210,6 +212,11 @@ export function tableEdits(plan: Plan, naming: Naming): Edit[] {
   }
   if (!schema.isPostgres) edits.push(...outputAliases(plan))
   if (unions.size === 0) return edits
+  if (matchesOf(plan).some(({ table }) => table && unions.has(table)))
+    throw unsupportedSql(
+      'This statement needs a union of physical tables, which MATCH cannot search',
+      'Select the keys of the matching rows first, or name the table key',
+    )
   return [...edits, ...orderEdits(plan, unions, naming.values), ...groupingEdits(plan, unions)]
 }
 

@@ -2,12 +2,14 @@
  * Plain reads of sharded and broadcast tables. One of at most one key runs as it is written, and others go to the merger.
  */
 import type { SqlResult } from '../../sql/pool/types.ts'
+import { loadParser } from '../../sql/syntax/parser.ts'
 import type { ParsedStatement, Query } from '../../sql/syntax/tree.ts'
-import { executeMerged } from '../merge/execute.ts'
+import { executeMerged, scopesOf } from '../merge/execute.ts'
+import { rewriteQuery } from '../merge/rewrites.ts'
 import type { ReadRoute, ReadTarget } from '../pool/types.ts'
 import { isBeyondMerge } from '../query/merging/gather.ts'
 import { withCatalog } from '../query/query-catalog.ts'
-import { requireNoRelevance } from './analysis/relevance.ts'
+import { matchesOf } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
 import { hasUnion, namesOf, rewritten, tableEdits } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
@@ -22,10 +24,7 @@ export function executeRead(call: RoutedCall): Promise<SqlResult> {
   const { values } = request
   const { router, client } = access
   const keys = shardKeysOf(plan.schema, plan.sharded, values)
-  if (keys === undefined || keys.length > 1) {
-    requireNoRelevance(plan, plan.statement)
-    return merge(call)
-  }
+  if (keys === undefined || keys.length > 1) return rewriteAndMerge(call)
   const names = namesOf(plan, values)
   const scope = keys.length > 0 ? keys : 'any'
   function send(targets: readonly ReadTarget[], current = plan): Promise<SqlResult> {
@@ -47,10 +46,22 @@ export function executeRead(call: RoutedCall): Promise<SqlResult> {
         ({ name, type }) =>
           changedByUnions.test(type) && plan.columns?.has(plan.schema.fold(name)) !== false,
       )
-  if (plan.schema.isPostgres || !tables.some(changesTypes)) return readUnions()
+  if (plan.schema.isPostgres || !(tables.some(changesTypes) || matchesOf(plan)[0]))
+    return readUnions()
   return merge(call).catch((error: unknown) =>
     isBeyondMerge(error) ? readUnions() : Promise.reject(error),
   )
+}
+
+async function rewriteAndMerge(call: RoutedCall): Promise<SqlResult> {
+  const { router, catalog, isPostgres } = call.plan.schema
+  const statement = call.plan.statement as ParsedStatement<Query>
+  const scopes = scopesOf(statement.tree, catalog, isPostgres)
+  const next = rewriteQuery({ statement, scopes, values: call.request.values })
+  if (next === undefined) return merge(call)
+  const [parsed] = (await loadParser(isPostgres ? 'postgres' : 'mysql'))(next.text)
+  const plan = planOf(router, catalog, parsed as Plan['statement'])
+  return rewriteAndMerge({ ...call, plan, request: { ...call.request, ...next } })
 }
 
 const merge = ({ access, plan, request }: RoutedCall): Promise<SqlResult> =>

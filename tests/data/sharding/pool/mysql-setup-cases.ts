@@ -158,6 +158,26 @@ export function sqlModeCases(fixture: PoolFixture): void {
         guard: false,
       })
       await fixture.refused('SELECT "id" FROM users', new RegExp(mode), [], set.pool())
+      const ddl = 'ALTER TABLE users ADD COLUMN quoted int'
+      await fixture.refused(ddl, new RegExp(mode), [], set.pool())
+      await fixture.refused(() => set.migrate(ddl), new RegExp(mode))
     },
   )
+}
+
+export function realPoolOptionCases(fixture: PoolFixture): void {
+  if (fixture.engine === 'postgres') return
+
+  it.each([
+    ['nestTables', true],
+    ['typeCast', false],
+    ['queryFormat', (text: string) => text],
+  ])('names the option %s of a real pool', async (name, value) => {
+    const real = createPool({ uri: fixture.urls.a, [name]: value })
+    onTestFinished(() => real.end())
+    const databases = { a: { mysql, mariadb }[fixture.engine](real) }
+    await expect(
+      start(fixture, name.toLowerCase(), { databases, tables: { users: 'id' } }),
+    ).rejects.toMatchObject({ code: 'configuration', message: expect.stringContaining(name) })
+  })
 }

@@ -2,7 +2,16 @@
  * MySQL scores `MATCH … AGAINST` by the statistics of one physical table, so the scores of different shards cannot be compared.
  */
 import { unsupportedSql } from '../../../sql/refusal.ts'
-import type { Expression, ParsedStatement, Query, Write } from '../../../sql/syntax/tree.ts'
+import type {
+  Call,
+  Expression,
+  ParsedStatement,
+  Query,
+  Select,
+  TableReference,
+  UpdateOrDelete,
+  Write,
+} from '../../../sql/syntax/tree.ts'
 import { descendants, type SyntaxNode } from '../../../sql/syntax/walk.ts'
 import type { Analysis } from './analyze.ts'
 import { isAggregate } from './shape.ts'
@@ -16,33 +25,38 @@ function testedParts(node: Expression): SyntaxNode[] {
   return operator === 'comparison' && operands.length === 2 && hasZero ? [...operands] : []
 }
 
-export function requireNoRelevance(
-  { schema, terms }: Analysis,
-  { text, tree }: ParsedStatement<Query | Write>,
-): void {
-  if (schema.isPostgres || !/against/i.test(text)) return
-  const nodes = descendants(tree)
-  const selects = nodes.filter((node) => node.kind === 'select')
-  for (const node of nodes) {
-    if (node.kind !== 'call' || node.name !== 'match') continue
-    if (
-      node.arguments.some(({ expression }) => terms.get(expression)?.source?.kind === 'broadcast')
-    )
-      continue
-    const call = text.slice(node.start, node.end)
-    const select = selects.find(
-      ({ where }) => where && testedParts(where.expression).includes(node),
-    )
-    // Otherwise the server sorts the rows by their scores.
-    const hasOwnOrder =
-      /boolean\s+mode\s*\)$/i.test(call) ||
-      select?.order[0] ||
-      select?.groups[0] ||
-      select?.outputs.some(({ expression }) => isAggregate(schema, expression))
-    if (select && hasOwnOrder && !/expansion\s*\)$/i.test(call)) continue
-    throw unsupportedSql(
-      'The query depends on the scores of MATCH, which each shard computes from its own rows',
-      'Name one shard key, or use MATCH only as a condition in WHERE, without query expansion, and order by a column',
-    )
-  }
+type Analyzed = Analysis & { readonly statement: ParsedStatement<Query | Write> }
+
+/** The calls of MATCH, except those on broadcast tables. */
+export function matchesOf({
+  schema,
+  terms,
+  statement,
+}: Analyzed): { call: Call; table: TableReference | undefined }[] {
+  if (schema.isPostgres || !/against/i.test(statement.text)) return []
+  return descendants(statement.tree).flatMap((call) => {
+    if (call.kind !== 'call' || call.name !== 'match') return []
+    const source = call.arguments[0] && terms.get(call.arguments[0].expression)?.source
+    return source?.kind === 'broadcast' ? [] : { call, table: source?.reference }
+  })
+}
+
+export function requireNoRelevance({ schema, statement }: Analyzed, call: Call): void {
+  const text = statement.text.slice(call.start, call.end)
+  const owner = descendants(statement.tree).find(
+    (node): node is Select | UpdateOrDelete =>
+      'where' in node && !!node.where && testedParts(node.where.expression).includes(call),
+  )
+  // Otherwise the server sorts the rows by their scores.
+  const hasOwnOrder =
+    /boolean\s+mode\s*\)$/i.test(text) ||
+    owner?.order[0] ||
+    (owner?.kind === 'select'
+      ? owner.groups[0] || owner.outputs.some(({ expression }) => isAggregate(schema, expression))
+      : !owner?.limit)
+  if (owner && hasOwnOrder && !/expansion\s*\)$/i.test(text)) return
+  throw unsupportedSql(
+    'The statement depends on the scores of MATCH, which each physical table computes from its own rows',
+    'Name one shard key and any table key, or use MATCH only as a condition in WHERE, without query expansion, and order by a column',
+  )
 }

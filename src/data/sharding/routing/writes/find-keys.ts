@@ -51,18 +51,29 @@ export function rowsOf(tree: Filtered): Parts {
   return [' FROM ', wholeSpan(tree.table), ...(from ? [', ', from] : []), ...filter]
 }
 
-export async function findKeys(call: RoutedCall, tree: Filtered, leader: TableUse): Promise<Keys> {
+interface FoundKeys {
+  readonly keys: Keys
+  /** Whether MySQL's `sql_safe_updates` is on, for a write that names no keys. */
+  readonly isSafeMode?: boolean
+}
+
+export async function findKeys(
+  call: RoutedCall,
+  tree: Filtered,
+  leader: TableUse,
+): Promise<FoundKeys> {
   const { access, plan } = call
   const { values } = call.request
   const stray = plan.sharded.find((use) => !followsKey(plan, use, leader))
   if (stray) throw otherKeysRefusal(plan, stray)
   const named = shardKeysOf(plan.schema, [leader], values)
-  if (named) return named
+  if (named) return { keys: named }
   requireRepeatable(plan, tree, true)
   const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain' }
   const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
   // One more, for the null of an outer join.
   const limit = (access.isAtomic ? keysMax : 1) + 2
+  const asksMode = !plan.schema.isPostgres && tree.kind !== 'select'
   const found = await queryPrimaries(
     access,
     'all',
@@ -70,18 +81,24 @@ export async function findKeys(call: RoutedCall, tree: Filtered, leader: TableUs
       compose(
         call,
         [
+          asksMode ? 'SELECT *, NULL FROM (' : '',
           `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
           ...rowsOf(tree),
           ` LIMIT ${limit}`,
+          asksMode
+            ? ") AS found UNION ALL SELECT NULL, 'on' FROM DUAL WHERE @@sql_safe_updates"
+            : '',
         ],
         tableEdits(plan, { ...naming, view }),
       ),
     access.readKeys,
   )
-  const keys = textRows(access, found).flatMap(([text]) =>
+  const rows = textRows(access, found)
+  const keys = rows.flatMap(([text]) =>
     text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],
   )
-  if (keys.length <= keysMax) return distinctKeys(keys)
+  if (keys.length <= keysMax)
+    return { keys: distinctKeys(keys), isSafeMode: rows.some(([, mode]) => mode) }
   throw unsupportedSql(
     `The statement matches rows of more than ${keysMax} shard keys`,
     'Narrow it, or run it with each()',
@@ -98,12 +115,16 @@ export function andWhere(tree: Filtered, condition: string): Edit[] {
   ]
 }
 
+/** @param isSafeMode hides the added keys from the optimizer, so that the server judges the statement by its own conditions. */
 export function confine(
   plan: Plan,
   tree: Filtered,
   { reference, table }: TableUse,
   naming: Naming,
+  isSafeMode = false,
 ): Edit[] {
   const columns = columnsSql(plan, reference, plan.schema.shardKey(table), naming)
-  return andWhere(tree, amongSql(plan.schema, columns, naming.keys ?? []))
+  const condition = amongSql(plan.schema, columns, naming.keys ?? [])
+  if (!isSafeMode) return andWhere(tree, condition)
+  return andWhere(tree, naming.keys?.[0] ? `(${condition}) + 0` : `LENGTH(${columns[0]}) < 0`)
 }

@@ -196,6 +196,26 @@ const binaryCasts = ({ request }: RoutedCall, queries: readonly Query[]): Edit[]
     )
     .map(({ end }) => insertAt(end, '::bytea '))
 
+const lossySettings = [
+  [
+    /^(real|double precision|point|line|lseg|box|path|polygon|circle)\b/,
+    "current_setting('extra_float_digits')::int < 1",
+  ],
+  [/^(timestamp.* with time zone|tstz)/, "current_setting('DateStyle') NOT LIKE 'ISO%'"],
+] as const
+
+async function requireExactTexts({ access }: RoutedCall, types: readonly string[]): Promise<void> {
+  const tests = lossySettings.flatMap(([affected, test]) =>
+    types.some((type) => affected.test(type)) ? test : [],
+  )
+  const text = `SELECT 1 WHERE ${tests.join(' OR ')}`
+  if (tests[0] && textRows(access, await access.tableless({ text, values: [] }))[0])
+    throw unsupportedSql(
+      'The selected rows are passed as text, in which these settings change floats or times',
+      'First SET extra_float_digits = 1 and DateStyle = ISO',
+    )
+}
+
 /** Runs the query of an INSERT … SELECT first, and inserts its rows as values. On Postgres, every type survives as text. */
 async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResult> {
   const { access, plan, request } = call
@@ -215,13 +235,14 @@ async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResu
   const names = insertedColumns(schema, insert)
   const count = selected?.isOpen === false ? selected.columns.length : names.length
   const aliases = Array.from({ length: count }, (_, at) => `holdfast_${at}`)
-  const outputs = aliases.map((alias, at) => {
-    const { type = 'text' } =
-      schema.catalog.tables.get(table)?.find(({ name }) => name === names[at]) ?? {}
+  const columns = schema.catalog.tables.get(table)
+  const types = aliases.map((_, at) => columns?.find(({ name }) => name === names[at])?.type ?? '')
+  await requireExactTexts(call, types)
+  const outputs = types.map((type, at) => {
     // These types convert values of others in a way that their texts do not show.
     const isConverted =
       /^(smallint|integer|bigint|numeric|real|double precision|date|time|timestamp)\b/.test(type)
-    return `${alias}${isConverted ? `::${type}` : ''}::text`
+    return `${aliases[at]}${isConverted ? `::${type}` : ''}::text`
   })
   const query = [
     `SELECT ${outputs} FROM (`,

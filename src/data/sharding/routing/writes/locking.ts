@@ -34,7 +34,7 @@ export async function executeLocking(call: RoutedCall): Promise<SqlResult> {
     const naming = { names: namesOf(plan, values, keys), values, keys }
     return rewritten(plan, request, naming, confine(plan, tree, leader, naming))
   }
-  const keys = await findKeys(call, tree, leader)
+  const { keys } = await findKeys(call, tree, leader)
   if (keys[0] === undefined) return runWithoutRows(access, confined(keys))
   if (keys.length === 1) return access.writeOne(keys[0], confined(keys))
   const direction = keyDirection(plan, tree, leader)

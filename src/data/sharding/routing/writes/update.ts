@@ -26,7 +26,7 @@ export async function executeUpdateOrDelete(
   const target = targetOf(plan, tree)
   const named = shardKeysOf(plan.schema, plan.sharded, values)
   const isNamed = named !== undefined && named.length <= 1
-  const keys = isNamed ? named : await findKeys(call, tree, target)
+  const { keys, isSafeMode } = isNamed ? { keys: named } : await findKeys(call, tree, target)
   requireSameKeys(call, tree, keys, tableKeysOf(plan.schema, target, values))
   if (tree.limit && keys.length > 1)
     throw unsupportedSql(
@@ -37,7 +37,12 @@ export async function executeUpdateOrDelete(
   // A key that was found through a foreign key is also stated, because only that key is fenced.
   const isConfined = isNamed && keys.length === 1 && plan.sharded.length === 1
   const physical = (naming: Naming) =>
-    rewritten(plan, request, naming, isConfined ? [] : confine(plan, tree, target, naming))
+    rewritten(
+      plan,
+      request,
+      naming,
+      isConfined ? [] : confine(plan, tree, target, naming, isSafeMode),
+    )
   const all = namingOf(keys)
   const isSplit = all.names.get(target.reference)?.length !== 1
   if (keys[0] === undefined) return runWithoutRows(access, physical(all))
@@ -48,6 +53,8 @@ export async function executeUpdateOrDelete(
       'Select the rows in that order first, or leave out ORDER BY',
     )
   const mustChoose = isSplit && mustChooseRows(plan, tree, target)
+  if (mustChoose && isSafeMode && !tree.limit)
+    throw splitRefusal(target, 'sql_safe_updates cannot check it')
   if (!mustChoose || keys.length > 1) requireRepeatable(plan, tree)
   return access.write(keys, async (databases) => {
     const results: SqlResult[] = []
