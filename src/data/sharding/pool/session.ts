@@ -263,6 +263,7 @@ async function executeOwn(
     (!followsKey && !boundTo)
   ) {
     requireDefault(context, `Holdfast's ${name}`)
+    if (transaction && isWrite) transaction.progress.hasOwnWrites = true
     return sendUnsharded(session, request, isWrite)
   }
   const [fenced] = keys?.values() ?? []

@@ -9,6 +9,7 @@ import type { Draft } from '../migrate/draft.ts'
 import type { Shard } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 import { branchIdOf, newTransactionId, requireBranches } from './commit/branches.ts'
+import { firstBranchOnMysql } from './commit/first-branch.ts'
 import { type Connection, connect, type PoolContext } from './context.ts'
 import { databaseError } from './errors.ts'
 import { type Characteristics, LocalTransaction } from './local-transaction.ts'
@@ -44,6 +45,8 @@ interface Progress {
   boundTo?: string | undefined
   readonly keys: Map<string, { readonly key: CanonicalKey; readonly local: LocalTransaction }>
   readonly writers: Set<LocalTransaction>
+  /** It wrote Holdfast's tables in the default database, which must then commit last. */
+  hasOwnWrites?: boolean
   broadcast?: { readonly local: LocalTransaction; verify(): Promise<unknown> }
   /** With the local ones. */
   settings: Settings
@@ -130,6 +133,9 @@ export class PoolTransaction {
         this.id ??= newTransactionId(context.set)
         const id = branchIdOf(this.id, this.locals.size, first.shard)
         local.branch = await requireBranches(context.set, shard).branchOn(local.connection, id)
+      } else if (context.engine === 'mysql' && this.#mayCommitLast(shard)) {
+        this.id = newTransactionId(context.set)
+        local.branch = await firstBranchOnMysql(context.set, local, this.id)
       }
       await this.#replay(local)
       return local
@@ -138,6 +144,13 @@ export class PoolTransaction {
       local.destroy()
       throw error
     }
+  }
+
+  /** The transaction of a single statement cannot write both Holdfast's tables and another database. */
+  #mayCommitLast({ name }: Shard): boolean {
+    const { set, isAtomic, forMigrations } = this.context
+    if (!isAtomic || forMigrations || this.characteristics.readOnly) return false
+    return name === set.defaultDatabase && set.shards.size > 1 && this.session.transaction === this
   }
 
   async #connect(shard: Shard): Promise<Connection> {

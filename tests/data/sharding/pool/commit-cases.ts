@@ -6,7 +6,7 @@ import { beginAt, nameOf, names, rename, script } from './transaction-cases.ts'
 const patiently = { timeout: 100_000, interval: 100 }
 
 /** Replaces the next statement of a real pool that matches. The fault gets functions that send it, and that cut the connection. */
-function intercept({ engine, real }, name, pattern: RegExp, fault) {
+export function intercept({ engine, real }, name, pattern: RegExp, fault) {
   const method = engine === 'postgres' ? 'connect' : 'getConnection'
   const connect = real[name][method].bind(real[name])
   let isArmed = true
@@ -21,17 +21,18 @@ function intercept({ engine, real }, name, pattern: RegExp, fault) {
       if (!isArmed || !hasWritten || !pattern.test(text)) return send()
       isArmed = false
       spy.mockRestore()
-      return fault(send, () => {
+      const cut = () => {
         connection.connection.stream.destroy()
         return Promise.reject(new Error('cut'))
-      })
+      }
+      return fault(send, cut, text)
     }
     return new Proxy(connection, { get: (target, key) => (key === 'query' ? query : target[key]) })
   })
   onTestFinished(() => spy.mockRestore())
 }
 
-const faults = { before: (_, cut) => cut(), after: (send, cut) => send().then(cut) }
+export const faults = { before: (_, cut) => cut(), after: (send, cut) => send().then(cut, cut) }
 const firstUsers = ({ usersIn }) => [usersIn.a[0], usersIn.b[0]]
 
 export function commitCases(fixture: PoolFixture): void {
@@ -66,8 +67,8 @@ export function commitCases(fixture: PoolFixture): void {
 
   it.each([
     ['after', 'b', /PREPARE/, /^not-applied/, 0],
-    ['before', 'a', /^COMMIT/, /^not-applied/, 0],
-    ['after', 'a', /^COMMIT/, /^$/, 2],
+    ['before', 'a', /^(XA )?COMMIT/, /^not-applied/, 0],
+    ['after', 'a', /^(XA )?COMMIT/, /^$/, 2],
     ['before', 'b', /COMMIT/, /^$|^unknown.*has committed/, 2],
   ])(
     'is atomic if the connection is cut %s %s gets %s',

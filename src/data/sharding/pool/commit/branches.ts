@@ -4,6 +4,9 @@
  * This is the logging last resource protocol of `twoPhaseCommit`, on the same branch stores. When the other databases are
  * prepared, the first one commits its work together with a decision record. A recovery that finds no such record writes one for a
  * rollback, so any number of processes may recover at once, and they need only the databases.
+ *
+ * A job or message must not be visible before the other rows of its transaction. Its database is therefore always prepared, and
+ * commits last. If that is the first database, it stores the decision outside the transaction.
  */
 import { CapabilityMissingError, ConfigurationError } from '../../../../errors.ts'
 import type { BranchId, BranchOutcome, BranchStore } from '../../../../ports/database-store.ts'
@@ -46,23 +49,43 @@ export function requireBranches(set: ShardSet, shard: Shard): Required<BranchSto
   )
 }
 
-/** Returns the stored decision, which is a rollback unless the transaction has committed. */
-export const decide = (set: ShardSet, decider: Shard, id: string): Promise<BranchOutcome> =>
-  requireBranches(set, decider).note(id, 'rolled-back') as Promise<BranchOutcome>
+/** A decision to commit. The last of these databases must wait for the others. */
+export const commitRecord = (order: readonly Shard[]): string =>
+  ['committed', ...order.map(labelOf)].join(' ')
 
-async function recover(set: ShardSet, shard: Shard, id: BranchId): Promise<void> {
-  const transactionId = id.key.replace(/-\d+$/, '')
-  if (preparing.has(transactionId)) return
+/** Stores the record unless there is one, and returns the stored decision. */
+export async function decide(
+  set: ShardSet,
+  decider: Shard,
+  id: string,
+  record = 'rolled-back',
+): Promise<{ readonly outcome: BranchOutcome; readonly order: readonly string[] }> {
+  const [outcome, ...order] = (await requireBranches(set, decider).note(id, record)).split(' ')
+  return { outcome: outcome as BranchOutcome, order }
+}
+
+const transactionOf = ({ key }: BranchId): string => key.replace(/-\d+$/, '')
+
+/** @returns whether the branch waits for one in another database. */
+async function recover(set: ShardSet, shard: Shard, id: BranchId): Promise<boolean> {
+  const transactionId = transactionOf(id)
+  if (preparing.has(transactionId)) return false
   const branch = `${id.key}:${id.label}`
-  const decider = [...set.shards.values()].find((one) => labelOf(one) === id.label)
-  if (decider === undefined) {
+  function shardOf(label: string): Shard {
+    const found = [...set.shards.values()].find((one) => labelOf(one) === label)
+    if (found) return found
     throw new ConfigurationError(
-      `the decision of the prepared branch ${branch} is in a database that this process does not have; add it to the databases`,
+      `the prepared branch ${branch} depends on a database that this process does not have (${label}); add it to the databases`,
     )
   }
-  const outcome = await decide(set, decider, transactionId)
+  const { outcome, order } = await decide(set, shardOf(id.label), transactionId)
+  for (const label of order.at(-1) === labelOf(shard) ? order.slice(0, -1) : []) {
+    const prepared = await requireBranches(set, shardOf(label)).prepared()
+    if (prepared.map(transactionOf).includes(transactionId)) return true
+  }
   const status = await requireBranches(set, shard).finish(id, outcome)
   set.node.observer.event('branchRecovered', { name: set.name, branch, status })
+  return false
 }
 
 /** Waits for all, and then throws the first failure. */
@@ -77,6 +100,7 @@ export function createRecoveryScan(set: ShardSet): () => Promise<void> {
   let scans = 0
   return async () => {
     let hasOldBranch = false
+    const waiting: [Shard, BranchId][] = []
     await settleAll(
       shards.map(async (shard) => {
         const prepared = await requireBranches(set, shard).prepared()
@@ -84,9 +108,13 @@ export function createRecoveryScan(set: ShardSet): () => Promise<void> {
         seen.set(shard, new Set(prepared.map(({ key }) => key)))
         hasOldBranch ||= old.length > 0
         const own = old.filter(({ key }) => key.startsWith(prefixOf(set)))
-        await settleAll(own.map((id) => recover(set, shard, id)))
+        await settleAll(
+          own.map(async (id) => {
+            if (await recover(set, shard, id)) waiting.push([shard, id])
+          }),
+        )
       }),
-    )
+    ).finally(() => settleAll(waiting.map(([shard, id]) => recover(set, shard, id))))
     if (++scans % scansPerCleanup !== 0 || hasOldBranch) return
     const beforeMs = set.node.runtime.clock.wallMs() - recordsRetainMs
     await settleAll(shards.map((shard) => requireBranches(set, shard).forget(beforeMs)))

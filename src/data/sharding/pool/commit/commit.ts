@@ -6,10 +6,12 @@ import { OutcomeUnknownError, UnavailableError } from '../../../../errors.ts'
 import type { BranchOutcome, SessionBranch } from '../../../../ports/database-store.ts'
 import { copyCommitted } from '../../broadcast/broadcast.ts'
 import { preparedScope } from '../../fenced-transaction.ts'
+import type { ShardSet } from '../../shard-map.ts'
 import { unknownCommitError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
-import { decide, preparing, requireBranches, settleAll } from './branches.ts'
+import { commitRecord, decide, preparing, requireBranches, settleAll } from './branches.ts'
+import { adoptOnPostgres } from './first-branch.ts'
 
 /** Releases all its connections, also if it fails. */
 export async function commit(transaction: PoolTransaction): Promise<void> {
@@ -58,64 +60,99 @@ async function prepare(local: LocalTransaction): Promise<void> {
   })
 }
 
+async function finish(
+  set: ShardSet,
+  local: LocalTransaction,
+  outcome: BranchOutcome,
+): Promise<void> {
+  const branch = local.branch as SessionBranch
+  try {
+    await local.use(() => branch.finish(outcome))
+    await local.release()
+  } catch {
+    local.destroy()
+    const ended = await requireBranches(set, local.shard).finish(branch.id, outcome)
+    if (ended !== outcome)
+      throw new OutcomeUnknownError(`branch ${branch.id.key} was ${ended} by hand`)
+  }
+}
+
+/** Returns the branch with Holdfast's own rows, if any. */
+async function lastBranchOf(transaction: PoolTransaction): Promise<LocalTransaction | undefined> {
+  const { context, progress, locals, id } = transaction
+  const home = locals.get(context.home)
+  if (!home || !progress.hasOwnWrites || !progress.writers.has(home)) return undefined
+  if (context.engine === 'postgres')
+    home.branch ??= await adoptOnPostgres(context.set, home, id as string)
+  return home.branch && home
+}
+
 async function commitInTwoPhases(transaction: PoolTransaction): Promise<void> {
   const { set } = transaction.context
   const [decider, id] = [transaction.first as LocalTransaction, transaction.id as string]
-  const branches = [...transaction.progress.writers].filter((local) => local !== decider)
+  const last = await lastBranchOf(transaction)
+  const others = [...transaction.progress.writers].filter((one) => one !== decider && one !== last)
+  const branches = last ? [...others, last] : others
+  const record = commitRecord(last ? branches.map(({ shard }) => shard) : [])
+  const finishAll = (locals: readonly LocalTransaction[], outcome: BranchOutcome) =>
+    settleAll(locals.map((local) => finish(set, local, outcome)))
 
-  async function finish(local: LocalTransaction, outcome: BranchOutcome): Promise<void> {
-    const branch = local.branch as SessionBranch
-    try {
-      await local.use(() => branch.finish(outcome))
-      await local.release()
-    } catch {
-      local.destroy()
-      const ended = await requireBranches(set, local.shard).finish(branch.id, outcome)
-      if (ended !== outcome)
-        throw new OutcomeUnknownError(`branch ${branch.id.key} was ${ended} by hand`)
-    }
-  }
-  const finishAll = (outcome: BranchOutcome) =>
-    settleAll(branches.map((local) => finish(local, outcome)))
   async function rollBack(cause: unknown): Promise<never> {
-    await decider.rollback()
-    await finishAll('rolled-back').catch((error: unknown) =>
+    if (decider !== last) await decider.rollback()
+    await finishAll(branches, 'rolled-back').catch((error: unknown) =>
       set.node.observer.event('branchRecoveryFailed', { name: set.name, error }),
     )
     throw cause
   }
+  /** Decides on another connection. */
+  async function resolve(error: Error, proposal?: string): Promise<void> {
+    const decision = await decide(set, decider.shard, id, proposal).catch(() => undefined)
+    if (decision?.outcome === 'committed') return
+    if (decision) return rollBack(proposal ? tooSlowError() : error)
+    for (const local of branches) local.destroy()
+    throw unknownCommitError(decider.shard.name, error.cause ?? error)
+  }
 
   await requireBranches(set, decider.shard).check()
   preparing.add(id)
-  await settleAll(branches.map(prepare))
-    .then(() => recordDecision(decider, id, set.node.runtime.clock.wallMs()))
-    .finally(() => preparing.delete(id))
-    .catch(rollBack)
-  await decider.commit().catch(async (error: Error) => {
-    await decider.rollback()
-    const outcome = await decide(set, decider.shard, id).catch(() => undefined)
-    if (outcome === 'committed') return
-    if (outcome === 'rolled-back') return rollBack(error)
-    for (const local of branches) local.destroy()
-    throw unknownCommitError(decider.shard.name, error.cause ?? error)
-  })
-  await settleAll([decider.release(), finishAll('committed')]).catch((cause: unknown) => {
+  try {
+    await settleAll(branches.map(prepare)).catch(rollBack)
+    const write = () => recordDecision(decider, id, record, set.node.runtime.clock.wallMs())
+    // The pool may be full, so it tries its own connection first. On MariaDB a prepared branch still occupies that.
+    if (decider === last) await write().catch((error: Error) => resolve(error, record))
+    else await decider.asOwner(write).catch(rollBack)
+  } finally {
+    preparing.delete(id)
+  }
+  if (decider !== last)
+    await decider.commit().catch((error: Error) => decider.rollback().then(() => resolve(error)))
+  try {
+    await settleAll([
+      finishAll(others, 'committed'),
+      ...(decider === last ? [] : [decider.release()]),
+    ])
+    if (last) await finish(set, last, 'committed')
+  } catch (cause) {
+    last?.destroy() // it stays prepared
     throw new OutcomeUnknownError(
       `the transaction has committed, but not every database shows it yet (${errorMessage(cause)}); do not repeat it: recovery completes the commit`,
       { cause, details: { committedIn: decider.shard.name } },
     )
-  })
+  }
 }
+
+const tooSlowError = (): Error =>
+  new UnavailableError('the commit took so long that a recovery has rolled it back')
 
 async function recordDecision(
   decider: LocalTransaction,
   id: string,
+  record: string,
   wallMs: number,
 ): Promise<void> {
   const { sql, dialect } = decider.shard
-  const into = "holdfast_branch (id, note, at_ms) VALUES (?, 'committed', ?)"
-  const insert = sql(dialect.insertMissing(into), id, Math.round(wallMs))
-  const { changed } = await decider.asOwner(() => decider.use((tx) => dialect.run(tx, insert)))
-  if (changed === 0)
-    throw new UnavailableError('the commit took so long that a recovery has rolled it back')
+  const into = 'holdfast_branch (id, note, at_ms) VALUES (?, ?, ?)'
+  const insert = sql(dialect.insertMissing(into), id, record, Math.round(wallMs))
+  const { changed } = await decider.use((tx) => dialect.run(tx, insert))
+  if (changed === 0) throw tooSlowError()
 }
