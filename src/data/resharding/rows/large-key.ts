@@ -102,11 +102,8 @@ async function deleteAtTarget(pass: Pass, selection: Selection): Promise<void> {
     if ((yield* measure(target.shard.dialect, [selection])) === 0) return true
     if (isEnforced && isReferenced(pass))
       throw new MustRestart(`rows of ${pass.table} cannot be replaced`)
-    return yield* deletePage(
-      target.shard.dialect,
-      selection,
-      yield* readRowIdColumns(target, table),
-    )
+    const id = yield* readRowIdColumns(target, table)
+    return (yield* deletePage(target.shard.dialect, selection, id)) < pageRowsMax
   }
   while (!(await write(target, page))) await copy.throttle(true)
 }

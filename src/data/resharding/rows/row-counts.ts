@@ -60,6 +60,7 @@ export function* saveCounts(
 /**
  * A copied key has no count while it is written or deleted in several transactions, or if release 0.4 copied it.
  * @param counts the present ones, if the caller has them.
+ * @returns the number of rows, if it has counted those of all keys.
  * @throws {ConfigurationError}
  */
 export function* requireOnlyCopies(
@@ -67,9 +68,9 @@ export function* requireOnlyCopies(
   layout: Layout,
   keys: readonly string[],
   counts?: readonly RowCount[],
-): Steps<void> {
+): Steps<number | undefined> {
   const { shard } = side
-  if (counts?.length === 0) return
+  if (counts?.length === 0) return 0
   const { rows } = yield shard.sql(
     `SELECT listed.shard_key, counted.bucket AS count FROM holdfast_shard_copied listed
      LEFT JOIN holdfast_shard_copied counted ON counted.scope = ? AND counted.shard_key = listed.shard_key
@@ -80,10 +81,11 @@ export function* requireOnlyCopies(
   )
   const copied = new Map(rows.map((row) => [textOf(row.shard_key), row.count]))
   const known = keys.filter((key) => copied.get(key) !== null)
-  if (known.length === 0) return
+  if (known.length === 0) return undefined
   const present = counts ?? (yield* countRows(side, layout, known))
   const stray = known.find((key) => totalOf(present, key) > Number(copied.get(key) ?? 0))
-  if (stray === undefined) return
+  const total = present.reduce((sum, { count }) => sum + count, 0)
+  if (stray === undefined) return known.length === keys.length ? total : undefined
   const tables = present.flatMap(({ table, key }) => (key === stray ? table : []))
   throw new ConfigurationError(
     `"${shard.name}" has rows of the key "${stray}" that were written outside its shard(key), and that the resharding did not copy; insert them through shard(key), and delete them from ${tables.join(' or ')} there`,

@@ -2,7 +2,7 @@
  * Deletes the rows of keys that a database does not hold: copies that were given up, and originals whose copy is verified.
  */
 
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
@@ -10,7 +10,7 @@ import { pageKeysMax, selectKeys } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
 import { forgetCounts, requireOnlyCopies } from './row-counts.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
-import { deletePage } from './row-steps.ts'
+import { deletePage, pageRowsMax } from './row-steps.ts'
 
 export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
 
@@ -52,7 +52,9 @@ export function* deleteKeys(
   const { shard, schema } = side
   const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
   const atOnce = isEnforced ? schema.cyclic : 0
-  yield* requireOnlyCopies(side, layout, keys)
+  const counted = yield* requireOnlyCopies(side, layout, keys)
+  // The rows that a trigger adds cannot be told from those of another writer.
+  let left = counted === undefined || schema.firesTriggers ? Number.POSITIVE_INFINITY : counted
   yield forgetCounts(shard, keys)
   if (isEnforced) yield* requireNoCascade(side, layout, keys)
   const exists = all.map(
@@ -72,7 +74,12 @@ export function* deleteKeys(
     }
     for (const at of filled.filter((one) => one >= atOnce)) {
       const id = yield* readRowIdColumns(side, schema.order[at] ?? '')
-      if (!(yield* deletePage(shard.dialect, all[at] as Selection, id))) return false
+      const deleted = yield* deletePage(shard.dialect, all[at] as Selection, id)
+      left -= deleted
+      // This rolls back. The count of the next attempt names the key.
+      if (left < 0)
+        throw new StoreBusyError(`"${shard.name}" got new rows of keys that were being deleted`)
+      if (deleted >= pageRowsMax) return false
     }
     yield* runTogether(shard, all.slice(0, atOnce).reverse().map(deleteSql))
   }

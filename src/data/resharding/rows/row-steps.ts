@@ -172,12 +172,12 @@ export function* insertTuples(
   }
 }
 
-/** Deletes about a page of rows. @param id identifies a row on SQLite. @returns whether that was all. */
+/** Deletes about a page of rows. @param id identifies a row on SQLite. @returns how many. */
 export function* deletePage(
   dialect: Dialect,
   { table, where }: Selection,
   id: readonly Field[],
-): Steps<boolean> {
+): Steps<number> {
   const some = `FROM ${table} WHERE ${where} LIMIT ${pageRowsMax}`
   const columns = id.map(({ name }) => dialect.quote(name))
   const text = {
@@ -186,7 +186,7 @@ export function* deletePage(
     mysql: `DELETE ${some}`,
     sqlite: `DELETE FROM ${table} WHERE (${columns}) IN (SELECT ${columns} ${some})`,
   }[dialect.name]
-  return (yield { text, values: [] }).changed < pageRowsMax
+  return (yield { text, values: [] }).changed
 }
 
 /** A walk through a selection, in chunks that are ranges of `cursor`. */

@@ -96,6 +96,15 @@ export function commitCases(fixture: PoolFixture): void {
     expect((await script(fixture, 'BEGIN', write, 'COMMIT')()).at(-1)).toMatch(/^unknown/)
   })
 
+  it('reports a read without a connection as not applied', async () => {
+    const reads = script(fixture, nameOf(fixture.usersIn.a[0]), names, 'SELECT * FROM notes')
+    await reads()
+    const { a } = fixture.definition.databases
+    const outage = vi.spyOn(a, 'session').mockRejectedValue(new Error('down'))
+    onTestFinished(() => outage.mockRestore())
+    expect(await reads()).toEqual(Array(3).fill(expect.stringMatching(/^not-applied/)))
+  })
+
   it('ends a deadlock that spans databases', async () => {
     const { withConnection, atomic } = fixture
     await withConnection(atomic, (one) =>

@@ -12,7 +12,7 @@ import type { Shard } from '../../shard.ts'
 import type { CanonicalKey } from '../../shard-key.ts'
 import { commit } from '../commit/commit.ts'
 import type { PoolContext } from '../context.ts'
-import { databaseError, isConnectionLost } from '../errors.ts'
+import { databaseError, isConnectionLost, lostError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { StatementFacts } from '../statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
@@ -70,6 +70,10 @@ function sendAlone(
   return shard.use(send, { signal, isForPool: true, isAutocommit: true })
 }
 
+function failRead({ name }: Shard, error: unknown): never {
+  throw isConnectionLost(error) ? lostError(name, error) : error
+}
+
 const holdsNothing = ({ transaction, pinned }: SessionState) => !(transaction || pinned)
 
 export function sendUnsharded(
@@ -78,7 +82,8 @@ export function sendUnsharded(
   isWrite: boolean,
 ): Promise<SqlResult> {
   const { context } = session
-  if (!isWrite && holdsNothing(session)) return sendAlone(session, context.home, request)
+  if (!isWrite && holdsNothing(session))
+    return sendAlone(session, context.home, request).catch((error) => failRead(context.home, error))
   return inTransaction(session, async (transaction) => {
     if (isWrite) requireDefault(context, 'A table that is not sharded')
     if (isWrite) requireWritable(transaction)
@@ -235,14 +240,15 @@ export class StatementAccess implements ShardAccess {
         })
     }
     const read = readShards(this.router, { signal, isPrimary, isForPool: true })
-    if (settings.size === 0) return read
     return (scope, work) =>
       read(scope, (targets) =>
         work(
           targets.map(({ view, use }) => ({
             view,
             use: (inner, isSnapshot) =>
-              use((tx) => queryWithSettings(context.engine, tx, settings, inner), isSnapshot),
+              use((tx) => queryWithSettings(context.engine, tx, settings, inner), isSnapshot).catch(
+                (error) => failRead(view.shard, error),
+              ),
           })),
         ),
       )
