@@ -31,7 +31,7 @@ export function deadlockCases(fixture: PoolFixture): void {
   it('limits the lock waits of a session with an advisory lock in another database', async () => {
     await fixture.withConnection(fixture.pool, async (connection) => {
       await connection.query(
-        `SELECT ${isPostgres ? 'pg_advisory_lock(91)' : 'GET_LOCK(UUID(), 0)'}`,
+        `SELECT ${isPostgres ? 'pg_advisory_lock(91)' : 'GET_LOCK(MD5(RAND()), 0)'}`,
       )
       await connection.query('BEGIN')
       await connection.query(rename(fixture.usersIn.b[0], 'x'))

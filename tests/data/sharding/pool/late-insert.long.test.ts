@@ -17,10 +17,7 @@ for (const engine of ['postgres', 'mysql'] as const) {
         return run(tx, statement)
       })
       onTestFinished(() => spy.mockRestore())
-      const events = vi.spyOn(fixture.node.observer, 'event')
-      const errors = () => String(events.mock.calls.map(([, fields]) => fields?.error?.message))
-      shop.resharding.run({ databases: ['a'] }).catch(() => {}) // the node stops first
-      await expect.poll(errors, { timeout: 30_000 }).toMatch(/did not copy/)
+      expect((await shop.resharding.run({ databases: ['a'] })).reason).toMatch(/did not copy/)
       expect(await rowsOf(real.b, 'SELECT id FROM orders_0 WHERE id = 900')).toHaveLength(1)
     })
   })
