@@ -31,12 +31,16 @@ const causesMax = 5
 /** Translates the error of a guard's trigger, also if an ORM has wrapped it. Returns any other error as it is. */
 export function guardError(error: unknown): unknown {
   let inner = error
-  for (let depth = 0; depth < causesMax && inner instanceof Error; depth++) {
-    const [, violation = '', table = ''] =
-      /the shard guard refused (.{1,40}) in (\w+)$/.exec(inner.message) ?? []
-    if (Object.hasOwn(remedies, violation))
-      return violationError(violation as Violation, table, error)
-    inner = inner.cause
+  try {
+    for (let depth = 0; depth < causesMax && inner instanceof Error; depth++) {
+      const [, violation = '', table = ''] =
+        /the shard guard refused (.{1,40}) in (\w+)$/.exec(inner.message) ?? []
+      if (Object.hasOwn(remedies, violation))
+        return violationError(violation as Violation, table, error)
+      inner = inner.cause
+    }
+  } catch {
+    // No client throws a value that cannot be read, so it is the work's own.
   }
   return error
 }
