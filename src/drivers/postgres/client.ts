@@ -21,7 +21,7 @@ import {
 import { createSubscriber } from './connection/subscriber.ts'
 import { watchTableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
-import { mapMissingTable, sqlStateOf } from './server/errors.ts'
+import { isCancelledRowWait, mapMissingTable, sqlStateOf } from './server/errors.ts'
 
 export { digest, type PostgresArgument, type PostgresValue } from './connection/statements.ts'
 export type {
@@ -166,7 +166,8 @@ export function createPostgresConnection(
       try {
         return (await send()) as readonly Row[]
       } catch (error) {
-        if (sqlStateOf(error) === deadlock && deadlocks < deadlockRetriesMax) deadlocks += 1
+        const hasLostLock = sqlStateOf(error) === deadlock || isCancelledRowWait(error)
+        if (hasLostLock && deadlocks < deadlockRetriesMax) deadlocks += 1
         else if (!hasAdapted && adaptToError(error)) hasAdapted = true
         else throw error
       }

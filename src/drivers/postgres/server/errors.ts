@@ -35,6 +35,15 @@ const configurationErrors: Readonly<Record<string, string>> = {
 /** The SQLSTATE behind an error of the driver. */
 export const sqlStateOf = (error: unknown): string | undefined => describeError(error).cause?.code
 
+/**
+ * A row lock can take several waits. If `lock_timeout` fires just as one ends, Postgres can report a cancellation by the user, which
+ * no handler of `lock_not_available` catches. The driver's own cancellations have another message.
+ */
+export const isCancelledRowWait = (error: unknown): boolean =>
+  error instanceof UnavailableError &&
+  error.message === 'Postgres refused: canceling statement due to user request' &&
+  /^while .* tuple/.test(Object(error.cause).where)
+
 export function toPostgresError(cause: unknown): HoldfastError {
   if (cause instanceof HoldfastError) return cause
   const { code = '' } = describeError(cause)

@@ -44,6 +44,25 @@ for (const [name, clientFor] of Object.entries(postgresClients)) {
     return connection
   }
 
+  engineSuite('postgres', `a wait for a row, with ${name}`, () => {
+    test('runs again, and applies once, after a cancellation that the driver did not request', async () => {
+      const server = await postgresServer()
+      onTestFinished(() => server.stop())
+      const [admin, connection] = [await application(server.url), await connect(server.url, 60_000)]
+      await admin.query('create table t as select 0 as n')
+      await admin.query('begin; update t set n = n + 1')
+      const updated = connection.query('update t set n = n + 1 returning n').catch((error) => error)
+      await expect.poll(admin.blocked, { timeout: 30_000 }).toBe(1)
+      const { rows } = await admin.query(
+        'select virtualtransaction as id, pg_cancel_backend(pid) from pg_locks where not granted',
+      )
+      const cancelled = `pg_locks where virtualtransaction = '${rows[0].id}'`
+      await expect.poll(() => admin.count(cancelled), { timeout: 30_000 }).toBe(0)
+      await admin.query('commit')
+      expect((await updated)[0]).toEqual({ n: 2 })
+    })
+  })
+
   async function expectCancelled(url: string, admin: Awaited<ReturnType<typeof application>>) {
     const connection = await connect(url)
     await admin.query('create table t (n int); grant all on t to public')
