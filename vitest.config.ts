@@ -30,10 +30,13 @@ const simulations = [
   'tests/{failures/*-callbacks,package/loaded-modules}.test.ts',
 ]
 
-/** The slowest searches of experimental features, for which CI has no time. */
+/** The slowest searches, for which CI has no time. */
 const onlyInTrials = [
   'tests/protocols/{paxos/{multi-paxos,single-decree},raft/{mutants,small-scope}}.test.ts',
   'tests/drivers/cluster/mutants.sim.test.ts',
+  'tests/examples/shop/planted-bugs.sim.test.ts',
+  'tests/resilience/brown-out.sim.test.ts',
+  'tests/testing/test-node/crash-test/work-limit.sim.test.ts',
 ]
 
 /**
