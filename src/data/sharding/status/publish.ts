@@ -1,5 +1,5 @@
 /**
- * Publishes the buckets, their sizes and a running resharding. The databases are read only while somebody looks.
+ * Publishes the buckets, their sizes and a running resharding. The databases are read only when the console requests them.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
