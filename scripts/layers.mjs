@@ -312,6 +312,7 @@ export const entryPoints = [
   'adapters/fastify',
   'adapters/hono',
   'adapters/nestjs',
+  'adapters/stores',
   'cli',
   'codecs',
   'compute',
