@@ -1,0 +1,61 @@
+/**
+ * What the status of a response says about the endpoint that sent it, and about that endpoint's release.
+ */
+import type { CallResult } from '../balancing/picker.ts'
+
+/** The arguments of `Choice.finish`. */
+export interface ResponseResult {
+  /** For balancers, ejection and breakers. */
+  readonly result: CallResult
+  /** For rollouts and metrics. */
+  readonly isError: boolean
+}
+
+/** This includes refusals such as "not found", which show that the endpoint works. */
+const answered: ResponseResult = { result: 'succeeded', isError: false }
+const failed: ResponseResult = { result: 'failed', isError: true }
+/** Any caller can provoke this, so it ejects nobody. But a release that lacks a method must not be committed. */
+const unimplemented: ResponseResult = { result: 'succeeded', isError: true }
+
+/** The names of gRPC's status codes, by number. */
+export const grpcStatusNames: readonly string[] = [
+  'OK',
+  'CANCELLED',
+  'UNKNOWN',
+  'INVALID_ARGUMENT',
+  'DEADLINE_EXCEEDED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+  'FAILED_PRECONDITION',
+  'ABORTED',
+  'OUT_OF_RANGE',
+  'UNIMPLEMENTED',
+  'INTERNAL',
+  'UNAVAILABLE',
+  'DATA_LOSS',
+  'UNAUTHENTICATED',
+]
+
+export function resultOfHttpStatus(status: number): ResponseResult {
+  if (status === 501) return unimplemented
+  // 421: the address now belongs to another service.
+  return status >= 500 || status === 421 ? failed : answered
+}
+
+/** Connect's codes have the same numbers. A number that gRPC does not define means `UNKNOWN`. */
+export function resultOfGrpcStatus(status: number): ResponseResult {
+  switch (grpcStatusNames[status] ?? 'UNKNOWN') {
+    case 'UNKNOWN':
+    case 'DEADLINE_EXCEEDED':
+    case 'INTERNAL':
+    case 'UNAVAILABLE':
+    case 'DATA_LOSS':
+      return failed
+    case 'UNIMPLEMENTED':
+      return unimplemented
+    default:
+      return answered
+  }
+}
