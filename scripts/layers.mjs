@@ -288,6 +288,7 @@ export const packagesOf = {
   'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
   'src/primitives/cron/': /^croner$/,
   'src/primitives/leased-row/': /^@noble\/hashes\//,
+  'src/data/store/': /^@noble\/hashes\//,
   'src/primitives/remote-branch/': /^@noble\/hashes\//,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/joins/': /^@noble\/hashes\//,

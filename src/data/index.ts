@@ -94,3 +94,5 @@ export {
   shards,
 } from './sharding/shards.ts'
 export type { TableShardsOptions } from './sharding/table-shards.ts'
+export { store } from './store/store.ts'
+export type { Store, StoreListOptions, StoreOptions, StoreWriteOptions } from './store/types.ts'

@@ -37,6 +37,7 @@ export type {
 } from './data/cache-store.ts'
 export type { CommitListener, CommitStream } from './data/commit-stream.ts'
 export type { Encryption } from './data/encryption.ts'
+export type { EntryStore, EntryWrite, KeyRange, VersionedEntry } from './data/entry-store.ts'
 export type { ObjectStorage, ObjectStore } from './data/object-store.ts'
 export type {
   ListedMessage,

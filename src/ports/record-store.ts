@@ -1,4 +1,9 @@
 /**
+ * The port `records`.
+ */
+import type { EntryStore } from './data/entry-store.ts'
+
+/**
  * A key-value store of small versioned documents, with compare-and-set and due times. It holds durable state such as commit
  * decisions, sagas, idempotency keys, counters, configuration and shard maps.
  *
@@ -15,6 +20,8 @@
  */
 export interface RecordStore {
   readonly capabilities: RecordCapabilities
+  /** Without it, `store` is composed from the methods below. A wrapper that changes values or names must wrap or omit it. */
+  readonly entries?: EntryStore
 
   get(space: string, key: string): Promise<StoredRecord | undefined>
 

@@ -1,0 +1,37 @@
+/**
+ * The retries and outcomes of a read followed by a compare-and-set.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { outcomeOf, StoreBusyError, UnavailableError } from '../../errors.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
+
+export const conflict: unique symbol = Symbol('conflict')
+
+const conflictsMsMax = 60_000
+/** A low cap, or a caller that has lost a few times would keep losing to new ones. */
+const backoff = { baseMs: 1, capMs: 32 }
+
+/** An error is never retried, because the write may have been applied. */
+export async function retryConflicts<Result>(
+  { clock, timers, random }: Runtime,
+  subject: string,
+  attempt: () => Promise<Result | typeof conflict>,
+): Promise<Result> {
+  const deadlineMs = clock.monotonicMs() + conflictsMsMax
+  for (let conflicts = 1; ; conflicts += 1) {
+    const result = await attempt()
+    if (result !== conflict) return result
+    if (clock.monotonicMs() >= deadlineMs) {
+      throw new StoreBusyError(`other processes kept changing a key of ${subject} for a minute`)
+    }
+    await sleep(timers, backoffMs(backoff, random, 'store-backoff', conflicts))
+  }
+}
+
+/** A read changes nothing, even if its reply is lost. */
+export function throwReadError(cause: unknown): never {
+  if (outcomeOf(cause) !== 'unknown') throw cause
+  throw new UnavailableError(`a store could not be read: ${errorMessage(cause)}`, { cause })
+}
