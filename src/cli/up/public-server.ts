@@ -11,9 +11,9 @@ import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import { standardErrorEvents } from '../../runtime/nodejs/observers/standard-error.ts'
 import { roundRobin } from '../../services/balancing/balancer.ts'
 import { endpointAt } from '../../services/endpoint.ts'
-import { endpointPool } from '../../services/gateway/endpoint-pool.ts'
 import { type GatewayContext, gatewayServer } from '../../services/gateway/gateway-server.ts'
 import type { RouteTargets } from '../../services/gateway/route-set.ts'
+import { stickyPool } from '../../services/gateway/sticky-pool.ts'
 import type { Plan } from './plan.ts'
 import { createProcessApi } from './process-api.ts'
 import type { Supervisor } from './supervisor.ts'
@@ -87,7 +87,7 @@ export async function openPublicServer(
 function createRouteTargets(supervisor: Supervisor, service: string): RouteTargets {
   const runtime = nodeRuntime()
   const observer = tellAll([standardErrorEvents()])
-  const pool = endpointPool(roundRobin(), { runtime, observer, service })
+  const pool = stickyPool(roundRobin(), { runtime, observer, service })
   supervisor.subscribe(() => {
     const ready = supervisor
       .statuses()

@@ -44,8 +44,10 @@ export const services: Section = {
     '{name}: the registry is unavailable[: {error}]; all members are suspect until it recovers',
   ),
   endpointEjected: warn(
-    '{service}: {instance} failed {failures} calls in a row; it is ejected for {forMs}',
+    '{service}: {instance} failed {failures} calls in a row[: {error}]; it is ejected for {forMs}',
   ),
+  slowEndpointEjected: warn('{service}: {instance} is {reason}; it is ejected for {forMs}'),
+  preferFailed: warn('{service}: prefer failed[: {error}]; that endpoint is not preferred'),
   healthCheckFailed: warn(
     '{service}: {instance} fails its health checks[: {error}]; it gets no calls',
   ),

@@ -4,6 +4,8 @@
  */
 import type { Endpoint } from '../endpoint.ts'
 
+export type EndpointFilter = (endpoint: Endpoint) => boolean
+
 export interface Picker {
   /** The name of the algorithm: `round-robin`. */
   readonly name: string
@@ -13,12 +15,14 @@ export interface Picker {
    * @param exclude ids already tried by this call: chosen again only if nothing else is left.
    * @param key what the call belongs to, for algorithms that keep equal keys together.
    * @param lacking ids that do not serve the procedure. A picker with several groups of endpoints then tries the others.
+   * @param prefers the option `prefer`. The endpoint pool applies it, so a balancer need not.
    * @returns `undefined` if no endpoint has weight.
    */
   pick(
     exclude?: ReadonlySet<string>,
     key?: string,
     lacking?: ReadonlySet<string>,
+    prefers?: EndpointFilter,
   ): Choice | undefined
 }
 
@@ -30,9 +34,10 @@ export interface Choice {
   /**
    * Must be called once when the call is over, however it ended; calls after the first are ignored. A refusal by the
    * application says that the endpoint works: `succeeded`.
-   * @param isError an answer such as HTTP 500, which counts against a release though the endpoint works.
+   * @param isError an answer such as HTTP 501, which counts against a release though the endpoint works.
+   * @param cause of a failure, for the console.
    */
-  finish(result: CallResult, tookMs: number, isError?: boolean): void
+  finish(result: CallResult, tookMs: number, isError?: boolean, cause?: string): void
   /** Only during a rollout. */
   readonly release?: {
     readonly isCanary: boolean

@@ -8,10 +8,10 @@ import type { HttpUpstream } from '../../runtime/http/exchange.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import type { ActiveChecks } from '../health/active-checks.ts'
-import { endpointPool } from './endpoint-pool.ts'
 import type { GatewayOptions } from './gateway-options.ts'
 import { type Route, tlsOf } from './route-options.ts'
 import type { Backend, Backends } from './route-set.ts'
+import { stickyPool } from './sticky-pool.ts'
 
 interface OpenBackend {
   readonly backend: Promise<Backend>
@@ -35,7 +35,7 @@ export function discoveredPools(
     await discovered.start?.()
     signal.throwIfAborted()
     const checks = health && httpChecks(node, health, upstream)
-    const pool = endpointPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
+    const pool = stickyPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
     pool.update(discovered.current())
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
       try {

@@ -20,16 +20,18 @@ import {
 } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CallResult, Choice } from '../balancing/picker.ts'
+import type { Preference } from '../health/preference.ts'
 import { type Problem, problem } from '../http/problem.ts'
-import type { EndpointPool } from './endpoint-pool.ts'
 import { forwardingHeaders, type Origin } from './forwarding.ts'
+import type { StickyPool } from './sticky-pool.ts'
 
 export interface ReverseProxyOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   readonly observer: Pick<Observer, 'count' | 'measure'>
   /** For metrics. */
   readonly route: string
-  readonly pool: EndpointPool
+  readonly pool: StickyPool
+  readonly preference?: Preference | undefined
   readonly upstream?: HttpUpstream | undefined
   readonly namespace?: string | undefined
   /** The time until the response begins. It is divided into one equal slice for each attempt. */
@@ -122,7 +124,7 @@ class ProxiedRequest implements Deadline {
     const stickyEndpoint = isSticky
       ? pool.stickyEndpoint(this.#exchange.header('cookie'), this.#origin.address)
       : undefined
-    const choice = stickyEndpoint ?? pool.pick(undefined, this.#origin.address)
+    const choice = stickyEndpoint ?? this.#pick()
     if (choice === undefined) this.#fail(503, 'unavailable', 'no endpoint is available')
     else this.#send(choice, nowMs, isSticky && stickyEndpoint === undefined)
   }
@@ -151,6 +153,17 @@ class ProxiedRequest implements Deadline {
     if (waiting.every(({ isLate }) => isLate) && this.#tryAnother()) {
       this.#report(waiting, cause, 'retried')
     }
+  }
+
+  #pick(tried?: ReadonlySet<string>): Choice | undefined {
+    const key = this.#origin.address
+    const prefers = this.#shared.preference?.({
+      key,
+      method: this.#exchange.method,
+      path: this.#exchange.target,
+      header: (name) => this.#exchange.header(name.toLowerCase()),
+    })
+    return this.#shared.pool.pick(tried, key, undefined, prefers)
   }
 
   #armDeadline(nowMs: number): void {
@@ -199,11 +212,11 @@ class ProxiedRequest implements Deadline {
 
   /** @param mayRepeat an endpoint that was tried will do if there is no other. */
   #nextChoice(mayRepeat: boolean): Choice | undefined {
-    const { pool, budget, attemptsMax } = this.#shared
+    const { budget, attemptsMax } = this.#shared
     const sent = this.#sentCount()
     if (!this.#exchange.isReplayable || sent >= attemptsMax) return undefined
     if (this.#tried.length >= triedMax) return undefined
-    const choice = pool.pick(new Set(this.#tried), this.#origin.address)
+    const choice = this.#pick(new Set(this.#tried))
     if (choice === undefined) return undefined
     const isNew = !this.#tried.includes(choice.endpoint.id)
     if ((isNew || mayRepeat) && (sent === 0 || budget.tryTake())) return choice

@@ -22,6 +22,7 @@ import { requireOrigins } from '../access/cross-site.ts'
 import { requireServiceRoute, type ServiceRoute } from '../api-endpoints/service-route.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
+import type { Prefer } from '../health/preference.ts'
 import { type CorsOptions, corsNames, requireCors } from '../http/cors.ts'
 import { reportServiceOptions } from '../rpc/service.ts'
 import { pathOf, routeTable } from './route-table.ts'
@@ -31,6 +32,7 @@ const routeNames = optionNames<Route>(
     path: true,
     to: true,
     balancer: true,
+    prefer: true,
     sticky: true,
     timeoutMs: true,
     attemptsMax: true,
@@ -91,6 +93,11 @@ export interface Route {
    * @defaultValue `powerOfTwo()`
    */
   readonly balancer?: Balancer
+  /**
+   * Narrows the choice to a zone or tag while such an endpoint is healthy. A sticky session stays where it is.
+   * @defaultValue none
+   */
+  readonly prefer?: Prefer
   /**
    * Sticky sessions: a cookie keeps a browser on one endpoint while that endpoint is healthy.
    * @defaultValue none
@@ -186,6 +193,7 @@ function requireRoute(subject: string, route: Route | ServiceRoute): void {
   if (balancer !== undefined && typeof balancer?.picker !== 'function') {
     throw invalidValueError(`balancer of ${subject}`, balancer, 'powerOfTwo()')
   }
+  if (route.prefer !== undefined) requireFunction(`prefer of ${subject}`, route.prefer)
   requireOneOf(`sticky of ${subject}`, sticky, ['cookie'])
   requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 20)
   requireBoolean(`idempotent of ${subject}`, idempotent)

@@ -9,17 +9,18 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { forbiddenOrigin, isForged } from '../access/cross-site.ts'
 import type { EndpointHandler, EndpointOptions } from '../api-endpoints/service-endpoints.ts'
 import type { ServiceRoute } from '../api-endpoints/service-route.ts'
+import { preference } from '../health/preference.ts'
 import { type CorsOptions, type CorsPolicy, corsPolicy } from '../http/cors.ts'
-import type { EndpointPool } from './endpoint-pool.ts'
 import type { Failures } from './failures.ts'
 import type { Origin } from './forwarding.ts'
 import { defaultTimeoutMs } from './gateway-options.ts'
 import { reverseProxy } from './reverse-proxy.ts'
 import type { Route, Routes } from './route-options.ts'
 import { loosePath, routeTable } from './route-table.ts'
+import type { StickyPool } from './sticky-pool.ts'
 
 export interface Backend {
-  readonly pool: EndpointPool
+  readonly pool: StickyPool
   readonly upstream?: HttpUpstream | undefined
   /** The namespace of the gateway's node, encoded as a header value. */
   readonly namespace?: string
@@ -54,7 +55,7 @@ export interface Handler {
   readonly path: string
   /** The name of the registration or service. */
   readonly to: string | undefined
-  readonly pool?: EndpointPool
+  readonly pool?: StickyPool
   readonly limiter: Limiter | undefined
   readonly cors: CorsPolicy | undefined
   /** Since the start. They outlive a reload that keeps the path. */
@@ -96,6 +97,7 @@ export async function openRouteSet(
       observer,
       route: path,
       pool,
+      preference: preference(observer, to, route.prefer),
       upstream,
       namespace,
       fail,

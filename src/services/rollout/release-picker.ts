@@ -3,7 +3,7 @@
  * a picker of its own. While all endpoints run one release it opens no store and only passes the picks on.
  */
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CallResult, Choice } from '../balancing/picker.ts'
+import type { CallResult, Choice, EndpointFilter } from '../balancing/picker.ts'
 import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
 import type { HealthyPicker } from '../health/healthy-picker.ts'
@@ -14,6 +14,7 @@ import type { Split } from './traffic-split.ts'
 export interface ReleasePicker extends Omit<HealthyPicker, 'report'> {
   /** Set during the first read of the split, for at most half a second. Meanwhile `pick` returns nothing. */
   readonly reading: Promise<void> | undefined
+  listed(): readonly Endpoint[]
   /** For sticky sessions: this very endpoint, if it is usable and runs the release of this user. */
   pickAgain(endpoint: Endpoint, key: string | undefined): Choice | undefined
 }
@@ -84,8 +85,13 @@ export function releasePicker(
     return place * 100 < (split.canary?.percent ?? 0) ? 'next' : 'present'
   }
 
-  function pickFrom(side: keyof typeof sides, tried?: ReadonlySet<string>, key?: string) {
-    const choice = sides[side].pick(tried, key)
+  function pickFrom(
+    side: keyof typeof sides,
+    tried?: ReadonlySet<string>,
+    key?: string,
+    prefers?: EndpointFilter,
+  ) {
+    const choice = sides[side].pick(tried, key, undefined, prefers)
     return choice && withMeasurement(choice, samples[side], side === 'next')
   }
 
@@ -98,16 +104,16 @@ export function releasePicker(
       listed = endpoints
       splitEndpoints()
     },
-    pick(tried, key, lacking) {
+    pick(tried, key, lacking, prefers) {
       if (reading !== undefined) return undefined
-      if (split.canary === undefined) return sides.present.pick(tried, key)
+      if (split.canary === undefined) return sides.present.pick(tried, key, undefined, prefers)
       // A call that the canary has failed is tried again by the present release.
       const isRescued = [...(tried ?? [])].some((id) => sides.next.stateOf(id) !== undefined)
-      const choice = pickFrom(isRescued ? 'present' : sideOf(key), tried, key)
+      const choice = pickFrom(isRescued ? 'present' : sideOf(key), tried, key, prefers)
       if (choice !== undefined && !lacking?.has(choice.endpoint.id)) return choice
       // Only the canary has a procedure that its release adds.
       choice?.finish('cancelled', 0)
-      return pickFrom('next', tried, key) ?? choice
+      return pickFrom('next', tried, key, prefers) ?? choice
     },
     pickAgain(endpoint, key) {
       const side = sideOf(key)
@@ -117,6 +123,8 @@ export function releasePicker(
       return withMeasurement({ endpoint, finish }, samples[side], side === 'next')
     },
     stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
+    reasonOf: (id) => sides.present.reasonOf(id) ?? sides.next.reasonOf(id),
+    listed: () => listed,
     close() {
       isClosed = true
       following?.abort()
@@ -134,10 +142,10 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
   }
   return {
     endpoint: choice.endpoint,
-    finish(result, tookMs, isError = false) {
+    finish(result, tookMs, isError = false, cause) {
       if (isFinished) return
       isFinished = true
-      choice.finish(result, tookMs)
+      choice.finish(result, tookMs, isError, cause)
       // Abandoned calls count too: a release that hangs until its callers give up must not look healthy.
       if (result === 'cancelled' && tookMs === 0) return
       countCall(sample, false, tookMs)

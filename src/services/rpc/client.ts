@@ -13,6 +13,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { EndpointSource } from '../endpoint.ts'
+import { headerReader, type Preference } from '../health/preference.ts'
 import { createChannels } from './client/channels.ts'
 import type { RpcResponse } from './client/pending-call.ts'
 import { type CallPlan, retryLoop } from './client/retry-loop.ts'
@@ -62,6 +63,7 @@ export interface RpcClientOptions {
   readonly source: EndpointSource
   /** For this client alone: it is told of this client's endpoints and calls. */
   readonly balancer: Picker
+  readonly preference?: Preference | undefined
   /** For all attempts of a call together. 1 to 3_600_000. No default: only the caller can know. */
   readonly timeoutMs: number
   /** Default: one attempt. */
@@ -149,6 +151,11 @@ export function rpcClient<P extends Procedures>(
         procedure: target.name,
         idempotent: target.procedure.idempotent,
         key: callOptions.key,
+        prefers: options.preference?.({
+          key: callOptions.key,
+          procedure: target.name,
+          header: headerReader(callOptions.headers),
+        }),
         deadlineMs,
         readyUntilMs: Math.min(deadlineMs, startedMs + waitForReadyMs),
         signals: streams === undefined ? signals : [...signals, streams.cancellation.signal],

@@ -1,47 +1,30 @@
 /**
- * The picker of a client: its balancer, with endpoint health and routing by release around it.
+ * The endpoint pool of a client, with health checks that call a procedure.
  */
-import {
-  requireInteger,
-  requireNumber,
-  requireOneOf,
-  requireOptions,
-} from '../../ports/arguments.ts'
+import { requireInteger, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { ActiveChecks } from '../health/active-checks.ts'
-import { healthyPicker } from '../health/healthy-picker.ts'
-import { releasePicker } from '../rollout/release-picker.ts'
+import { endpointPool } from '../health/endpoint-pool.ts'
 import { rpcClient } from '../rpc/client.ts'
 import { type Procedures, registeredName, type Service } from '../rpc/service.ts'
+import type { PoolOptions } from './client-endpoints.ts'
 
-export interface HealthOptions {
+export interface HealthOptions extends PoolOptions {
   /**
    * Active health checks: calls `procedure` on every endpoint, without an input, every `everyMs` (10 to 3_600_000). An
    * endpoint that throws, returns `false` or times out twice in a row gets no calls until it has passed twice.
    * @defaultValue none
    */
   readonly health?: { readonly procedure: string; readonly everyMs: number }
-  /**
-   * The time in which a new or recovered endpoint ramps up from a tenth of its share. 0 to 3_600_000.
-   * @defaultValue 0
-   */
-  readonly slowStartMs?: number
-  /**
-   * The panic threshold: while less than this share of the endpoints is healthy, all get calls. 0 (never) to 1.
-   * @defaultValue 0.3
-   */
-  readonly panicShare?: number
 }
 
 /** @throws {InvalidArgumentError} */
 export function requireHealth(service: Service<Procedures>, options: HealthOptions): void {
-  const { health, slowStartMs = 0, panicShare = 0 } = options
+  const { health } = options
   const subject = `of the client of "${service.name}"`
-  requireInteger(`slowStartMs ${subject}`, slowStartMs, 0, 3_600_000)
-  requireNumber(`panicShare ${subject}`, panicShare, 0, 1)
   if (health === undefined) return
   requireOptions(`health ${subject}`, health)
   requireOneOf(`health.procedure ${subject}`, health.procedure, Object.keys(service.procedures))
@@ -60,20 +43,19 @@ export function clientPicker(
   service: Service<Procedures>,
   options: HealthOptions & PickerContext,
 ): Picker {
-  const { runtime, observer } = node
+  const { runtime, observer, port } = node
   const { balancer, slowStartMs, panicShare, signal } = options
   const checks = procedureChecks(node, service, options)
   const health = {
     runtime,
     observer,
+    port,
     service: registeredName(service),
     checks,
     slowStartMs,
     panicShare,
   }
-  const picker = releasePicker(node, health.service, () =>
-    healthyPicker(balancer.picker(runtime), health),
-  )
+  const picker = endpointPool(balancer, health)
   signal.addEventListener('abort', picker.close)
   return picker
 }

@@ -1,35 +1,23 @@
-/**
- * The client of a service: an object with a method for each procedure. It finds the service through the registry, spreads
- * its calls, and tries again what may be tried again.
- */
-
-import { errorFields } from '../../errors/describe-error.ts'
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { ClosedError } from '../../errors.ts'
 import {
   requireBoolean,
   requireInteger,
-  requireList,
   requireNode,
   requireOptions,
   requireText,
-  shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
-import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { recordMismatch } from '../../ports/schema.ts'
-import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
 import { trackInFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { subscribers } from '../../runtime/notifier.ts'
 import { type Balancer, powerOfTwo } from '../balancing/balancer.ts'
-import { discovery, type Endpoints } from '../discovery/discovery.ts'
-import { subset } from '../discovery/subset.ts'
-import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
+import type { Endpoints } from '../discovery/discovery.ts'
+import { preference } from '../health/preference.ts'
 import { rpcClient } from '../rpc/client.ts'
 import { type Interceptor, interceptCall, requireInterceptors } from '../rpc/interceptors.ts'
 import { type CallOrder, callOrder, callQueues } from '../rpc/ordering/call-queues.ts'
@@ -43,6 +31,7 @@ import {
   type SentOf,
   type Service,
 } from '../rpc/service.ts'
+import { lazyEndpoints, requireBalancing, subsetSize, withSubset } from './client-endpoints.ts'
 import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
 import { hashedIfKeyed, hasOrdered } from './ordered-calls.ts'
 
@@ -51,6 +40,7 @@ const names = optionNames<ClientOptions>(
     timeoutMs: true,
     attemptsMax: true,
     balancer: true,
+    prefer: true,
     endpoints: true,
     endpointsMax: true,
     interceptors: true,
@@ -167,40 +157,17 @@ export function client<P extends Procedures>(
   requireNode(node)
   requireService(service)
   requireOptions(`options of the client of "${service.name}"`, options)
-  const { timeoutMs, attemptsMax = 3, balancer, endpoints, endpointsMax = 1 } = options ?? {}
   const subject = `of the client of "${service.name}"`
-  requireInteger(`timeoutMs ${subject}`, timeoutMs, 1, 3_600_000)
-  requireInteger(`attemptsMax ${subject}`, attemptsMax, 1, 20)
-  requireInteger(`endpointsMax ${subject}`, endpointsMax, 1, 10_000)
+  requireBalancing(subject, options)
   requireHealth(service, options)
   requireInterceptors(subject, options.interceptors)
-  if (balancer !== undefined && typeof balancer?.picker !== 'function') {
-    const shown = shownValue(balancer)
-    throw new InvalidArgumentError(`balancer ${subject} is ${shown}; expected powerOfTwo()`)
-  }
-  if (Array.isArray(endpoints)) requireAddresses(subject, endpoints)
-  else if (endpoints !== undefined && typeof (endpoints as Endpoints)?.watch !== 'function') {
-    const shown = shownValue(endpoints)
-    throw new InvalidArgumentError(
-      `endpoints ${subject} are ${shown}; expected discovery(…) or a list of host:port`,
-    )
-  }
   checkOptionNames(node, `the client of "${service.name}"`, options, names)
   checkOptionNames(node, `health ${subject}`, options.health, healthNames)
-  reportDeferredOptions(node, balancer)
+  reportDeferredOptions(node, options.balancer)
   reportServiceOptions(node, service)
   return node.part('client', registeredName(service), { service, ...options }, () =>
     clientPart(node, service, options),
   ).methods
-}
-
-/** @throws {InvalidArgumentError} */
-function requireAddresses(subject: string, addresses: readonly unknown[]): void {
-  requireList(`endpoints ${subject}`, addresses, 1_000)
-  const wrong = addresses.find((address) => typeof address !== 'string' || !isReachable(address))
-  if (wrong === undefined) return
-  const shown = shownValue(wrong)
-  throw new InvalidArgumentError(`one of the endpoints ${subject} is ${shown}; expected host:port`)
 }
 
 /**
@@ -226,7 +193,7 @@ function clientPart<P extends Procedures>(
   const { runtime, observer } = node
   const name = registeredName(service)
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
-  const endpointsMax = subsetSize(node, name, { ...options, balancer })
+  const endpointsMax = subsetSize(node, 'client of', name, { ...options, balancer })
   const queues = callQueues(runtime, name)
   const calls = trackInFlight(runtime.timers)
   const lifecycle = createLifecycle(`the client of "${name}"`, {
@@ -238,10 +205,8 @@ function clientPart<P extends Procedures>(
   const source = lazyEndpoints(node, name, options.endpoints, lifecycle.signal)
 
   const rpc = rpcClient(runtime, service, {
-    source:
-      endpointsMax === undefined
-        ? source
-        : withSubset(source, endpointsMax, runtime.identity.process),
+    source: withSubset(node, source, endpointsMax),
+    preference: preference(observer, name, options.prefer),
     balancer: clientPicker(node, service, {
       ...options,
       balancer,
@@ -304,75 +269,5 @@ function clientPart<P extends Procedures>(
     // Each method was made for the procedure of its name, which the compiler cannot follow.
     methods: Object.fromEntries(methods) as unknown as Client<P>,
     ...lifecycle.running,
-  }
-}
-
-/** Over subsets, each caller would send one key to another process. */
-function subsetSize(
-  node: HoldfastNode,
-  service: string,
-  { balancer, endpointsMax }: ClientOptions,
-): number | undefined {
-  const isKeyed = balancer?.balancer === 'consistent-hash' || balancer?.balancer === 'ip-hash'
-  if (endpointsMax === undefined || !isKeyed) return endpointsMax
-  const message = `endpointsMax of the client of "${service}" is ignored: its balancer needs all endpoints to send equal keys to one process`
-  reportMisuse(node, { event: 'endpointsMaxIgnored', key: service, message, fields: { service } })
-  return undefined
-}
-
-/** The subset depends on the process name. */
-function withSubset(source: EndpointSource, size: number, process: string): EndpointSource {
-  return { ...source, ...subset(source, { size, clientId: process.slice(0, 200) }) }
-}
-
-interface LazyEndpoints extends EndpointSource {
-  isFollowed(): boolean
-  /**
-   * Starts following the list.
-   * @throws if the registry cannot be opened.
-   */
-  follow(): Promise<void>
-}
-
-function lazyEndpoints(
-  node: HoldfastNode,
-  name: string,
-  configured: ClientOptions['endpoints'],
-  stopped: AbortSignal,
-): LazyEndpoints {
-  if (Array.isArray(configured)) {
-    const fixed = fixedEndpoints((configured as readonly string[]).map(endpointAt))
-    return { ...fixed, isFollowed: () => true, follow: async () => {} }
-  }
-  const { runtime, observer } = node
-  const endpoints = (configured as Endpoints | undefined) ?? discovery(node, name)
-  const changes = subscribers()
-  let following = false
-
-  /** Runs until the client stops. After a failure, the next call restarts it. */
-  async function watchEndpoints(): Promise<void> {
-    try {
-      for await (const _ of endpoints.watch({ signal: stopped })) changes.notify()
-    } catch (error) {
-      observer.event('endpointsLost', { service: name, ...errorFields(error) })
-    } finally {
-      following = false
-    }
-  }
-
-  return {
-    // `current()` would start the watch, and a client that is only defined must open nothing.
-    endpoints: () => (following ? endpoints.current() : []),
-    subscribe: changes.add,
-    recheck: () => (endpoints as Partial<EndpointSource>).recheck?.(),
-    isFollowed: () => following,
-    async follow() {
-      // Without a registry no call can succeed, and this error says why.
-      if (configured === undefined) await node.port('registry')
-      if (following) return
-      following = true
-      changes.notify()
-      runtime.tasks.spawn(`endpoints of ${name}`, watchEndpoints)
-    },
   }
 }

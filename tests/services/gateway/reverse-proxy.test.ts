@@ -7,8 +7,8 @@ import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import type { Picker } from '../../../src/services/balancing/picker.ts'
 import { endpointAt } from '../../../src/services/endpoint.ts'
-import { endpointPool } from '../../../src/services/gateway/endpoint-pool.ts'
 import { reverseProxy } from '../../../src/services/gateway/reverse-proxy.ts'
+import { stickyPool } from '../../../src/services/gateway/sticky-pool.ts'
 import { inVirtualTime } from '../../../src/testing/world.ts'
 
 /** When the request arrives and when the attempt ends, in milliseconds of 3_000. */
@@ -67,7 +67,7 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     return forwarded
   }
   const balancer = { balancer: 'in-order', picker: () => inOrder }
-  const pool = endpointPool(balancer, { runtime, observer, service: 'web' })
+  const pool = stickyPool(balancer, { runtime, observer, service: 'web' })
   const onOver = (listener: () => void): void => void runtime.timers.schedule(leavesMs, listener)
   const exchange = { method, isComplete: true, isReplayable: true, forward, onOver } as HttpExchange
   reverseProxy({

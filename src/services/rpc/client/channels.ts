@@ -57,7 +57,7 @@ export function createChannels(runtime: Runtime, options: ChannelsOptions): Chan
   update()
 
   return {
-    pick: (exclude, key, lacking) => balancer.pick(exclude, key, lacking),
+    pick: (exclude, key, lacking, prefers) => balancer.pick(exclude, key, lacking, prefers),
     channel(endpoint) {
       if (closed) throw new ClosedError('the client was closed')
       const existing = current.get(endpoint.id)

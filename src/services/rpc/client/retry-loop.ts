@@ -20,7 +20,7 @@ import { mayRetry } from '../../../resilience/retry-rule.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { Choice } from '../../balancing/picker.ts'
+import type { Choice, EndpointFilter } from '../../balancing/picker.ts'
 import type { Endpoint } from '../../endpoint.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError, UnimplementedError } from '../rpc-error.ts'
@@ -35,6 +35,7 @@ export interface CallPlan {
   readonly idempotent: boolean
   /** For balancers that keep equal keys together. */
   readonly key: string | undefined
+  readonly prefers?: EndpointFilter | undefined
   /** Monotonic. */
   readonly deadlineMs: number
   /** Until then a missing endpoint or connection is waited for. Monotonic. */
@@ -88,7 +89,7 @@ export function retryLoop(
     if (unreachable.length >= unreachableMax) return undefined
     const useless = new Set([...unreachable, ...(tried.lacking?.ids ?? [])])
     for (const exclude of [tried.ids, useless]) {
-      const choice = channels.pick(exclude, plan.key, tried.lacking?.ids)
+      const choice = channels.pick(exclude, plan.key, tried.lacking?.ids, plan.prefers)
       if (choice !== undefined && !useless.has(choice.endpoint.id)) return { choice, unreachable }
       choice?.finish('cancelled', 0)
     }
@@ -106,7 +107,8 @@ export function retryLoop(
     tried: AttemptHistory,
     failover?: Failover,
   ): Promise<RpcResponse> {
-    const choice = failover?.choice ?? channels.pick(tried.ids, plan.key, tried.lacking?.ids)
+    const choice =
+      failover?.choice ?? channels.pick(tried.ids, plan.key, tried.lacking?.ids, plan.prefers)
     if (choice !== undefined && tried.lacking?.ids.has(choice.endpoint.id)) {
       choice.finish('cancelled', 0)
       // Endpoints that failed for another reason get another attempt before the call gives up.

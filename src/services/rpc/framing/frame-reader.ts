@@ -15,6 +15,9 @@ export interface FrameReaderOptions {
   accept(kind: number, flags: number, id: number, body: Uint8Array): void
 }
 
+/** The letters `HTTP`, read as a length. */
+const httpResponse = 0x48545450
+
 /** Its `push` throws `RpcProtocolError` if a frame is too long. */
 export function frameReader({ bodyBytesMax, accept }: FrameReaderOptions): FrameReader {
   return anyFrameReader({
@@ -24,6 +27,10 @@ export function frameReader({ bodyBytesMax, accept }: FrameReaderOptions): Frame
     accept: (body, head, at) =>
       accept(head[at + 4] ?? 0, head[at + 5] ?? 0, readU32(head, at + 6), body),
     tooLong: (length, max) =>
-      new RpcProtocolError(`a frame of ${length} bytes is over the limit of ${max}`),
+      new RpcProtocolError(
+        length === httpResponse
+          ? 'the server speaks HTTP, not the RPC protocol of serve(); call it with upstream() instead of client()'
+          : `a frame of ${length} bytes is over the limit of ${max}`,
+      ),
   })
 }

@@ -1,0 +1,43 @@
+/**
+ * An endpoint pool picks the endpoints of one service for `upstream`, `client` and the gateway. A pick narrows by release,
+ * then by health and preference, and the balancer chooses among the rest.
+ */
+import type { Balancer } from '../balancing/balancer.ts'
+import type { Endpoint } from '../endpoint.ts'
+import { type ReleasePicker, releasePicker } from '../rollout/release-picker.ts'
+import type { CallerNode } from '../rollout/split-follower.ts'
+import { type HealthyPickerOptions, healthyPicker } from './healthy-picker.ts'
+
+export interface EndpointView {
+  readonly instance: string
+  readonly address: string
+  readonly state: string
+  /** Why it gets no calls, or would get none if enough others were healthy. */
+  readonly reason?: string
+}
+
+export interface EndpointPool extends ReleasePicker {
+  /** For the console: at most a hundred. */
+  states(): readonly EndpointView[]
+}
+
+export type EndpointPoolOptions = HealthyPickerOptions & CallerNode
+
+const shownMax = 100
+
+export function endpointPool(balancer: Balancer, options: EndpointPoolOptions): EndpointPool {
+  const picker = releasePicker(options, options.service, () =>
+    healthyPicker(balancer.picker(options.runtime), options),
+  )
+  function viewOf({ id, instance, address }: Endpoint): EndpointView {
+    const state = picker.stateOf(id) ?? 'draining'
+    const reason = picker.reasonOf(id)
+    return { instance, address, state, ...(reason !== undefined && { reason }) }
+  }
+  function states(): readonly EndpointView[] {
+    const views = picker.listed().map(viewOf)
+    if (views.length <= shownMax) return views
+    return views.sort((a, b) => Number('reason' in b) - Number('reason' in a)).slice(0, shownMax)
+  }
+  return Object.assign(picker, { states })
+}

@@ -1,0 +1,44 @@
+/**
+ * Detects an endpoint that is much slower than its peers. Each call is compared with the slowest recent calls of the peers,
+ * so that a mix of cheap and costly calls ejects nobody.
+ */
+export interface Latency {
+  /** It jumps to a slow call, and decays with each faster one. `undefined` before the first call. */
+  peakMs: number | undefined
+  /** Consecutive slow calls that did not overlap. One pause delays all calls in flight, and must count once. */
+  slowCalls: number
+  /** When the last of them ended. Monotonic. */
+  slowAtMs: number
+}
+
+const slowCallsMax = 5
+const slowFactor = 3
+const marginMs = 20
+const peakDecay = 0.9
+
+export function unknownLatency(): Latency {
+  return { peakMs: undefined, slowCalls: 0, slowAtMs: Number.NEGATIVE_INFINITY }
+}
+
+/**
+ * @param call one that its caller has abandoned can show that the endpoint is slow, but not that it is fast.
+ * @returns the reason for an ejection, if one is due.
+ */
+export function recordLatency(
+  state: Latency,
+  call: { readonly tookMs: number; readonly nowMs: number; readonly isAbandoned: boolean },
+  peers: () => readonly Latency[],
+): string | undefined {
+  const { tookMs, nowMs, isAbandoned } = call
+  state.peakMs = Math.max(tookMs, (state.peakMs ?? 0) * peakDecay)
+  const peaks = tookMs > marginMs ? peers().flatMap(({ peakMs }) => peakMs ?? []) : []
+  const usualMs = peaks.sort((a, b) => a - b)[(peaks.length - 1) >> 1]
+  if (usualMs === undefined || tookMs <= usualMs * slowFactor + marginMs) {
+    if (!isAbandoned) state.slowCalls = 0
+    return undefined
+  }
+  if (nowMs - tookMs < state.slowAtMs) return undefined
+  state.slowAtMs = nowMs
+  if (++state.slowCalls < slowCallsMax) return undefined
+  return `slow: ${Math.round(tookMs)} ms a call, while others take ${Math.ceil(usualMs)} ms`
+}
