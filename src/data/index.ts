@@ -61,7 +61,13 @@ export {
 } from './search/search-index.ts'
 export { type ReplicatedOptions, replicated } from './sessions/replicated.ts'
 export { central, type SessionStore } from './sessions/session-store.ts'
-export { type Session, type Sessions, type SessionsOptions, sessions } from './sessions/sessions.ts'
+export {
+  type Session,
+  type SessionSummary,
+  type Sessions,
+  type SessionsOptions,
+  sessions,
+} from './sessions/sessions.ts'
 export {
   type JwtOptions,
   jwt,

@@ -6,6 +6,8 @@
  * request with an older token therefore sees the change, and a lost response loses nothing. A minute after the client presents
  * a token, all earlier tokens are rejected.
  */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 
@@ -25,6 +27,9 @@ export interface SessionRecord extends Ownership {
   readonly expiresMs?: number
   /** Owners that later versions of the option `owner` derived. None had ever been logged out everywhere. */
   readonly aliases?: readonly string[] | undefined
+  /** The session's entries in the index of owners, and the result of `identify`. Releases up to 0.4 set neither. */
+  readonly indexed?: { readonly owners: readonly string[]; readonly untilMs: number } | undefined
+  readonly identifier?: string
   /** Absent if every accepted token carries the current data. */
   readonly data?: StoredValue | undefined
   readonly tokens?: Revisions | undefined
@@ -52,6 +57,18 @@ const formatVersion = 1
 const aliasesMax = 4
 /** The grace period for requests that were in flight when the client got a newer token. */
 const overlapMs = 60_000
+
+/** Keeps 128 bits, as many as the secrets have. The time that comparing digests takes reveals nothing about a secret. */
+export function digest(secret: string): string {
+  return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
+}
+
+/** Identifies a session across renewals, and is not secret. */
+export const identifierOf = (handle: string): string => digest(`identity/${handle}`)
+
+export function ownersOf({ owner, aliases = [] }: SessionRecord): readonly string[] {
+  return owner === undefined ? aliases : [owner, ...aliases]
+}
 
 /** Where the data is after `create` and `renew`, when there is only one id. */
 export function firstRevision(

@@ -2,11 +2,19 @@
  * Looks up the record of a session id and decides whether the id is still valid. Every write is a compare-and-set, so none can
  * revive a record that was deleted or has expired.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
-import { decodeRecord, encodeRecord, type Ownership, type SessionRecord } from './session-record.ts'
+import { createOwnerIndex } from './owner-index.ts'
+import {
+  decodeRecord,
+  digest,
+  encodeRecord,
+  identifierOf,
+  type Ownership,
+  ownersOf,
+  type SessionRecord,
+} from './session-record.ts'
 import type { Claims, SessionStorage } from './session-store.ts'
 
 export type RefusalReason =
@@ -27,11 +35,19 @@ export interface SessionLookup {
   readonly owner: string | undefined
 }
 
+interface LiveSession {
+  /** The digest of its handle. */
+  readonly key: string
+  readonly record: SessionRecord
+  readonly version: bigint
+}
+
 export interface SessionRecords {
+  ownedBy(owner: string): Promise<readonly LiveSession[]>
   find(claims: Claims): Promise<SessionLookup | RefusalReason>
   /** Resolves with `false` on a conflict. */
   put(handle: string, record: SessionRecord, expected: bigint | 'absent'): Promise<boolean>
-  delete(handle: string, expected: bigint): Promise<boolean>
+  delete(key: string, expected: bigint): Promise<boolean>
   ownership(owner: string | undefined): Promise<Ownership>
   raiseEpoch(owner: string): Promise<void>
   /**
@@ -45,22 +61,22 @@ export interface SessionRecords {
   ttlMs(record: SessionRecord): number
 }
 
-/** Keeps 128 bits, as many as the secrets have. The time that comparing digests takes reveals nothing about a secret. */
-export function digest(secret: string): string {
-  return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
-}
-
+const readsAtOnce = 50
 /** A use is written only this often, so most requests only read. */
 const touchEveryMs = (idleMs: number): number => Math.min(idleMs / 10, 300_000)
 
 export function createSessionRecords(
   node: HoldfastNode,
   name: string,
-  storage: () => SessionStorage | Promise<SessionStorage>,
+  customStorage: SessionStorage | undefined,
   { idleMs, ageMaxMs }: { readonly idleMs: number; readonly ageMaxMs: number },
 ): SessionRecords {
   const space = `session:${name}`
   const epochs = `session-epoch:${name}`
+  const storage = () => customStorage ?? node.port('records')
+  const index = customStorage
+    ? undefined
+    : createOwnerIndex(name, () => node.port('records'), ageMaxMs)
   const unusedMsMax = idleMs + touchEveryMs(idleMs)
 
   async function ownership(owner: string | undefined): Promise<Ownership> {
@@ -85,27 +101,50 @@ export function createSessionRecords(
     return writtenMs > idleMs && nowMs >= usedMs + touchEveryMs(writtenMs) + idleMs
   }
 
+  async function readLive(key: string): Promise<LiveSession | RefusalReason> {
+    const stored = await (await storage()).get(space, key)
+    if (stored === undefined) return 'unknown'
+    const { version } = stored
+    const record = decodeRecord(`a session of "${name}"`, stored.value)
+    const nowMs = node.runtime.clock.wallMs()
+    if (nowMs >= record.loginMs + ageMaxMs || isIdle(record, nowMs)) return 'expired'
+    if (await isLoggedOut(record)) return 'logged-out'
+    for (const owner of record.aliases ?? []) if (await isLoggedOut({ owner })) return 'logged-out'
+    return { key, record, version }
+  }
+
+  async function ownedBy(owner: string): Promise<readonly LiveSession[]> {
+    if (index === undefined) {
+      throw new CapabilityMissingError(
+        `the store of the sessions "${name}" cannot list them; use deleteAll, or the store central()`,
+      )
+    }
+    const keys = await index.keysOf(owner)
+    const found: (LiveSession | RefusalReason)[] = []
+    for (let start = 0; start < keys.length; start += readsAtOnce)
+      found.push(...(await Promise.all(keys.slice(start, start + readsAtOnce).map(readLive))))
+    return found
+      .filter((one) => typeof one !== 'string')
+      .filter(({ record }) => ownersOf(record).includes(owner))
+  }
+
   return {
+    ownedBy,
     ownership,
     ttlMs,
     isAliasLoggedOut: async (lookup, owner) => owner !== lookup.owner && isLoggedOut({ owner }),
     needsTouch: (record, nowMs) =>
       Math.abs(nowMs - record.usedMs) >= touchEveryMs(idleMs) ||
-      record.expiresMs !== expiresMs(record),
+      record.expiresMs !== expiresMs(record) ||
+      index?.covers(record, record.expiresMs) === false,
     async find(claims) {
-      const stored = await (await storage()).get(space, digest(claims.handle))
-      if (stored === undefined) return 'unknown'
-      const { version } = stored
-      const record = decodeRecord(`a session of "${name}"`, stored.value)
-      const nowMs = node.runtime.clock.wallMs()
-      if (nowMs >= record.loginMs + ageMaxMs || isIdle(record, nowMs)) return 'expired'
-      if (await isLoggedOut(record)) return 'logged-out'
-      for (const owner of record.aliases ?? [])
-        if (await isLoggedOut({ owner })) return 'logged-out'
+      const live = await readLive(digest(claims.handle))
+      if (typeof live === 'string') return live
+      const { record, version } = live
       const proof = digest(claims.secret)
       const { previous, owner, tokens, data = claims.data } = record
       if (proof === previous?.proof) {
-        if (nowMs >= previous.untilMs) return 'renewed'
+        if (node.runtime.clock.wallMs() >= previous.untilMs) return 'renewed'
         if (await isLoggedOut(previous)) return 'logged-out'
         return { status: 'renewed', record, version, data: previous.data, owner: previous.owner }
       }
@@ -115,15 +154,18 @@ export function createSessionRecords(
     },
     async put(handle, record, expected) {
       const records = await storage()
-      const value = encodeRecord({ ...record, idleMs, expiresMs: expiresMs(record) })
-      const write = { space, key: digest(handle), value, expected }
+      const key = digest(handle)
+      const next = { ...record, idleMs, expiresMs: expiresMs(record) }
+      if (index?.covers(record, next.expiresMs) === false) {
+        next.indexed = await index.add(key, record, ttlMs(record))
+        next.identifier = identifierOf(handle)
+      }
+      const write = { space, key, value: encodeRecord(next), expected }
       return (await records.put({ ...write, expiresInMs: ttlMs(record) })) !== undefined
     },
-    async delete(handle, expected) {
+    async delete(key, expected) {
       const records = await storage()
-      return (
-        (await records.put({ space, key: digest(handle), expected, expiresInMs: 0 })) !== undefined
-      )
+      return (await records.put({ space, key, expected, expiresInMs: 0 })) !== undefined
     },
     async raiseEpoch(owner) {
       // The epoch never expires, because restarting its count would revive old sessions.

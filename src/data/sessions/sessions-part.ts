@@ -3,27 +3,25 @@
  * session half renewed.
  */
 
-import { ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import { requireFunction, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { deriveOwner, deriveStoredOwner, normalizeOwner } from './session-owner.ts'
+import { createOwnerOperations } from './owner-operations.ts'
+import { deriveOwner, deriveStoredOwner } from './session-owner.ts'
 import {
   addRevision,
+  digest,
   firstRevision,
+  identifierOf,
   markUsed,
   type SessionRecord,
   withAlias,
 } from './session-record.ts'
-import {
-  createSessionRecords,
-  digest,
-  type RefusalReason,
-  type SessionLookup,
-} from './session-records.ts'
+import { createSessionRecords, type RefusalReason, type SessionLookup } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 import type { Session, Sessions, SessionsOptions } from './types.ts'
 import { createWriteQueue } from './write-queue.ts'
@@ -61,8 +59,7 @@ export function createSessionsPart<Data>(
   const subject = `a session of "${name}"`
   const audience = `${node.namespace}/${name}`
   const customStorage = store.storage?.(node, name)
-  const storage = () => customStorage ?? node.port('records')
-  const records = createSessionRecords(node, name, storage, options)
+  const records = createSessionRecords(node, name, customStorage, options)
   const { values, encodeContent, decodeContent } = createContentCodec(node, subject, options)
   const serialize = createWriteQueue(runtime, subject)
   const lifecycle = createLifecycle(`the sessions "${name}"`)
@@ -187,12 +184,14 @@ export function createSessionsPart<Data>(
     return serialize<undefined>(claims.handle, async () => {
       const lookup = await records.find(claims)
       if (typeof lookup === 'string') return undefined
-      return (await records.delete(claims.handle, lookup.version)) ? undefined : 'conflict'
+      return (await records.delete(digest(claims.handle), lookup.version)) ? undefined : 'conflict'
     })
   }
 
+  const hasOwners = options.owner !== undefined
   return {
     ...lifecycle.running,
+    ...createOwnerOperations({ name, hasOwners, records, serialize, readData: values.read }),
     name,
     ageMaxMs,
     async create(input) {
@@ -229,22 +228,13 @@ export function createSessionsPart<Data>(
     async identify(id) {
       requireId(subject, id)
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
-      return typeof claims === 'string' ? undefined : digest(`identity/${claims.handle}`)
+      return typeof claims === 'string' ? undefined : identifierOf(claims.handle)
     },
     async delete(id) {
       const claims = await decode(id)
       if (claims !== undefined) await remove(claims)
     },
-    async deleteAll(input) {
-      const owner = normalizeOwner('owner', input)
-      if (options.owner === undefined) {
-        throw new ConfigurationError(
-          `deleteAll needs the option \`owner\` of the sessions "${name}"`,
-        )
-      }
-      await records.raiseEpoch(owner)
-    },
-    start: async () => void (await storage()),
+    start: async () => void (customStorage ?? (await node.port('records'))),
   }
 }
 

@@ -22,7 +22,7 @@ import { central } from './session-store.ts'
 import { createSessionsPart } from './sessions-part.ts'
 import type { Sessions, SessionsOptions } from './types.ts'
 
-export type { Session, Sessions, SessionsOptions } from './types.ts'
+export type { Session, SessionSummary, Sessions, SessionsOptions } from './types.ts'
 
 const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */

@@ -14,6 +14,17 @@ export interface Session<Data> {
   readonly owner: string | undefined
 }
 
+/** A session as its owner sees it in a list of devices. It cannot be used to log in. */
+export interface SessionSummary<Data> {
+  /** What `identify` returns for the session's id. Pass it to `end`. */
+  readonly identifier: string
+  /** `undefined` with `sealedCookie` and `jwt`, where the client has the data. */
+  readonly data: Data | undefined
+  readonly loginAtMs: number
+  /** The last use, or up to five minutes earlier. */
+  readonly usedAtMs: number
+}
+
 export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions<Data, Input> {
   /** Idle timeout: the session ends after this long without use, or up to 10 % later. 1_000 to 400 days. */
   readonly idleMs: number
@@ -23,8 +34,8 @@ export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions
    */
   readonly ageMaxMs?: number
   /**
-   * Returns the user of a session (1 to 200 characters, or an integer), or `null` or `undefined` for a guest. `deleteAll`
-   * requires it. It also applies to sessions that were created before it was added or changed.
+   * Returns the user of a session (1 to 200 characters, or an integer), or `null` or `undefined` for a guest. `list`, `end` and
+   * `deleteAll` require it. It also applies to sessions that were created before it was added or changed.
    */
   readonly owner?: (data: Data) => string | number | bigint | null | undefined
   /**
@@ -66,6 +77,14 @@ export interface Sessions<Data, Input = Data> {
   identify(id: string): Promise<string | undefined>
   /** Ends the session. Idempotent. */
   delete(id: string): Promise<void>
+  /** Lists the sessions of an owner, newest login first. It does not extend them. */
+  list(owner: string | number | bigint): Promise<readonly SessionSummary<Data>[]>
+  /**
+   * Ends one session of an owner. Safe to repeat.
+   * @param identifier from `list` or `identify`.
+   * @returns `false` if this owner has no such session.
+   */
+  end(owner: string | number | bigint, identifier: string): Promise<boolean>
   /** Ends all sessions of an owner with one write. Safe to repeat. */
   deleteAll(owner: string | number | bigint): Promise<void>
 }

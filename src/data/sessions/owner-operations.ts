@@ -1,0 +1,55 @@
+/**
+ * The operations on all sessions of one owner.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
+import type { StoredValue } from '../../ports/versioned.ts'
+import { normalizeOwner } from './session-owner.ts'
+import type { SessionRecords } from './session-records.ts'
+import type { Sessions } from './types.ts'
+import type { WriteQueue } from './write-queue.ts'
+
+interface Context<Data> {
+  readonly name: string
+  readonly hasOwners: boolean
+  readonly records: SessionRecords
+  readonly serialize: WriteQueue
+  readData(stored: StoredValue): Promise<Data> | Data
+}
+
+export function createOwnerOperations<Data>(
+  context: Context<Data>,
+): Pick<Sessions<Data>, 'list' | 'end' | 'deleteAll'> {
+  const { name, records } = context
+
+  function requireOwner(method: string, input: string | number | bigint): string {
+    const owner = normalizeOwner('owner', input)
+    if (context.hasOwners) return owner
+    throw new ConfigurationError(`${method} needs the option \`owner\` of the sessions "${name}"`)
+  }
+
+  return {
+    async list(input) {
+      const owned = await records.ownedBy(requireOwner('list', input))
+      const summaries = owned.map(async ({ key, record }) => ({
+        identifier: record.identifier ?? key,
+        data: record.tokens || !record.data ? undefined : await context.readData(record.data),
+        loginAtMs: record.loginMs,
+        usedAtMs: record.usedMs,
+      }))
+      return (await Promise.all(summaries)).sort((one, other) => other.loginAtMs - one.loginAtMs)
+    },
+    async end(input, identifier) {
+      const owner = requireOwner('end', input)
+      requireText('identifier of a session', identifier, 200)
+      return context.serialize(identifier, async () => {
+        const found = (await records.ownedBy(owner)).find(
+          ({ key, record }) => identifier === record.identifier || identifier === key,
+        )
+        if (found === undefined) return false
+        return (await records.delete(found.key, found.version)) || 'conflict'
+      })
+    },
+    deleteAll: async (input) => records.raiseEpoch(requireOwner('deleteAll', input)),
+  }
+}

@@ -1,0 +1,65 @@
+import { expect, it } from 'vitest'
+import { central } from '../../../src/data/sessions/session-store.ts'
+import { sessions } from '../../../src/data/sessions/sessions.ts'
+import { sleep } from '../../../src/runtime/sleep.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+
+const hourMs = 3_600_000
+const options = { idleMs: 3 * hourMs, owner: (data) => data.user }
+const devices = async (logins, user) => (await logins.list(user)).map(({ data }) => data.device)
+
+it(
+  'lists the sessions of an owner, and ends one only for that owner',
+  withNode(async ({ node }) => {
+    const logins = sessions(node, 'logins', options)
+    const phone = await logins.create({ user: 'ann', device: 'phone' })
+    await sleep(node.runtime.timers, 10)
+    const shared = await logins.create({ user: 'bob', device: 'desk' })
+    await logins.renew(shared.id, (data) => ({ ...data, user: 'ann' }))
+    expect(await devices(logins, 'ann')).toEqual(['desk', 'phone'])
+    expect(await devices(logins, 'bob')).toEqual([])
+    const [, { identifier }] = await logins.list('ann')
+    expect(identifier).toBe(await logins.identify(phone.id))
+    expect(await logins.end('bob', identifier)).toBe(false)
+    expect(await logins.end('ann', identifier)).toBe(true)
+    expect(await logins.get(phone.id)).toBeUndefined()
+    expect(await devices(logins, 'ann')).toEqual(['desk'])
+    await logins.deleteAll('ann')
+    expect(await devices(logins, 'ann')).toEqual([])
+  }),
+)
+
+it(
+  'lists a session for as long as it is used',
+  withNode(async ({ node }) => {
+    const logins = sessions(node, 'logins', options)
+    const { id } = await logins.create({ user: 'ann', device: 'used' })
+    await logins.create({ user: 'ann', device: 'idle' })
+    for (let hours = 0; hours < 12; hours += 2) {
+      await logins.get(id)
+      await sleep(node.runtime.timers, 2 * hourMs)
+    }
+    expect(await devices(logins, 'ann')).toEqual(['used'])
+  }),
+)
+
+it(
+  'lists sessions that were written without the index, as 0.4 does',
+  withNode(async ({ node, another }) => {
+    const records = await node.port('records')
+    const oldNode = another()
+    const old = sessions(oldNode, 'logins', {
+      ...options,
+      store: { ...central(), storage: () => records },
+    })
+    const logins = sessions(node, 'logins', options)
+    for (let device = 0; device < 60; device++) await old.create({ user: 'ann', device })
+    const listed = await logins.list('ann')
+    expect(listed).toHaveLength(60)
+    expect(await logins.end('ann', listed[0].identifier)).toBe(true)
+    await logins.get((await old.create({ user: 'bob', device: 'later' })).id)
+    expect(await devices(logins, 'bob')).toEqual(['later'])
+    await expect(old.list('ann')).rejects.toThrow('use deleteAll')
+    await oldNode.stop()
+  }),
+)
