@@ -1,11 +1,11 @@
 /**
  * Builds the code of `dist/esm`: the modules of `dist` joined into few files, because Node spends far longer on finding
- * and linking a module than on its code. Nothing is minified, and a `#region` comment names each module.
+ * and linking a module than on its code. No name is shortened, and a `#region` comment names each module.
  */
 import { dirname, isAbsolute, join, relative } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
-import { finishChunk } from './finish-chunk.mjs'
+import { finishChunk, removeIndentation } from './finish-chunk.mjs'
 import { chunkName, entryFiles, isExternal, programs, scenarioRegistry } from './layout.mjs'
 
 /** It shares nothing with other code of its thread, so it becomes one file; see `start-worker.ts`. */
@@ -171,7 +171,10 @@ export async function buildChunks(dist) {
       fileName,
       moduleIds.some(isScenario)
         ? code
-        : finishChunk(fileName, code.replace(/^\/\/#endregion\n/gm, '')),
+        : finishChunk(
+            fileName,
+            removeIndentation(fileName, code.replace(/^\/\/#endregion\n/gm, '')),
+          ),
     ]),
     ...worker.output.map(({ fileName, code }) => [fileName, code]),
   ]

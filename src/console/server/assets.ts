@@ -4,6 +4,7 @@
  */
 
 import { readFile } from 'node:fs/promises'
+import { gunzipSync } from 'node:zlib'
 import { packageFile } from '../../runtime/nodejs/package-files/location.ts'
 
 const contentTypes: Readonly<Record<string, string>> = {
@@ -41,7 +42,8 @@ export function resolveAsset(path: string): string | undefined {
 async function readAsset(file: string): Promise<string | undefined> {
   const path = packageFile(`console/page/${file}`)
   if (path !== undefined) return readFile(path, 'utf8').catch(() => undefined)
-  return (await import('./embedded-page.ts')).embeddedPage[file]
+  const compressed = (await import('./embedded-page.ts')).embeddedPage[file]
+  return compressed && gunzipSync(Buffer.from(compressed, 'base64')).toString()
 }
 
 /** @param base the URL prefix of the files that the page references. */
