@@ -78,7 +78,7 @@ const config: ViteUserConfig = defineConfig({
       { find: /^holdfast$/, replacement: source('index.ts') },
       { find: /^holdfast\/errors$/, replacement: source('errors.ts') },
       {
-        find: /^holdfast\/(express|fastify|hono|nestjs)$/,
+        find: /^holdfast\/(express|fastify|hono|nestjs|stores)$/,
         replacement: source('adapters/$1/index.ts'),
       },
       { find: /^holdfast\/(.+)$/, replacement: source('$1/index.ts') },

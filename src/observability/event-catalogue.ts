@@ -9,7 +9,15 @@
 
 import { computeSections } from './events/compute.ts'
 import { leases } from './events/coordination.ts'
-import { backups, caches, eventSourcing, logs, replicas, sessions } from './events/data.ts'
+import {
+  backups,
+  caches,
+  eventSourcing,
+  logs,
+  replicas,
+  sessions,
+  storeAdapters,
+} from './events/data.ts'
 import type { EventDescription, EventLevel, Section } from './events/description.ts'
 import { engines } from './events/engines.ts'
 import { jobs } from './events/jobs.ts'
@@ -36,6 +44,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'Sagas and idempotency': sagas,
   'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
+  'Store adapters': storeAdapters,
   Backups: backups,
   Replicas: replicas,
   Caches: caches,

@@ -5,6 +5,7 @@ import * as express from '../../src/adapters/express/index.ts'
 import * as fastify from '../../src/adapters/fastify/index.ts'
 import * as hono from '../../src/adapters/hono/index.ts'
 import * as nestjs from '../../src/adapters/nestjs/index.ts'
+import * as stores from '../../src/adapters/stores/index.ts'
 import { cronCoordinator } from '../../src/compute/index.ts'
 import { central, jwt, sealedCookie, sessions } from '../../src/data/index.ts'
 import { queue } from '../../src/messaging/index.ts'
@@ -14,7 +15,7 @@ import { idempotency } from '../../src/transactions/index.ts'
 import { any, notYet, only, optional, options, type Place, text } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
 
-/** A legal call loads NestJS, which reads the real clock. The live tests make those calls. */
+/** A legal call loads a framework, which reads the real clock. The live tests make those calls. */
 function wrongOnly(place: Place): Place {
   const fields = Object.entries(place.fields ?? {}).map(([key, field]) => [key, notYet(field)])
   return { ...notYet(place), fields: Object.fromEntries(fields) }
@@ -31,6 +32,12 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     good: 'a',
     legal: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
   }
+  const owner = { ...text(), legal: [...text().legal, '-1'] }
+  const sessionStore = () => [
+    only(node),
+    name(),
+    optional(options({ idleMs: optional(only(1_000)) })),
+  ]
   const cookie = {
     cookie: optional(text()),
     secure: optional(only(true)),
@@ -121,9 +128,13 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     'sessions().renew': row(logins.renew, () => [id, callback]),
     'sessions().identify': row(logins.identify, () => [id]),
     'sessions().delete': row(logins.delete, () => [id]),
-    'sessions().deleteAll': row(logins.deleteAll, () => [
-      { ...text(), legal: [...text().legal, '-1'] },
-    ]),
+    'sessions().deleteAll': row(logins.deleteAll, () => [owner]),
+    'sessions().list': row(logins.list, () => [owner]),
+    'sessions().end': row(logins.end, () => [owner, text()]),
+    keyvStore: row(stores.keyvStore, () => [only(node), name()]),
+    fastifySessionStore: row(stores.fastifySessionStore, sessionStore),
+    expressSessionStore: row(stores.expressSessionStore, () => sessionStore().map(wrongOnly)),
+    socketIoAdapter: row(stores.socketIoAdapter, () => [only(node), name()].map(wrongOnly)),
   }
   return { calls, objects: { 'sessions()': logins, 'cronCoordinator()': coordinator } }
 }

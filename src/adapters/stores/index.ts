@@ -2,4 +2,8 @@
  * Stores for the libraries through which applications use Redis: caches, sessions, rate limits and WebSocket fan-out.
  */
 
-export {}
+export { type KeyvStore, keyvStore } from './keyv.ts'
+export { type ExpressSessionStore, expressSessionStore } from './sessions/express.ts'
+export { type FastifySessionStore, fastifySessionStore } from './sessions/fastify.ts'
+export type { SessionStoreOptions } from './sessions/session-entries.ts'
+export { socketIoAdapter } from './socket-io/adapter.ts'

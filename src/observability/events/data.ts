@@ -44,6 +44,20 @@ export const sessions: Section = {
   },
 }
 
+export const storeAdapters: Section = {
+  keyvCallRefused: warn('{name}: a call of Keyv was refused[: {error}]'),
+  sessionStoreFailed: warn('{name}: a call of the session store failed[: {error}]'),
+  broadcastsDropped: error(
+    '{name}: {messages} messages were not sent to the other Socket.IO servers[: {error}]',
+  ),
+  broadcastsMissed: error(
+    '{name}: {batches} batches of messages from another Socket.IO server were gone before this one read them',
+  ),
+  broadcastListenerFailed: error(
+    '{name}: a listener threw on a message from another Socket.IO server[: {error}]',
+  ),
+}
+
 export const backups: Section = {
   backupTaken: info('{name}: base backup {generation} is complete[ and restores from {since} on]'),
   backupVerified: info('{name}: a restore drill verified the backup[ to {reached}]'),

@@ -1,0 +1,81 @@
+/**
+ * A store for `@fastify/session`. From version 11.2 it creates a session with `set`, and changes it with `compareAndSet`.
+ */
+import type { HoldfastNode } from '../../../ports/node.ts'
+import {
+  type Callback,
+  type CookieSession,
+  type SessionStoreOptions,
+  sessionEntries,
+} from './session-entries.ts'
+
+export interface FastifySessionStore {
+  get<Session>(id: string, callback: Callback<Session | null>): void
+  set(id: string, session: CookieSession, callback: Callback<unknown>): void
+  /** Fails with the code `ENOENT` if the session has ended or was regenerated. */
+  compareAndSet(
+    id: string,
+    generation: string,
+    session: CookieSession,
+    callback: Callback<unknown>,
+  ): void
+  destroy(id: string, callback: Callback<unknown>): void
+}
+
+/**
+ * Creates a durable store for `@fastify/session` 11.2 or later. A late request cannot revive a session that was destroyed
+ * or regenerated.
+ *
+ * @param name that of the underlying `store`.
+ * @example
+ * const pluginOptions = { store: fastifySessionStore(node, 'sessions'), secret: process.env.SESSION_SECRET }
+ */
+export function fastifySessionStore(
+  node: HoldfastNode,
+  name: string,
+  options: SessionStoreOptions = {},
+): FastifySessionStore {
+  const { entries, read, serialize, ttlMsOf, reply } = sessionEntries(node, name, options)
+  // The library itself rejects a session whose cookie has expired.
+  const expiryOf = (session: CookieSession) => ({ ttlMs: Math.max(1, ttlMsOf(session)) })
+  const create = async (id: string, session: CookieSession): Promise<void> =>
+    entries.set(id, serialize(session), expiryOf(session))
+
+  async function replace(id: string, generation: string, session: CookieSession): Promise<boolean> {
+    const text = serialize(session)
+    function change(stored: string | undefined): string {
+      if (stored === undefined || generationOf(id, stored) !== generation) throw new SessionEnded()
+      return text
+    }
+    try {
+      await entries.update(id, change, expiryOf(session))
+      return true
+    } catch (error) {
+      if (error instanceof SessionEnded) return false
+      throw error
+    }
+  }
+
+  return {
+    get: <Session>(id: string, callback: Callback<Session | null>) =>
+      reply(callback, read<Session>(id)),
+    set: (id, session, callback) => reply(callback, create(id, session)),
+    compareAndSet(id, generation, session, callback) {
+      const done: Callback<boolean> = (error, isReplaced) =>
+        callback(isReplaced === false ? new SessionEnded() : error)
+      reply(done, replace(id, generation, session))
+    },
+    destroy: (id, callback) => reply(callback, entries.delete(id)),
+  }
+}
+
+/** The library recognizes it by its code. */
+class SessionEnded extends Error {
+  override readonly message = 'the session has ended or was regenerated'
+  readonly code = 'ENOENT'
+  readonly outcome = 'not-applied'
+}
+
+function generationOf(id: string, text: string): string {
+  return JSON.parse(text).__fastifySessionMetadata?.generation ?? id
+}

@@ -1,0 +1,93 @@
+/**
+ * A Socket.IO adapter. Socket.IO's own base class implements the protocol between servers; this supplies the transport.
+ */
+import type { Adapter, BroadcastOptions, ClusterMessage, ClusterResponse } from 'socket.io-adapter'
+import { ConfigurationError } from '../../../errors.ts'
+import { requireNode, requireText } from '../../../ports/arguments.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { loadPackage } from '../packages.ts'
+import { createChannel } from './channel.ts'
+
+interface Namespace {
+  readonly name: string
+  readonly server: { readonly opts: { readonly connectionStateRecovery?: unknown } }
+}
+
+/**
+ * Creates an adapter that shares rooms, broadcasts and acknowledgements between Socket.IO servers.
+ *
+ * A server receives each other server's messages in order, and at most once. It misses those that it cannot read within a
+ * minute. Local clients never wait for the engine.
+ *
+ * @param name 1 to 60 characters, the same on all servers.
+ * @example
+ * import { Server } from 'socket.io'
+ *
+ * const io = new Server(3000, { adapter: socketIoAdapter(node, 'chat') })
+ * io.to('room-7').emit('message', 'hello')
+ */
+export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapter {
+  requireNode(node)
+  requireText('name of the Socket.IO adapter', name, 60)
+  const { ClusterAdapterWithHeartbeat, MessageType } = loadPackage('socket.io-adapter')
+  const channel = node.part('socket-io', name, {}, () => createChannel(node, name))
+
+  return class HoldfastAdapter extends ClusterAdapterWithHeartbeat {
+    #unsubscribe: (() => void) | undefined
+
+    constructor(namespace: Namespace) {
+      super(requireNoRecovery(namespace), {})
+      this.#unsubscribe = channel.subscribe(namespace.name, {
+        receive: (message) => this.onMessage(message),
+        close: () => this.close(),
+      })
+      // Older releases of Socket.IO never call it.
+      this.init()
+    }
+    override close(): void {
+      if (this.#unsubscribe === undefined) return
+      super.close()
+      this.#unsubscribe()
+      this.#unsubscribe = undefined
+    }
+    protected async doPublish(message: ClusterMessage | ClusterResponse): Promise<string> {
+      channel.publish(message)
+      return ''
+    }
+    protected async doPublishResponse(_requester: string, reply: ClusterResponse): Promise<void> {
+      channel.publish(reply)
+    }
+    override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
+      return super.broadcast(packet, this.#forward(MessageType.BROADCAST, options, { packet }))
+    }
+    override addSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
+      return super.addSockets(this.#forward(MessageType.SOCKETS_JOIN, options, { rooms }), rooms)
+    }
+    override delSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
+      return super.delSockets(this.#forward(MessageType.SOCKETS_LEAVE, options, { rooms }), rooms)
+    }
+    override disconnectSockets(options: BroadcastOptions, close: boolean): Promise<void> {
+      const local = this.#forward(MessageType.DISCONNECT_SOCKETS, options, { close })
+      return super.disconnectSockets(local, close)
+    }
+
+    /**
+     * Sends an operation to the other servers, and returns the options that apply it here at once. The base class would
+     * await the sending first, so a socket that leaves a room right after a broadcast would miss it.
+     */
+    #forward(type: number, options: BroadcastOptions, data: object): BroadcastOptions {
+      const { rooms, except = [], flags } = options
+      if (flags?.local) return options
+      const opts = { rooms: [...rooms], except: [...except], flags }
+      void this.publishAndReturnOffset({ type, data: { ...data, opts } } as ClusterMessage)
+      return { ...options, flags: { ...flags, local: true } }
+    }
+  }
+}
+
+function requireNoRecovery(namespace: Namespace): Namespace {
+  if (!namespace.server.opts.connectionStateRecovery) return namespace
+  throw new ConfigurationError(
+    'socketIoAdapter does not support connectionStateRecovery; remove that option, and let a client reload its state when it reconnects',
+  )
+}

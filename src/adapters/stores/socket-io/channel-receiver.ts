@@ -1,0 +1,87 @@
+/**
+ * Reads the batches of every other sender of a broadcast channel: in that sender's order, and at most once.
+ */
+import type { HoldfastNode } from '../../../ports/node.ts'
+import type { RecordStore } from '../../../ports/record-store.ts'
+import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import { batchKey, batchSpace, headSpace, retryOptions } from './channel-format.ts'
+
+export interface ReceiverOptions {
+  readonly ownId: string
+  readonly signal: AbortSignal
+  onBatch(text: string): void
+}
+
+/** Some engines and connection poolers have no notifications. */
+const pollEveryMs = 100
+const headPageSize = 1_000
+const batchPageSize = 50
+
+/** Receives until the signal aborts. Resolves once every later message will be received. */
+export function startChannelReceiver(
+  node: HoldfastNode,
+  name: string,
+  { ownId, signal, onBatch }: ReceiverOptions,
+): Promise<void> {
+  const wake = notifier(node.runtime.timers)
+  /** The last batch that was read of each sender. */
+  const cursors = new Map<string, number>()
+  let unwatch: (() => void) | undefined
+
+  async function readHeads(records: RecordStore): Promise<Map<string, number>> {
+    const heads = new Map<string, number>()
+    for (let start = {}; ; ) {
+      const page = await records.list(headSpace(name), { ...start, limit: headPageSize })
+      for (const { key, value } of page) if (key !== ownId) heads.set(key, Number(value))
+      if (page.length < headPageSize) return heads
+      start = { after: page.at(-1)?.key }
+    }
+  }
+
+  function advance(sender: string, sequence: number, readCount: 0 | 1): void {
+    const batches = sequence - (cursors.get(sender) ?? sequence) - readCount
+    if (batches > 0) node.observer.event('broadcastsMissed', { name, batches })
+    cursors.set(sender, sequence)
+  }
+
+  async function readPage(records: RecordStore, sender: string, head: number): Promise<void> {
+    const cursor = cursors.get(sender) ?? 0
+    if (cursor >= head) return
+    const limit = Math.min(batchPageSize, head - cursor)
+    const page = await records.list(batchSpace(name), { after: batchKey(sender, cursor), limit })
+    const batches = page.filter(({ key }) => key.startsWith(`${sender}/`))
+    if (batches.length === 0) advance(sender, head, 0)
+    for (const { key, value } of batches) {
+      advance(sender, Number(key.slice(sender.length + 1)), 1)
+      onBatch(value)
+    }
+  }
+
+  async function poll(): Promise<number> {
+    const records = await node.port('records')
+    const heads = await readHeads(records)
+    if (unwatch === undefined) {
+      for (const [sender, head] of heads) cursors.set(sender, head)
+      unwatch = records.watch(headSpace(name), () => wake.notify())
+    }
+    for (const sender of cursors.keys()) if (!heads.has(sender)) cursors.delete(sender)
+    const reads = [...heads].map(([sender, head]) => readPage(records, sender, head))
+    // A retry must not overlap a read that is still running.
+    await Promise.allSettled(reads)
+    await Promise.all(reads)
+    return [...heads].some(([sender, head]) => (cursors.get(sender) ?? 0) < head) ? 0 : pollEveryMs
+  }
+
+  const retry = retryOptions(node, `receiver of Socket.IO adapter "${name}"`, signal)
+  return new Promise((resolve) => {
+    void repeatUntilStopped(node.runtime, { ...retry, wake }, async () => {
+      const pauseMs = await poll()
+      resolve()
+      return pauseMs
+    }).finally(() => {
+      unwatch?.()
+      resolve()
+    })
+  })
+}

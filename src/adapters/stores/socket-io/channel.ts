@@ -1,0 +1,79 @@
+/**
+ * The part that connects a node's Socket.IO adapters of one name with each other, and with those of other nodes.
+ */
+import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter'
+import { errorFields } from '../../../errors/describe-error.ts'
+import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { startChannelReceiver } from './channel-receiver.ts'
+import { createChannelSender } from './channel-sender.ts'
+import { decodeMessages, encodeMessage } from './message-text.ts'
+
+export interface Subscriber {
+  receive(message: ClusterMessage): void
+  close(): void
+}
+
+export interface Channel extends Part {
+  /** Subscribes to the messages of a Socket.IO namespace. @returns a function that unsubscribes. */
+  subscribe(namespace: string, subscriber: Subscriber): () => void
+  /** Queues a message. It logs a refusal, because Socket.IO has no way to return one. */
+  publish(message: ClusterMessage | ClusterResponse): void
+}
+
+export function createChannel(node: HoldfastNode, name: string): Channel {
+  const { observer, runtime } = node
+  const subscribers = new Map<string, Set<Subscriber>>()
+  const { running, signal } = createLifecycle(`Socket.IO adapter "${name}"`, {
+    async drain(drainMs, reason) {
+      // Tells the other servers not to wait for this one's responses.
+      for (const group of subscribers.values()) for (const one of group) one.close()
+      await settledWithin(runtime.timers, drainMs, sender.flushed())
+      if (sender.unsentCount() > 0) reportDropped(sender.unsentCount(), reason)
+    },
+  })
+  let receiving: Promise<void> | undefined
+  const sender = createChannelSender(node, name, signal, () => {
+    receiving ??= startChannelReceiver(node, name, { ownId: sender.id, signal, onBatch: deliver })
+    return receiving
+  })
+
+  function reportDropped(messages: number, error: unknown): void {
+    observer.event('broadcastsDropped', { name, messages, ...errorFields(error) })
+  }
+
+  function deliver(batch: string): void {
+    for (const message of decodeMessages<ClusterMessage>(batch)) {
+      for (const subscriber of subscribers.get(message.nsp) ?? []) {
+        try {
+          subscriber.receive(message)
+        } catch (error) {
+          observer.event('broadcastListenerFailed', { name, ...errorFields(error) })
+        }
+      }
+    }
+  }
+
+  return {
+    ...running,
+    start: async () => void (await node.port('records')),
+    subscribe(namespace, subscriber) {
+      const group = subscribers.get(namespace) ?? new Set()
+      subscribers.set(namespace, group.add(subscriber))
+      return () => {
+        if (group.delete(subscriber) && group.size === 0) subscribers.delete(namespace)
+      }
+    },
+    publish(message) {
+      try {
+        const text = encodeMessage(message)
+        sender.send(text)
+        const hasLocalPeer = (subscribers.get(message.nsp)?.size ?? 0) > 1
+        if (hasLocalPeer) queueMicrotask(() => deliver(`[${text}]`))
+      } catch (error) {
+        reportDropped(1, error)
+      }
+    },
+  }
+}

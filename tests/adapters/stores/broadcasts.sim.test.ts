@@ -1,0 +1,83 @@
+import { expect, it } from 'vitest'
+import { createChannel } from '../../../src/adapters/stores/socket-io/channel.ts'
+import { OutcomeUnknownError } from '../../../src/errors.ts'
+import { sleep } from '../../../src/runtime/sleep.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+
+/** A call of the engine takes effect, but loses its reply while `losesReply` returns true. */
+async function joinChannel(node) {
+  const server = { heard: [], events: [], losesReply: () => false }
+  const records = await node.port('records')
+  const lossy =
+    (method) =>
+    async (...values) => {
+      const result = await records[method](...values)
+      if (server.losesReply()) throw new OutcomeUnknownError('the reply was lost')
+      return result
+    }
+  const port = async () => ({ ...records, put: lossy('put'), list: lossy('list') })
+  const observer = { event: (name) => server.events.push(name) }
+  const channel = createChannel({ ...node, port, observer }, 'chat')
+  const receive = ({ data }) => data === undefined || server.heard.push(data)
+  channel.subscribe('/', { receive, close() {} })
+  const send = (data) => channel.publish({ nsp: '/', data })
+  send(undefined)
+  await sleep(node.runtime.timers, 500)
+  return Object.assign(server, { send, stop: channel.stop })
+}
+
+const withServers = (body) =>
+  withNode(async ({ node }) => {
+    const [sender, receiver] = [await joinChannel(node), await joinChannel(node)]
+    await body({ node, sender, receiver, pass: (ms) => sleep(node.runtime.timers, ms) })
+    await Promise.all([sender.stop(), receiver.stop()])
+  })
+
+it(
+  'delivers once and in order although replies are lost',
+  withServers(async ({ node, sender, receiver, pass }) => {
+    for (const server of [sender, receiver]) {
+      let calls = 0
+      server.losesReply = () => calls++ % 7 === 0
+    }
+    const values = [...Array(100).keys()]
+    for (const value of values) {
+      sender.send(value)
+      await pass(20)
+    }
+    await sender.stop()
+    const newcomer = await joinChannel(node)
+    await pass(3_000)
+    expect(receiver.heard).toEqual(values)
+    expect(newcomer.heard).toEqual([])
+    expect(sender.events).toContain('backgroundFailed')
+    await newcomer.stop()
+  }),
+)
+
+it(
+  'catches up after a short outage, and reports what a long one loses',
+  withServers(async ({ sender, receiver, pass }) => {
+    for (const outageMs of [50_000, 70_000]) {
+      expect(receiver.events).not.toContain('broadcastsMissed')
+      receiver.losesReply = () => true
+      sender.send(outageMs)
+      await pass(outageMs)
+      sender.send('after')
+      receiver.losesReply = () => false
+      await pass(3_000)
+    }
+    expect(receiver.heard).toEqual([50_000, 'after', 'after'])
+    expect(receiver.events).toContain('broadcastsMissed')
+  }),
+)
+
+it(
+  'reports a message that cannot be sent, and sends the next',
+  withServers(async ({ sender, receiver, pass }) => {
+    for (const value of ['x'.repeat(700_000), 1n, 'next']) sender.send(value)
+    await pass(1_000)
+    expect(sender.events).toEqual(['broadcastsDropped', 'broadcastsDropped'])
+    expect(receiver.heard).toEqual(['next'])
+  }),
+)
