@@ -49,6 +49,10 @@ function relocateImports(path, text) {
 /** Points the imports of `x.sql` in compiled code at `x.sql.js`. */
 export const rewriteSqlImports = (code) => code.replace(/^(import .* from "\..*\.sql)"/gm, '$1.js"')
 
+/** `instanceof` recognizes the errors of another copy of the package by the names of their classes, which minifiers change. */
+const keepErrorNames = (code) =>
+  code.replace(/^(?:export )?class (\w+) extends \w*Error \{/gm, '$& static name = "$1";')
+
 const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 /** A program that lacks an optional peer must compile without `skipLibCheck`; the peer's types are then `any`. */
@@ -91,7 +95,7 @@ export function transpile(root, { changedOnly, overwritten = [] }) {
       throw new Error(`${path}: Node 20 lacks this syntax, and it would need the helper ${helper}`)
     }
     mkdirSync(dirname(stem), { recursive: true })
-    writeFileSync(`${stem}.js`, rewriteSqlImports(code))
+    writeFileSync(`${stem}.js`, rewriteSqlImports(keepErrorNames(code)))
     writeFileSync(
       `${stem}.d.ts`,
       ignoringMissing(peerDependencies, declaration).replace(

@@ -14,6 +14,8 @@ import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
 export interface NodeEvents<EventMap> {
   on<Name extends keyof EventMap>(name: Name, listener: (event: EventMap[Name]) => void): () => void
   emit<Name extends keyof EventMap>(name: Name, event: EventMap[Name]): void
+  /** The next listener of each event replaces those that it has now. */
+  markStale(): void
 }
 
 export function createNodeEvents<EventMap>(
@@ -21,8 +23,14 @@ export function createNodeEvents<EventMap>(
   strict?: boolean,
 ): NodeEvents<EventMap> {
   const listeners = new Map<keyof EventMap, Set<(event: never) => void>>()
+  /** Holdfast's own listeners, which neither replace others nor are replaced. */
+  const permanent = new WeakSet<object>()
+  let stale = new Set<keyof EventMap>()
   return {
-    on(name, listener) {
+    markStale() {
+      stale = new Set(listeners.keys())
+    },
+    on(name, listener, lifetime?: 'permanent') {
       requireText('name of the event', name as string, 200)
       requireFunction(`listener of ${String(name)}`, listener)
       checkEventName({ observer, strict }, name as string)
@@ -30,6 +38,9 @@ export function createNodeEvents<EventMap>(
       listeners.set(name, registered)
       // The wrapper lets the same listener be added twice and removed separately.
       const wrapper = (event: never): void => listener(event)
+      if (lifetime === 'permanent') permanent.add(wrapper)
+      else if (stale.delete(name))
+        for (const earlier of registered) if (!permanent.has(earlier)) registered.delete(earlier)
       registered.add(wrapper)
       return () => registered.delete(wrapper)
     },

@@ -23,9 +23,15 @@ import { sendCommand } from './commands.ts'
 import { createNodeEncryption } from './encryption/stores.ts'
 import { createNodeEvents } from './events.ts'
 import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './options.ts'
-import { createPartRegistry, type PartRegistry } from './parts.ts'
+import { createPartRegistry, type PartRegistry, type SingletonContext } from './parts.ts'
 import { createPortOpener, type PortOpener } from './port-opener.ts'
 import { registerProfileCommands } from './profile-commands.ts'
+import {
+  forgetNode,
+  getSingleton,
+  markWorking,
+  type ProcessNode,
+} from './singleton/process-nodes.ts'
 
 /** The node warns if its consumers have waited this long for `start()`. */
 const startReminderMs = 10_000
@@ -41,7 +47,12 @@ const hourMs = 3_600_000
  */
 export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
-  const { namespace, listen = '127.0.0.1:0', advertise, strict } = options
+  const create = (): ProcessNode => createNode(options)
+  return options.singleton ? getSingleton(options, create) : create().node
+}
+
+function createNode(options: HoldfastOptions): ProcessNode {
+  const { namespace, listen = '127.0.0.1:0', advertise, strict, singleton } = options
   const published: Publications = publications(() => runtime)
   const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)
@@ -53,16 +64,22 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     tasks.runtime,
   )
   const events = createNodeEvents<Events>(observer, strict)
-  const parts = createPartRegistry((part, error) => {
-    observer.event('partStartFailed', { part, ...errorFields(error) })
-  }, ports.claims.beforeStart)
+  const parts = createParts(options, runtime, observer, ports)
   const alive = createKeepAlive(runtime)
   const reminder = createStartReminder(runtime, observer, parts)
   const stopController = sharedAbortController()
   let stopping: Promise<void> | undefined
   let isStarted = false
+  let hasFailed = false
+
+  function onWorking(): void {
+    if (stopping !== undefined) return
+    alive.hold()
+    markWorking(own, () => parts.running().names)
+  }
 
   async function stopAll(drainMs: number, isDefault: boolean): Promise<void> {
+    forgetNode(own)
     reminder.cancel()
     const endMs = runtime.clock.monotonicMs() + drainMs
     const failures = [...(await parts.stop(drainMs, runtime.clock.monotonicMs, isDefault))]
@@ -80,6 +97,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     namespace,
     release: options.release,
     strict,
+    singleton,
     runtime: tasks.runtime,
     observer,
     publications: published,
@@ -96,20 +114,28 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     on: events.on,
     emit: events.emit,
     findPart: parts.find,
+    hadPart: parts.had,
     part(kind, name, partOptions, create) {
+      const earlier =
+        isStarted && typeof kind === 'string' && typeof name === 'string' && parts.find(kind, name)
       const part = parts.part(kind, name, partOptions, create)
       if (part.role === undefined || part.role === 'tool') return part
       reminder.begin()
-      if (isStarted) alive.hold()
+      if (isStarted && part !== earlier) onWorking()
       return part
     },
     async start() {
       if (stopping !== undefined) throw new ClosedError('the node was stopped; create a new one')
       reminder.cancel()
-      await parts.start()
+      try {
+        await parts.start()
+      } catch (error) {
+        hasFailed = true
+        throw error
+      }
       if (stopping !== undefined) return
       isStarted = true
-      if (parts.running().names.length > 0) alive.hold()
+      if (parts.running().names.length > 0) onWorking()
     },
     stop(options) {
       const drainMs = drainMsOf(options)
@@ -119,9 +145,38 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     },
     [Symbol.asyncDispose]: () => node.stop(),
   }
+  const own: ProcessNode = {
+    node,
+    options,
+    hasFailed: () => hasFailed && !isStarted,
+    onReused: events.markStale,
+  }
   if (options.runtime === undefined) registerProfileCommands(node)
   observer.attach?.(node)
-  return node
+  return own
+}
+
+function createParts(
+  { singleton }: HoldfastOptions,
+  { timers }: Runtime,
+  observer: Observer,
+  ports: PortOpener,
+): PartRegistry {
+  const kept = new Set<string>()
+  const context: SingletonContext = {
+    timers,
+    onStopFailed: (part, error) =>
+      observer.event('partStopFailed', { part, ...errorFields(error) }),
+    onKept(part, difference) {
+      if (!kept.has(part)) observer.event('definitionKept', { part, difference })
+      kept.add(part)
+    },
+  }
+  return createPartRegistry(
+    (part, error) => observer.event('partStartFailed', { part, ...errorFields(error) }),
+    ports.claims.beforeStart,
+    singleton ? context : undefined,
+  )
 }
 
 /** @param trackedRuntime the runtime whose tasks the node waits for when it stops. */

@@ -63,13 +63,19 @@ export interface HoldfastOptions extends PortDrivers {
    */
   readonly strict?: boolean
   /**
+   * Returns the process's one node of this namespace, for frameworks that evaluate a module again, such as Next.js. A definition
+   * or `consume` of a name then replaces the earlier one, which drains. The drivers and observers of the first call stay.
+   * `false` turns off the warning about a second node with the same workers.
+   */
+  readonly singleton?: boolean
+  /**
    * Clocks, network and disk, for the simulator and for tests. It has its own process name, so `process` is then ignored.
    * @defaultValue the Node.js runtime
    */
   readonly runtime?: Runtime
 }
 
-const ports: readonly Port[] = [
+export const ports: readonly Port[] = [
   'leases',
   'registry',
   'records',
@@ -94,6 +100,7 @@ const names = optionNames<HoldfastOptions>(
     secrets: true,
     observe: true,
     strict: true,
+    singleton: true,
     runtime: true,
     leases: true,
     registry: true,
@@ -160,6 +167,7 @@ export function checkOptions(options: HoldfastOptions): void {
     )
   }
   if (options.strict !== undefined) requireBoolean('strict', options.strict)
+  if (options.singleton !== undefined) requireBoolean('singleton', options.singleton)
   if (options.runtime !== undefined) requireRuntime(options.runtime)
   if (options.observe !== undefined && !Array.isArray(options.observe)) {
     throw new InvalidArgumentError(

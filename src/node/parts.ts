@@ -6,19 +6,18 @@
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../errors.ts'
 import { requireFunction, requireOptions, requireText } from '../ports/arguments.ts'
 import type { Part } from '../ports/node.ts'
-import { type OpenOnce, openOnce } from '../runtime/lifecycle/open-once.ts'
+import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import { firstDifference } from './same-options.ts'
-
-interface Entry {
-  readonly kind: string
-  readonly name: string
-  readonly options: object
-  readonly part: Part
-  readonly start: OpenOnce<void>
-}
+import {
+  createReplacements,
+  type Entry,
+  type ReplacementContext,
+  ruleOf,
+} from './singleton/replacement.ts'
 
 export interface PartRegistry {
   find(kind: string, name: string): Part | undefined
+  had(kind: string, name: string, part: object): boolean
   part<Instance extends Part>(
     kind: string,
     name: string,
@@ -42,6 +41,11 @@ export interface StopFailure {
   readonly error: unknown
 }
 
+export interface SingletonContext extends ReplacementContext {
+  /** A definition with other options was not applied. */
+  onKept(key: string, difference: string): void
+}
+
 /** The limit for each kind. Names should be constants in code; values from data belong in keys. */
 const namesMax = 1_000
 const roles = ['source', 'worker', 'tool'] as const
@@ -52,17 +56,36 @@ const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
 export function createPartRegistry(
   onStartFailed: (part: string, error: unknown) => void,
   beforeStart?: (kind: string, name: string) => Promise<void> | undefined,
+  singleton?: SingletonContext,
 ): PartRegistry {
+  const replacements = singleton && createReplacements(singleton)
   const entries = new Map<string, Entry>()
+  const unlisten = new WeakMap<Entry, () => void>()
   let starting = false
   let stopped = false
+
+  function createEntry(kind: string, name: string, options: object, part: Part): Entry {
+    async function startPart(): Promise<void> {
+      if (singleton && stopped) return
+      const before = beforeStart?.(kind, name)
+      if (before === undefined) return part.start?.()
+      await before
+      if (!part.signal.aborted) await part.start?.()
+    }
+    const start = openOnce(replacements ? () => replacements.start(entry, startPart) : startPart)
+    const entry: Entry = { kind, name, options, part, start }
+    return entry
+  }
 
   function add(entry: Entry, key: string): void {
     entries.set(key, entry)
     const unregister = (): void => {
       if (entries.get(key) === entry && !stopped) entries.delete(key)
     }
-    entry.part.signal.addEventListener('abort', unregister, { once: true })
+    const { signal } = entry.part
+    signal.addEventListener('abort', unregister, { once: true })
+    // A signal may be shared, and outlive the part.
+    if (singleton) unlisten.set(entry, () => signal.removeEventListener('abort', unregister))
     if (!starting) return
     entry.start().catch((error: unknown) => {
       // A start that shutdown interrupts is not a failure.
@@ -70,8 +93,27 @@ export function createPartRegistry(
     })
   }
 
+  /** @throws {InvalidArgumentError} the options differ, and the part cannot be replaced. */
+  function isReused(key: string, existing: Entry, options: object): boolean {
+    const { kind, name } = existing
+    if (singleton && ruleOf(kind).isAlwaysNew) return false
+    const difference = firstDifference(existing.options, options)
+    if (difference === undefined) return true
+    // Two kinds of transaction never share a name.
+    if (singleton && kind !== 'global transaction') {
+      if (!ruleOf(kind).isFixed) return false
+      singleton.onKept(key, difference)
+      return true
+    }
+    throw new InvalidArgumentError(
+      `${key} is defined already, with another ${difference}; define it once and import it`,
+      { details: { kind, name, difference } },
+    )
+  }
+
   return {
     find: (kind, name) => entries.get(`${kind} "${name}"`)?.part,
+    had: (kind, name, part) => replacements?.keyOf(part) === `${kind} "${name}"`,
     part(kind, name, options, create) {
       requireText('kind of the part', kind, 100)
       requireText(`name of the ${kind}`, name, 200)
@@ -79,35 +121,36 @@ export function createPartRegistry(
       requireFunction(`make of the ${kind} "${name}"`, create)
       const key = `${kind} "${name}"`
       const existing = entries.get(key)
-      if (existing !== undefined) {
-        const difference = firstDifference(existing.options, options)
-        if (difference === undefined) return existing.part as ReturnType<typeof create>
-        throw new InvalidArgumentError(
-          `${key} is defined already, with another ${difference}; define it once and import it`,
-          { details: { kind, name, difference } },
-        )
-      }
+      if (existing && isReused(key, existing, options))
+        return existing.part as ReturnType<typeof create>
       if (stopped) throw new ClosedError(`the node was stopped; ${key} can no longer be defined`)
       let sameKind = 0
       for (const entry of entries.values()) sameKind += entry.kind === kind ? 1 : 0
-      if (sameKind >= namesMax) {
+      if (sameKind >= namesMax && existing === undefined) {
         throw new LimitExceededError(
           `${key} exceeds the limit of ${namesMax} names for one kind of feature; use a fixed name, and put values from your data in the key`,
         )
       }
+      const dependentKey = `${ruleOf(kind).dependent} "${name}"`
+      const earlierDependent = entries.get(dependentKey)
       const part = create()
-      const start = openOnce(async () => {
-        const before = beforeStart?.(kind, name)
-        if (before === undefined) return part.start?.()
-        await before
-        if (!part.signal.aborted) await part.start?.()
-      })
-      add({ kind, name, options, part, start }, key)
+      const entry = createEntry(kind, name, options, part)
+      const dependent = entries.get(dependentKey)
+      if (existing) unlisten.get(existing)?.()
+      replacements?.add(
+        key,
+        entry,
+        existing,
+        dependent === earlierDependent ? undefined : dependent,
+      )
+      add(entry, key)
       return part
     },
     async start() {
       starting = true
-      const results = await Promise.allSettled([...entries.values()].map(({ start }) => start()))
+      const results = await Promise.allSettled(
+        [...entries.values()].map((entry) => replacements?.waitForStart(entry) ?? entry.start()),
+      )
       for (const result of results) if (result.status === 'rejected') throw result.reason
     },
     running() {
@@ -120,7 +163,9 @@ export function createPartRegistry(
       const endMs = nowMs() + drainMs
       const failures: StopFailure[] = []
       for (const role of roles) {
-        const group = [...entries].filter(([, entry]) => roleOf(entry) === role)
+        const group = [...entries, ...(replacements?.remaining() ?? [])].filter(
+          ([, entry]) => roleOf(entry) === role,
+        )
         const remainingMs = Math.max(0, Math.round(endMs - nowMs()))
         await Promise.all(
           group.map(async ([key, { part }]) => {

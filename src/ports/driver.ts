@@ -57,6 +57,8 @@ export interface Driver<Offered extends Port> {
   readonly offers: { readonly [Name in Offered]: true }
   /** The Postgres schema of its tables, if one was chosen. */
   readonly schema?: string | undefined
+  /** Differs between databases, so that a singleton node notices a changed URL. It may hold credentials, and is never shown. */
+  location?(): string
   /** Called once, when the first of its ports is needed. The same driver under two ports is opened once. */
   open(context: DriverContext): Promise<DriverStores<Offered>>
   /**

@@ -30,6 +30,8 @@ export interface StopOptions {
 export interface Part extends Running {
   /** Opens the ports that it needs, checks their capabilities, and starts its background work. */
   start?(): Promise<void>
+  /** Takes no new work, and resolves when the work in flight has ended. A singleton node awaits it before it stops a replaced part. */
+  quiesce?(): Promise<unknown>
   /**
    * Decides the order of shutdown. A `source` takes work from outside, as consumers and services do, and stops first.
    * A `worker` finishes what sources began, as sagas do. Both keep the process alive. A `tool` serves them and stops
@@ -53,6 +55,8 @@ export interface HoldfastNode extends Running {
   readonly release?: string | undefined
   /** Whether unknown options and values that JSON would damage are errors instead of warnings. */
   readonly strict?: boolean | undefined
+  /** Whether a second definition or `consume` of a name replaces the first. */
+  readonly singleton?: boolean | undefined
   /** Opens the ports, checks what the features need, and starts background work. Idempotent. */
   start(): Promise<void>
   /** Listens to an event. @returns A function that removes the listener. */
@@ -115,11 +119,13 @@ export interface HoldfastNode extends Running {
   /**
    * Returns the part of this kind and name. The node creates it on the first call, and starts and stops it.
    * @param options must equal those of the first call, or it throws `invalid-argument`. Plain options are compared by value,
-   * and functions and class instances by identity.
+   * and functions and class instances by identity. On a singleton node, other options replace the part.
    */
   part<Made extends Part>(kind: string, name: string, options: object, make: () => Made): Made
   /** Returns the part of this kind and name if this process has defined it. Use it to resolve a name from stored data. */
   findPart(kind: string, name: string): Part | undefined
+  /** Whether a singleton node has or had `part` under this kind and name. */
+  hadPart?(kind: string, name: string, part: object): boolean
 }
 
 /** The options of every call that waits. */

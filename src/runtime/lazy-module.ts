@@ -6,7 +6,11 @@ import { errorMessage } from '../errors/describe-error.ts'
 import { UnavailableError } from '../errors.ts'
 import { processWide } from './modules/process-wide.ts'
 
-const loaders = processWide('lazy-module.declared', () => new Set<() => Promise<unknown>>())
+/** Weak, because a development server may load a new copy of the package at each save. */
+const loaders = processWide(
+  'lazy-module.declared',
+  () => new Set<WeakRef<() => Promise<unknown>>>(),
+)
 const imports = processWide('lazy-module.imports', () => ({ inFlight: 0 }))
 
 /** At the top of a file: `const hostCode = lazyModule(() => import('./host.ts'))`. */
@@ -27,13 +31,13 @@ export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<M
       imports.inFlight -= 1
     }
   }
-  loaders.add(get)
+  loaders.add(new WeakRef(get))
   return get
 }
 
 /** Also loads those that the loaded modules declare. */
 export async function loadLazyModules(): Promise<void> {
-  for (const get of loaders) await get()
+  for (const get of loaders) await get.deref()?.()
 }
 
 export const isLoadingLazyModule = (): boolean => imports.inFlight > 0

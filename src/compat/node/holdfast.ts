@@ -45,6 +45,8 @@ export function holdfast(options: OptionsOf01): HoldfastNode | Promise<HoldfastN
 }
 
 function withFormerMethods(current: CurrentNode): HoldfastNode {
+  // A singleton has them from its first call.
+  if ('close' in current) return current as HoldfastNode
   const node = withStubs(current, async () => (await code()).nodeMethods(current, {}))
   // For `holdfast({ namespace }).then(…)`. Its first use removes it, so the node is not a thenable afterwards.
   return Object.defineProperty(node, 'then', {

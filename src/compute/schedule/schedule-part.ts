@@ -46,6 +46,7 @@ export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefin
   let hadRuns = false
   const lifecycle = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
+      pollingEnded.abort(reason)
       hadRuns = runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.
       if (polling) await settledWithin(timers, Math.max(drainMs, lastWriteMs), polling)
@@ -67,7 +68,8 @@ export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefin
       await settledWithin(timers, lastWriteMs, record.wakeOthers())
     },
   })
-  const signal = lifecycle.stopping
+  const pollingEnded = new AbortController()
+  const { signal } = pollingEnded
   const polls = trackOutage(node, {
     task: `schedule "${name}"`,
     fields: { name },
@@ -88,6 +90,11 @@ export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefin
   return {
     ...lifecycle.running,
     role: 'source',
+    async quiesce() {
+      pollingEnded.abort()
+      await polling
+      await runs?.allEnded()
+    },
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])
       if (signal.aborted || polling) return

@@ -2,11 +2,13 @@
  * Reads on replicas with read-your-writes consistency, for pools and shards. A write only marks the last position as outdated,
  * so it costs no round trip. The next read gets a new one, and uses a replica only if that has reached it.
  */
+
 import { isHoldfastError } from '../../errors.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { InFlight } from '../replication/in-flight.ts'
 import { includes, type Position, parsePositionRow, primaryOnly } from './position.ts'
@@ -36,7 +38,10 @@ export interface ReplicaReads {
 }
 
 /** For each result of `readWriteSplit`. */
-export const replicaReadsOf: WeakMap<object, ReplicaReads> = new WeakMap()
+export const replicaReadsOf: WeakMap<object, ReplicaReads> = processWide(
+  'replica-reads.replicaReadsOf',
+  () => new WeakMap(),
+)
 
 /** The waits for a replica that lacks a recent write. Without them, steady writes would keep all reads on the primary. */
 const catchUpMs = [0, 1, 3]

@@ -15,6 +15,7 @@ import {
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
@@ -74,7 +75,10 @@ const envelopes = {
 }
 
 /** Set by `pool()`, whose transactions can hold all connections of a database while they wait for a statement of Holdfast. */
-export const urgentSessions: WeakMap<object, Database<unknown>['session']> = new WeakMap()
+export const urgentSessions: WeakMap<object, Database<unknown>['session']> = processWide(
+  'shard.urgentSessions',
+  () => new WeakMap(),
+)
 
 export function createShard(
   identity: Pick<Shard, 'scope' | 'name' | 'database' | 'replicas'>,

@@ -1,6 +1,7 @@
 /**
  * The driver behind both `mysql()` and `mariadb()`. `migrations/` has the tables and procedures of each engine.
  */
+
 import { requireOptions } from '../../ports/arguments.ts'
 import type { BranchDatabase, DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
@@ -9,6 +10,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Database } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
@@ -59,6 +61,7 @@ export function createMysql2Driver(
     ...mysqlTransactions(promisePool, product),
     migrate,
     name,
+    location: locationOf(server),
     offers: {
       leases: true,
       records: true,

@@ -8,6 +8,7 @@ import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { postgresBranches } from './branches/branches.ts'
@@ -47,6 +48,7 @@ export function postgres(
     migrate,
     schema,
     name: 'postgres',
+    location: locationOf(server),
     offers: {
       leases: true,
       registry: true,

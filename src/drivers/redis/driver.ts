@@ -7,6 +7,7 @@ import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { locationOf } from '../shared/connection/location.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { redisCache } from './cache/cache.ts'
@@ -76,6 +77,7 @@ export function redis(
   const loadTarget = async () => ({ client: await source.load(), keyPrefix: source.keyPrefix })
   return {
     name: isCluster ? 'redis-cluster' : 'redis',
+    location: locationOf(client),
     offers: {
       leases: true,
       registry: true,

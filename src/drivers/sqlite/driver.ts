@@ -83,6 +83,7 @@ export function sqlite(
   }
   return {
     name: 'sqlite',
+    location: () => file as string,
     offers: {
       leases: true,
       registry: true,

@@ -5,7 +5,9 @@
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { closestWord } from '../../errors/suggestion.ts'
 import { requireFunction, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import type { ConsumerConfig, JobEmitter } from './consumer-config.ts'
 import type { InputResult } from './context.ts'
@@ -18,8 +20,31 @@ const aliases = new Map([
   ['error', 'attemptFailed'],
 ])
 
-export function createJobEmitter({ subject, options: { node } }: JobClient): JobEmitter {
-  const listeners = new Map<string, Set<{ readonly listener: (event: never) => unknown }>>()
+interface Listeners {
+  readonly listeners: Map<string, Set<{ readonly listener: (event: never) => unknown }>>
+  /** The events whose listeners were added before the latest definition. The next listener replaces them. */
+  readonly stale: Set<string>
+}
+
+const byNode = processWide('jobs.listeners', () => new WeakMap<object, Map<string, Listeners>>())
+
+/** On a singleton node all definitions of a name share their listeners, because only one of them has the worker. */
+function listenersOf(node: HoldfastNode, name: string): Listeners {
+  const byName = byNode.get(node) ?? new Map<string, Listeners>()
+  const found: Listeners = byName.get(name) ?? { listeners: new Map(), stale: new Set() }
+  if (node.singleton) byNode.set(node, byName.set(name, found))
+  return found
+}
+
+export function markListenersStale(node: HoldfastNode, name: string): void {
+  if (!node.singleton) return
+  const { listeners, stale } = listenersOf(node, name)
+  for (const event of listeners.keys()) stale.add(event)
+}
+
+export function createJobEmitter({ subject, options }: JobClient): JobEmitter {
+  const { node } = options
+  const { listeners, stale } = listenersOf(node, options.name)
 
   function reportUnknown(name: string): void {
     const suggestion = aliases.get(name) ?? closestWord(name, names)
@@ -35,6 +60,7 @@ export function createJobEmitter({ subject, options: { node } }: JobClient): Job
       requireText(`name of an event of ${subject}`, name, 200)
       requireFunction(`listener of "${name}" of ${subject}`, listener)
       if (!names.includes(name)) reportUnknown(name)
+      if (stale.delete(name)) listeners.delete(name)
       const subscription = { listener }
       const subscriptions = listeners.get(name) ?? new Set()
       listeners.set(name, subscriptions.add(subscription))

@@ -25,7 +25,7 @@ import { targets } from '../core/targets.ts'
 import { watchAll } from '../core/waiting/watch-all.ts'
 import { cancelJob, createBulkMethods, rescheduleJob, retryJob } from './commands.ts'
 import { createConsumer } from './consumer.ts'
-import { createJobEmitter } from './events.ts'
+import { createJobEmitter, markListenersStale } from './events.ts'
 import { type JobEntry, summarizeJournal } from './journal.ts'
 import type { FoundJob, Job, JobOptions } from './types.ts'
 
@@ -67,6 +67,7 @@ export function job(
   checkSharedOptions(node, subject, options)
   requireVersioned(`the ${subject}`, options)
   requireSchema(`resultSchema of the ${subject}`, options.resultSchema)
+  markListenersStale(node, name)
   return node.part('background job', name, options, () => createJob(node, name, options))
 }
 
@@ -98,7 +99,7 @@ function createJob(
     ...methods,
     consume(handler, consumeOptions) {
       const consumer = createConsumer(client, options, events, handler, consumeOptions)
-      consumerCount += 1
+      consumerCount = node.singleton ? 1 : consumerCount + 1
       return node.part('job worker', `${name} ${consumerCount}`, {}, () => consumer)
     },
     on: events.on,

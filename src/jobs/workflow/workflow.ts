@@ -207,7 +207,7 @@ export function workflow(
     ttlMs,
   }
   const { client, definitions } = getOrCreateVersions(node, name, shared, definition)
-  const versionOptions = { schema, signals, requests, timeoutMs, function: run }
+  const versionOptions = { schema, signals, requests, timeoutMs, function: run, client }
   return node.part('workflow version', `${name} ${version}`, versionOptions, () => {
     definitions.set(version, definition)
     const producer = createProducer(client, definition)
@@ -236,7 +236,9 @@ function getOrCreateVersions(
       Object.entries(limits).filter(([, value]) => value !== undefined),
     )
     const client = createJobClient({ ...definedLimits, node, name, kind: 'workflow' })
-    const definitions = new Map([[definition.version, definition]])
+    // On a singleton node, the other versions stay defined, and a worker that is not replaced gets the new function.
+    const earlier = node.findPart('workflow', name) as WorkflowVersions | undefined
+    const definitions = earlier?.definitions ?? new Map([[definition.version, definition]])
     let runner: Runner | undefined
     if (concurrency > 0) {
       node.part('workflow worker', name, {}, () =>
@@ -247,6 +249,7 @@ function getOrCreateVersions(
             const { createRunner } = await loadRunner()
             runner ??= createRunner(client, definitions, ttlMs)
           },
+          ...(node.singleton && { close: async () => runner?.close() }),
           work: (claim) => (runner as Runner).work(claim),
           beforeRetry: (claim) => (runner as Runner).beforeRetry(claim),
           versions: () =>
@@ -263,7 +266,9 @@ function getOrCreateVersions(
     return { ...running, client, definitions }
   }
   try {
-    return node.part('workflow', name, shared, create)
+    // A new function needs a new worker, because the old one caches runs that are suspended in the old function.
+    const compared = node.singleton ? { ...shared, function: definition.run } : shared
+    return node.part('workflow', name, compared, create)
   } catch (cause) {
     const difference = cause instanceof InvalidArgumentError ? cause.details.difference : undefined
     if (difference === undefined) throw cause

@@ -43,7 +43,8 @@ const kinds = ['queue', 'topic', 'job-inlet'] as const
 export function addressOf(node: HoldfastNode, to: object): `${(typeof kinds)[number]}/${string}` {
   const { name } = (to ?? {}) as { readonly name?: unknown }
   for (const kind of kinds) {
-    if (typeof name === 'string' && node.findPart(kind, name) === to) return `${kind}/${name}`
+    if (typeof name !== 'string') break
+    if (node.findPart(kind, name) === to || node.hadPart?.(kind, name, to)) return `${kind}/${name}`
   }
   throw new InvalidArgumentError(
     `to is ${shownValue(to)}; expected a queue or a topic of the same node, or the remoteBranch() in the definition's option \`to\``,

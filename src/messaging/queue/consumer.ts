@@ -78,6 +78,10 @@ export function createConsumer(config: ConsumerConfig): Pausable {
       else runtime.tasks.spawn(`open queue ${name}`, receiveWhenOpen)
     },
     pause: subscription.pause,
+    quiesce() {
+      subscription.isPaused = true
+      return subscription.end()
+    },
   }
 }
 

@@ -16,6 +16,7 @@ import type { IfJsonChanges } from '../../ports/values/codec.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import {
   type PayloadOptions,
   readBytes,
@@ -78,7 +79,7 @@ export interface Payloads<Payload> {
   decodeForDisplay(message: EncodedMessage): Promise<unknown>
 }
 
-const unreadableErrors = new WeakSet<object>()
+const unreadableErrors = processWide('payloads.unreadableErrors', () => new WeakSet<object>())
 
 /** Whether `decode` threw it. A handler can fail with the same code, from any call that it makes. */
 export function isUnreadable(error: unknown): error is Error {

@@ -208,8 +208,8 @@ function createQueue<Payload>(
     const resolved = resolveConsumerOptions(name, handler, consumerOptions)
     let label: string
     // The second consumer of "mail" and the first of "mail 2" are not the same.
-    do label = ++consumers === 1 ? name : `${name} ${consumers}`
-    while (node.findPart('consumer', label) !== undefined)
+    do label = ++consumers === 1 || node.singleton ? name : `${name} ${consumers}`
+    while (!node.singleton && node.findPart('consumer', label) !== undefined)
     const parksKey = options.followers === 'park'
     return node.part('consumer', label, {}, () =>
       createConsumer({ ...resolved, ...mode, queue: lazy, label, payloads, parksKey }),

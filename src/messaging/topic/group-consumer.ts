@@ -30,7 +30,9 @@ export function createGroupConsumer<Payload>(
   const { timers } = runtime
   const task = `the consumer of group "${label}"`
   const lifecycle = createLifecycle(task, { drain })
-  const { stopping } = lifecycle
+  const leaving = new AbortController()
+  const stopping = leaving.signal
+  let left: Promise<unknown> | undefined
   const outageOptions = { task, fields: { queue: label }, responseTimeoutMs, signal: stopping }
   const groupOutage = trackOutage(log.node, outageOptions)
   const openOutage = trackOutage(log.node, { ...outageOptions, failedEvent: 'consumerDelayed' })
@@ -42,6 +44,8 @@ export function createGroupConsumer<Payload>(
 
   async function join(): Promise<void> {
     const store = await log.open()
+    // A replaced consumer must not replace the redrive consumer of its successor.
+    if (stopping.aborted && redriveConsumer === undefined) return
     const resources = typeof resourceSource === 'function' ? await resourceSource() : resourceSource
     redriveConsumer = resources.letters
     if (stopping.aborted) return redriveConsumer.stop()
@@ -91,8 +95,9 @@ export function createGroupConsumer<Payload>(
   }
 
   async function drain(drainMs: number, reason: Error): Promise<void> {
+    leaving.abort(reason)
     removeSnapshot()
-    const left = membership?.leave() ?? Promise.resolve()
+    left ??= membership?.leave() ?? Promise.resolve()
     await Promise.all([settledWithin(timers, drainMs, left), redriveConsumer?.stop({ drainMs })])
     halted.abort(reason)
     await settledWithin(timers, lastCommitsMs, left)
@@ -101,6 +106,11 @@ export function createGroupConsumer<Payload>(
   return {
     role: 'source',
     ...lifecycle.running,
+    quiesce() {
+      leaving.abort()
+      left ??= membership?.leave()
+      return Promise.allSettled([left, (redriveConsumer as Part | undefined)?.quiesce?.()])
+    },
     async start() {
       const { capabilities } = await log.node.port('logs')
       requireInteger(`ttlMs of group "${label}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)

@@ -113,8 +113,13 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
       const { concurrency } = options
       requireInteger(`concurrency of group "${label}"`, concurrency, 1, 10_000)
       let key: string
-      do key = ++consumers === 1 ? label : `${label} ${consumers}`
-      while (node.findPart('group-consumer', key) !== undefined)
+      do
+        key = node.singleton
+          ? `${log.name.length}:${label}`
+          : ++consumers === 1
+            ? label
+            : `${label} ${consumers}`
+      while (!node.singleton && node.findPart('group-consumer', key) !== undefined)
       const { pace, ...queueOptions } = resolved
       const consumeRedriven = (
         resources: Omit<GroupResources<Payload>, 'letters'>,

@@ -175,7 +175,7 @@ function createTopic<Payload>(
       const [kind, key] = isAmbiguous(label)
         ? ['topic-group', `${name.length}:${label}`]
         : ['group', label]
-      return node.part(kind, key, groupOptions, () =>
+      return node.part(kind, key, { ...groupOptions, payloads }, () =>
         createGroup({ ...groupOptions, log, payloads, name: groupName, label }),
       )
     },

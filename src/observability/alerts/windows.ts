@@ -15,6 +15,7 @@ import {
 import type { Events, HoldfastNode } from '../../ports/node.ts'
 import { emittedEvents } from '../../ports/options/emitted-events.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { eventSections } from '../event-catalogue.ts'
 
 const slots = 60
@@ -42,6 +43,12 @@ function slidingSum({ runtime }: HoldfastNode, windowMs: number): SlidingSum {
   }
 }
 
+/** On a singleton node, a module that is evaluated again gets the counters that it had. */
+const countersByNode = processWide(
+  'alerts.counters',
+  () => new WeakMap<object, Map<string, () => number>>(),
+)
+
 /**
  * A value for `alert()`: how often an event happened in this node within the last `windowMs` (1 second to 30 days).
  * @param event one of `node.on()`, or any in the event reference.
@@ -58,6 +65,16 @@ export function eventCount(
   requireObject('options of eventCount()', options)
   const events = slidingSum(node, options.windowMs)
   requireText('event of eventCount()', event, 200)
+  if (node.singleton) {
+    const counters = countersByNode.get(node) ?? new Map<string, () => number>()
+    const key = `${options.windowMs} ${event}`
+    const earlier = counters.get(key)
+    if (earlier !== undefined) return earlier
+    countersByNode.set(
+      node,
+      counters.set(key, () => events.sum(slots)),
+    )
+  }
   const eventNames = Object.values(eventSections).flatMap((section) => Object.keys(section))
   const count = (): void => events.add(1)
   if (
@@ -68,7 +85,7 @@ export function eventCount(
     node.publications.onEvent(event, count)
     return () => events.sum(slots)
   }
-  node.on(event as keyof Events, count)
+  Reflect.apply(node.on, node, [event, count, 'permanent'])
   // Applications emit events of their own, so only a name that resembles one of ours is a likely mistake.
   const suggestion = Object.hasOwn(emittedEvents, event)
     ? undefined

@@ -7,6 +7,12 @@ export const node: Section = {
   partStartFailed: error('{part} could not start[: {error}]; it does nothing until it is started'),
   partStopFailed: warn('{part} did not stop cleanly[: {error}]; the node continues to shut down'),
   nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
+  nodeDuplicated: warn(
+    'another node of {namespace} in this process already runs {part}, perhaps with older code. If a framework evaluates the module again, pass singleton: true to holdfast(); if you want two nodes, pass singleton: false',
+  ),
+  definitionKept: warn(
+    '{part} was defined again[ with another {difference}], but holds connections or replicated state, so its first definition stays until the process restarts',
+  ),
   listenerFailed: error(
     'a listener of node.on({event}) threw[: {error}]; the other listeners were called',
   ),

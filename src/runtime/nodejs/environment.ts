@@ -7,3 +7,35 @@ export function isProduction(): boolean {
   // Not `process.env.NODE_ENV`, which webpack replaces with the mode of the build.
   return Reflect.get(process.env, 'NODE_ENV') === 'production'
 }
+
+const releaseMaxMs = 3_000
+
+/** `node --watch` sets the variable, and tsx preloads the file. Other watchers leave no mark. */
+const isDevelopment = (): boolean =>
+  Reflect.get(process.env, 'NODE_ENV') === 'development' ||
+  process.env.WATCH_REPORT_DEPENDENCIES !== undefined ||
+  (!isProduction() && process.execArgv.some((flag) => /tsx.dist.preflight/.test(flag)))
+
+/**
+ * In development, runs `release` before a `SIGTERM` that the program does not handle ends the process.
+ * @returns a function that removes the listener.
+ */
+export function onWatcherRestart(release: () => Promise<unknown>): () => void {
+  if (!isDevelopment()) return () => {}
+  const remove = (): void => void process.off('SIGTERM', onSignal)
+  function onSignal(): void {
+    // Libraries such as signal-exit end the process only if they are the last listener.
+    if (process.listenerCount('SIGTERM') > 1) return void remove()
+    // tsx exits at once unless a listener remains.
+    process.on('SIGTERM', exit)
+    remove()
+    setTimeout(exit, releaseMaxMs)
+    void release().then(exit)
+  }
+  function exit(): void {
+    process.off('SIGTERM', exit)
+    process.kill(process.pid, 'SIGTERM')
+  }
+  process.prependListener('SIGTERM', onSignal)
+  return remove
+}

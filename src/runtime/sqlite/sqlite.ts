@@ -43,6 +43,11 @@ export class SqliteFailure extends Error {
   override readonly name = 'SqliteFailure'
   readonly resultCode: number
 
+  /** The runtime that throws it may belong to another copy of the package. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof Error && value.name === 'SqliteFailure'
+  }
+
   constructor(resultCode: number, message: string, options?: ErrorOptions) {
     super(message, options)
     this.resultCode = resultCode

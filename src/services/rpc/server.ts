@@ -285,7 +285,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       const shared = { group, codec, messageBytesMax, observer, strict: options.strict }
       for (const target of servedProcedures(service, handlers, serving, shared)) {
         const key = `${target.route}@${service.version}`
-        if (served.get(key)?.group.closing === false) {
+        if (served.get(key)?.group.closing === false && !serving.replaces) {
           throw new InvalidArgumentError(`${key} is served already`)
         }
         served.set(key, target)

@@ -214,6 +214,7 @@ function servicePart<P extends Procedures>(
     const served = server.serve(service, measured, {
       concurrencyMax: concurrency,
       leases,
+      replaces: node.singleton,
       ...serving,
     })
     try {
@@ -254,6 +255,12 @@ function servicePart<P extends Procedures>(
       if (lifecycle.stopping.aborted) return
       starting = begin()
       await starting
+    },
+    async quiesce() {
+      const started = await starting?.catch(() => undefined)
+      // Its successor has taken over the procedures, so no call arrives.
+      while (started?.served.active && !lifecycle.stopping.aborted)
+        await sleep(timers, propagationMs)
     },
     pause: async (isPaused) => (await starting)?.registration.pause(isPaused),
   }

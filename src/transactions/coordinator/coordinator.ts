@@ -118,7 +118,8 @@ export class Coordinator {
     const { name } = plan
     this.#runner.start()
     this.#blocked.clear()
-    const versions = [...(this.#plans.get(name) ?? []), plan]
+    const isOther = ({ options }: CommitPlan): boolean => options.version !== plan.options.version
+    const versions = [...(this.#plans.get(name) ?? []).filter(isOther), plan]
     this.#plans.set(
       name,
       versions.sort((a, b) => b.options.version - a.options.version),
@@ -349,6 +350,7 @@ export class Coordinator {
     const { deadlines, isDraining } = this.#runner
     const due = createDeadline(runtime.clock.monotonicMs() + delayMs, () => {
       deadlines.remove(due)
+      if (!this.#plans.get(plan.name)?.includes(plan)) return
       runtime.tasks.spawn('commit-recovery', async () => {
         const scan = plan.protocol.recover?.(this.#recoveryHost(plan)) ?? Promise.resolve()
         await outage.watch(scan).then(outage.recovered, (error: unknown) => {

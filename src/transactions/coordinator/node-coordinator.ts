@@ -37,6 +37,8 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
   const shared = decisionRunnerOf(node)
   const plans: CommitPlan[] = []
   let coordinator: Coordinator | undefined
+  /** The names whose parked transactions are searched for. */
+  const resumed = new Set<string>()
   let isStarted = false
 
   async function open(): Promise<Coordinator> {
@@ -65,16 +67,19 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
   async function start({ name, protocol, options }: CommitPlan): Promise<void> {
     await activate(name)
     const { runtime, observer } = node
-    resumeParked<CommitState>(
-      { runtime, observer, records: await node.port('records') },
-      await shared.runner(),
-      commitKey(name, ''),
-      options.parkedRetryMs ?? parkedRetryMsDefault,
-      (state) =>
-        state.parked !== undefined &&
-        !isRefusedByAll(state) &&
-        (state.retryAtMs ?? 0) < runtime.clock.wallMs(),
-    )
+    const isResumed = resumed.has(name) && node.singleton
+    resumed.add(name)
+    if (!isResumed)
+      resumeParked<CommitState>(
+        { runtime, observer, records: await node.port('records') },
+        await shared.runner(),
+        commitKey(name, ''),
+        options.parkedRetryMs ?? parkedRetryMsDefault,
+        (state) =>
+          state.parked !== undefined &&
+          !isRefusedByAll(state) &&
+          (state.retryAtMs ?? 0) < runtime.clock.wallMs(),
+      )
     await protocol.check?.().catch((error: unknown) => {
       // A database that is down must not keep this process from freeing the locks in the others. The recovery
       // scan reports it.
@@ -94,8 +99,11 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
     planOf: (name, version) =>
       plans.find((plan) => plan.name === name && plan.options.version === version),
     define(plan) {
-      requireNew(plans, plan)
-      plans.push(plan)
+      if (!node.singleton) requireNew(plans, plan)
+      const earlier = plans.findIndex(
+        ({ name, options }) => name === plan.name && options.version === plan.options.version,
+      )
+      plans[earlier === -1 ? plans.length : earlier] = plan
       // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
       if (isStarted) node.runtime.tasks.spawn('commit-defined-late', () => start(plan))
     },

@@ -39,7 +39,7 @@ export interface DefinitionRegistry {
   unclaimable(): Readonly<Record<string, number>>
 }
 
-export function createDefinitionRegistry(observer: Observer): DefinitionRegistry {
+export function createDefinitionRegistry(observer: Observer, replaces = false): DefinitionRegistry {
   const plans = new Map<string, SagaPlan>()
   const newest = new Map<string, SagaPlan>()
   let unclaimableCounts: Record<string, number> = {}
@@ -47,10 +47,11 @@ export function createDefinitionRegistry(observer: Observer): DefinitionRegistry
   return {
     add(plan) {
       const tag = tagOf(plan.name, plan.version)
-      if (plans.has(tag)) throw new InvalidArgumentError(`saga ${tag} is defined twice`)
+      if (plans.has(tag) && !replaces)
+        throw new InvalidArgumentError(`saga ${tag} is defined twice`)
       plans.set(tag, plan)
       const current = newest.get(plan.name)
-      if (current === undefined || current.version < plan.version) newest.set(plan.name, plan)
+      if (current === undefined || current.version <= plan.version) newest.set(plan.name, plan)
     },
     newest(name) {
       const plan = newest.get(name)

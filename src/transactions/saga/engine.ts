@@ -64,7 +64,7 @@ export function createSagaEngine(
   if (options.pollMs !== undefined) requireInteger('pollMs', options.pollMs, 10, 600_000)
   const stored = decisions(runtime, records, { retainMs })
   const inputs = createInputStore(runtime, records, retainMs)
-  const registry = createDefinitionRegistry(observer)
+  const registry = createDefinitionRegistry(observer, options.replaces)
   const kinds = new Map<string, SagaKind>()
   const newId = createIdGenerator(runtime)
   let closed = false

@@ -63,6 +63,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
       namespace,
       parked,
       runner,
+      replaces: node.singleton,
     })
   }
 
@@ -86,7 +87,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
   function add(current: () => Definition): Entry {
     const { name, version } = current()
     const tag = `${name}@${version}`
-    if (entries.has(tag)) {
+    if (entries.has(tag) && !node.singleton) {
       throw new InvalidArgumentError(
         `saga "${name}" is defined already in version ${version}; define it once and import it`,
         { details: { name, version } },
@@ -103,20 +104,23 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
     engine,
     definitionOf: (name, version) => entries.get(`${name}@${version}`)?.current(),
     define(current) {
-      const { name } = current()
+      const { name, version } = current()
       claimName(node, name, 'saga')
       const entry = add(current)
+      const latest = (): Entry => entries.get(`${name}@${version}`) ?? entry
       // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
       if (started) node.runtime.tasks.spawn('saga-defined-late', () => activate(name))
       return {
         isComplete: () => entry.handle !== undefined,
         async begin(input, options) {
-          if (entry.handle !== undefined) return entry.handle.begin(input, options)
+          const registered = latest().handle
+          if (registered !== undefined) return registered.begin(input, options)
           // Copied now, since the caller may change it while the engine opens.
           const { inputValues } = newest(name)
           const copy = inputValues.decode(inputValues.encode(input))
-          await activate(name)
-          const { handle } = entry as Entry
+          do await activate(name)
+          while (node.singleton && latest().handle === undefined)
+          const { handle } = latest()
           if (handle === undefined) throw new Error('unreachable: the name was completed')
           return handle.begin(copy, options)
         },

@@ -131,6 +131,8 @@ export interface SagaView {
 }
 
 export interface SagaEngineOptions {
+  /** A second definition of a name and version replaces the first, instead of throwing. */
+  readonly replaces?: boolean | undefined
   readonly observer?: Observer
   /** Absent in the API of 0.1, whose step ids have no unique part. */
   readonly namespace?: string

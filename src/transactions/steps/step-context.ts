@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { StepContext } from './step.ts'
 
 /** Marks the context of a call whose transaction can still roll back. Copies of the context have it too. */
-export const undecided: unique symbol = Symbol('undecided')
+export const undecided: unique symbol = Symbol.for('holdfast.undecided')
 
 /** @throws {InvalidArgumentError} the options of a new transaction are such a context. */
 export function requireIndependent(label: string, callOptions: unknown): void {

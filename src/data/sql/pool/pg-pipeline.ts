@@ -2,6 +2,7 @@
  * Sends statements of Holdfast's own ahead of a query, in the same round trip. Postgres runs all messages before a Sync as one
  * transaction, and skips the rest after an error.
  */
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { SqlResult } from './types.ts'
 
 export interface Prelude {
@@ -25,7 +26,10 @@ interface PgQuery {
 }
 
 /** The names that each connection has prepared, or `false` if it cannot keep any. */
-const preparedNames = new WeakMap<object, Set<string> | false>()
+const preparedNames = processWide(
+  'pg-pipeline.preparedNames',
+  () => new WeakMap<object, Set<string> | false>(),
+)
 const unknownStatement = '26000'
 
 /** pg-native has no such interface. */

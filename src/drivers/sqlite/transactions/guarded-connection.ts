@@ -6,6 +6,7 @@
 import { isTransactionGone } from '../../../errors/client-error.ts'
 import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { isInTransaction, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import {
   rolledBackByWork,
@@ -29,7 +30,10 @@ interface Guard {
 }
 
 /** Programs keep prepared statements, so one may run in a later transaction than its own. */
-const activeGuards = new WeakMap<SyncSqlite, Guard>()
+const activeGuards = processWide(
+  'guarded-connection.activeGuards',
+  () => new WeakMap<SyncSqlite, Guard>(),
+)
 
 /** A transaction must be open on the connection. */
 export function guardConnection(connection: SyncSqlite): GuardedConnection {

@@ -3,6 +3,7 @@
  *
  * Begins are not counted: a short process that only begins a job would pay a statement for it.
  */
+
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
 import {
@@ -16,6 +17,7 @@ import type { EndStatus, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 
 export interface HistoryRecorder {
@@ -36,7 +38,10 @@ const flushWaitMs = 2_000
  */
 const bufferedMax = 5_000
 
-const recorders = new WeakMap<HoldfastNode, HistoryRecorder>()
+const recorders = processWide(
+  'recorder.recorders',
+  () => new WeakMap<HoldfastNode, HistoryRecorder>(),
+)
 
 export function getHistoryRecorder(node: HoldfastNode): HistoryRecorder {
   const nodeRecorder = recorders.get(node) ?? createHistoryRecorder(node)

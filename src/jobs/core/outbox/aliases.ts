@@ -2,6 +2,7 @@
  * Aliases of debounced jobs. Through the outbox, `beginIn` returns an id before anybody knows whether the job will replace the
  * input of a delayed one. The relay records which job took the input, and lookups follow that record after a miss.
  */
+
 import { errorFields } from '../../../errors/describe-error.ts'
 import { isHoldfastError } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
@@ -9,6 +10,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { JobClient } from '../internal-types.ts'
 import { isInvalidId } from '../options.ts'
 import { hasOutboxRows } from './pending-rows.ts'
@@ -37,7 +39,10 @@ export const isAliasId = (id: string): boolean => id.startsWith(idPrefix)
 export const canStoreAliases = (node: HoldfastNode): boolean =>
   node.hasEngine('records') || !node.hasEngine('jobs')
 
-const leftoverChecks = new WeakMap<HoldfastNode, () => Promise<boolean>>()
+const leftoverChecks = processWide(
+  'aliases.leftoverChecks',
+  () => new WeakMap<HoldfastNode, () => Promise<boolean>>(),
+)
 
 /** The node's database, if the jobs are not in it, or were moved into it while its outbox had some. */
 export async function findOutboxDatabase(

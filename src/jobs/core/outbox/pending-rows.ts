@@ -2,12 +2,14 @@
  * Finds the outbox rows of a job. A message may be encrypted, so the id of its row starts with a digest of the job's name and id.
  * It ends with a digest of the name, and a letter that says whether the job has a debounce key or a unique key.
  */
+
 import { createBatcher } from '../../../drivers/shared/batcher.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 /** Stored: the name of the outbox, and of the part that takes its messages. */
 export const outboxName = 'holdfast-jobs'
@@ -34,7 +36,10 @@ const marker = 'job-'
 const prefixLength = 24
 const hashKey = new Uint8Array(32)
 const batchMax = 64
-const lookups = new WeakMap<HoldfastNode, (lookup: Lookup) => Promise<LookupResult>>()
+const lookups = processWide(
+  'pending-rows.lookups',
+  () => new WeakMap<HoldfastNode, (lookup: Lookup) => Promise<LookupResult>>(),
+)
 
 export const outboxPath = (node: HoldfastNode): string => `${node.namespace}/${outboxName}`
 

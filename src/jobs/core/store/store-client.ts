@@ -2,6 +2,7 @@
  * Batches a node's calls to the job store. The adds, writes and heartbeats of one tick each take one round trip for all names.
  * If the store has no `batch`, each name has its own client.
  */
+
 import { createBatcher, splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type {
@@ -16,6 +17,7 @@ import type {
 } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { requireOptionSupport } from '../options.ts'
 import { createIsolatedBatch, type IsolatedBatch, locked } from './isolated-batch.ts'
 import { createPageSize, jobLengths } from './page-size.ts'
@@ -58,7 +60,10 @@ export const writeLength = ({
     : 0) +
   (progress?.length ?? 0)
 
-const clients = new WeakMap<HoldfastNode, Map<string, StoreClient>>()
+const clients = processWide(
+  'store-client.clients',
+  () => new WeakMap<HoldfastNode, Map<string, StoreClient>>(),
+)
 
 /** @param store the node's port `jobs`. */
 export function getStoreClient(node: HoldfastNode, store: JobStore, name: string): StoreClient {

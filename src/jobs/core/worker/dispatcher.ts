@@ -8,6 +8,7 @@
  * A registered worker is `idle` until `wake` or its timer adds it to `awake`. `flush` then either sets its timer again, if it
  * is not due, or sends its request. It is `in-flight` until the response is handled, and is then woken again.
  */
+
 import { splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
@@ -16,6 +17,7 @@ import {
   createDeadlines,
   type Deadline,
 } from '../../../runtime/lifecycle/deadlines.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { requestLengthMax } from '../store/isolated-batch.ts'
 import { type StoreClient, writeLength } from '../store/store-client.ts'
@@ -55,7 +57,10 @@ const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
 /** A member always has a timer, which keeps the process alive. */
 const sleepMaxMs = 60_000
 
-const dispatchers = new WeakMap<StoreClient, Register>()
+const dispatchers = processWide(
+  'dispatcher.dispatchers',
+  () => new WeakMap<StoreClient, Register>(),
+)
 
 /** Adds the worker to the dispatcher of this client, which the first worker creates. */
 export function registerWorker(

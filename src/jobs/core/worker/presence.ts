@@ -9,6 +9,7 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import { isSlowPoll, untilNextPollMs } from '../../../ports/options/slow-poll.ts'
 import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { AnnouncedDefinition, JobClient, SkippedJob } from '../internal-types.ts'
 import type { LiveWorker } from '../types.ts'
 import { parseWorkerId } from './lease-format.ts'
@@ -48,7 +49,7 @@ const listedMs = ({ ttlMs }: AnnouncedWorker): number => Math.min(30_000, Math.m
 /** A short outage is reported by the workers themselves. */
 const failuresBeforeWarning = 3
 
-const presences = new WeakMap<HoldfastNode, Presence>()
+const presences = processWide('presence.presences', () => new WeakMap<HoldfastNode, Presence>())
 
 export function getPresence(node: HoldfastNode, admin: JobAdmin, pollMs = 0): Presence {
   const shared =

@@ -4,6 +4,7 @@
  * - The `JobExecutor` runs the leased jobs. Its `Heartbeats` renew their leases, and its `ResultWriter` collects their results.
  * - The node's dispatcher sends the results and the next fetch to the store in one round trip, called an exchange.
  */
+
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { outcomeOf } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
@@ -24,6 +25,7 @@ import { hasLostLease, newWorkerId } from './lease-format.ts'
 import { recoverLostTake } from './lost-take.ts'
 import { getPresence, type Presence } from './presence.ts'
 import type { OutgoingWrites } from './result-writer.ts'
+import { shareSlots } from './shared-slots.ts'
 
 /** What `consume` returns. */
 export interface JobWorker extends Running {
@@ -70,11 +72,12 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   }
   let running: RunningWorker | undefined
   let presence: Presence | undefined
+  let drained: Promise<void> | undefined
   let unpublish: (() => void) | undefined
   const lifecycle = createLifecycle(task, {
     async drain(drainMs, reason) {
       if (running === undefined) return
-      const drained = running.drain()
+      drained ??= running.drain()
       await settledWithin(timers, drainMs, drained)
       running.executor.releaseAll(reason)
       await settledWithin(timers, lastWritesMs, drained)
@@ -93,10 +96,15 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   return {
     role: kind === 'job' ? 'source' : 'worker',
     ...lifecycle.running,
+    quiesce() {
+      drained ??= running?.drain() ?? Promise.resolve()
+      if (running?.executor.isIdle) void presence?.delete(announced.id)
+      return drained
+    },
     async start() {
       const [store] = await Promise.all([client.open(), options.open?.()])
       await withoutContext(timers, async () => {
-        if (lifecycle.stopping.aborted || running !== undefined) return
+        if (lifecycle.stopping.aborted || drained !== undefined || running !== undefined) return
         announced.id = newWorkerId(node.runtime)
         announced.startedAtMs = Math.floor(clock.wallMs())
         running = startWorker(client, options, store, { task, signal: lifecycle.signal, announced })
@@ -178,11 +186,17 @@ function startWorker(
   /** Set from the start of a graceful shutdown. The worker then only sends the writes of its remaining jobs. */
   let onDrained: (() => void) | undefined
 
+  const shared = shareSlots(node, name, {
+    slotsInUse: () => executor.slotsInUse,
+    wake: () => onLocal.ready(),
+  })
+  const concurrency = (): number => announced.concurrency - (shared?.usedByOthers() ?? 0)
   const mayFetch = (): boolean =>
     onDrained === undefined && !isRecovering && !planner.mustWaitForStarts(executor.startingCount)
 
   function onChange(): void {
     registration.wake()
+    if (onDrained) shared?.wakeOthers()
     if (onDrained && executor.isIdle && !isRecovering && !isInFlight) onDrained()
   }
 
@@ -212,15 +226,13 @@ function startWorker(
       if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
       return Math.max(
         retryAtMs,
-        planner.dueAtMs(mayFetch() ? announced.concurrency - executor.slotsInUse : 0),
+        planner.dueAtMs(mayFetch() ? concurrency() - executor.slotsInUse : 0),
       )
     },
     nextRequest(nowMs) {
       const outgoing = executor.writer.collect(nowMs)
       // The store applies the writes before the take, so the slots that they free are refilled in the same round trip.
-      const freeSlots = mayFetch()
-        ? announced.concurrency - executor.slotsInUse + outgoing.freedSlots
-        : 0
+      const freeSlots = mayFetch() ? concurrency() - executor.slotsInUse + outgoing.freedSlots : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       lastRequest = { outgoing, fetch }
       isInFlight = true
@@ -281,6 +293,7 @@ function startWorker(
       }),
     close(reason) {
       registration.leave()
+      shared?.leave()
       executor.close(reason)
       for (const unsubscribe of subscriptions) unsubscribe()
     },

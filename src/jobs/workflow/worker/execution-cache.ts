@@ -2,9 +2,11 @@
  * Caches the executions of long runs while they are suspended. A parent of 10,000 children wakes many times, and replaying it
  * each time would take quadratic time. A cached execution holds no lease, and catches up from the journal like any replay.
  */
+
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import type { Execution } from './execution.ts'
 import { type RunContext, retryWhileLeased } from './run-context.ts'
@@ -44,7 +46,7 @@ interface Budget {
   sizeBytes: number
 }
 
-const budgets = new WeakMap<HoldfastNode, Budget>()
+const budgets = processWide('execution-cache.budgets', () => new WeakMap<HoldfastNode, Budget>())
 
 export function createExecutionCache(client: JobClient): ExecutionCache {
   const { node, name } = client.options

@@ -21,6 +21,8 @@ export interface ServingOptions {
   readonly streamsMax?: number | undefined
   /** How long a stream waits for a caller that reads nothing. Default 60_000. */
   readonly stallMaxMs?: number | undefined
+  /** Takes the procedures over if they are served already. */
+  readonly replaces?: boolean | undefined
   /** Needed for ordered procedures. */
   readonly leases?: KeyLeases | undefined
 }

@@ -1,0 +1,271 @@
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { schedule } from '../../../src/compute/index.ts'
+import { configuration, election, lock } from '../../../src/coordination/index.ts'
+import { cache, sessions } from '../../../src/data/index.ts'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { job, schedules, workflow } from '../../../src/jobs/index.ts'
+import { queue, topic } from '../../../src/messaging/index.ts'
+import { addressOf } from '../../../src/messaging/outbox/destination.ts'
+import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { fixedWindow, limiter } from '../../../src/resilience/index.ts'
+import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { client, procedure, serve, service } from '../../../src/services/index.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+import { saga, tcc } from '../../../src/transactions/index.ts'
+
+const singleton = (body: Parameters<typeof withNode>[0]) => withNode(body, { singleton: true })
+const pass = (node: HoldfastNode, ms: number) => sleep(node.runtime.timers, ms)
+
+describe('a singleton node', () => {
+  it(
+    'is returned again until it stops',
+    singleton(async ({ node, another }) => {
+      expect(another()).toBe(node)
+      const stopping = node.stop()
+      const next = another()
+      expect(next).not.toBe(node)
+      await stopping
+      expect(another()).toBe(next)
+      await next.stop()
+    }),
+  )
+
+  it(
+    'refuses other options, unless it could not start',
+    singleton(async ({ another }) => {
+      expect(() => another({ otherwise: sqlite('/other.db') })).toThrow(/option otherwise/)
+      expect(() => another({ secrets: ['unencrypted'] })).toThrow(/secrets/)
+      const open = () => Promise.reject(new Error('no such host'))
+      const failed = another({ namespace: 'b', otherwise: { ...sqlite('/wrong.db'), open } })
+      job(failed, 'mail').consume(() => {})
+      await expect(failed.start()).rejects.toThrow('no such host')
+      const repaired = another({ namespace: 'b' })
+      expect(repaired).not.toBe(failed)
+      await Promise.all([repaired.stop(), failed.stop()])
+    }),
+  )
+
+  it(
+    'keeps the workers when a name is only defined again',
+    singleton(async ({ node }) => {
+      job(node, 'mail', { schema: z.string() }).consume(() => 'sent')
+      workflow(node, 'flow', { version: 1 }, () => 'old')
+      await node.start()
+      const mail = job(node, 'mail', { schema: z.string() })
+      const flow = workflow(node, 'flow', { concurrency: 0 }, () => 'new')
+      expect(await mail.run('ann')).toMatchObject({ result: 'sent' })
+      expect(await flow.run(null)).toMatchObject({ result: 'new' })
+    }),
+  )
+
+  it(
+    'lets loads, calls and held locks outlast their definition',
+    singleton(async ({ node }) => {
+      const define = (version: number) => {
+        const slow = async (key: unknown) =>
+          pass(node, key === 'slow' ? 30_000 : 0).then(() => version)
+        const api = service('api', { procedures: { get: procedure() } })
+        serve(node, api, { get: slow })
+        return {
+          api: client(node, api, { timeoutMs: 60_000 }),
+          prices: cache(node, 'prices', { freshMs: 1_000, timeoutMs: 60_000, load: slow }),
+          guard: lock(node, 'guard', { ttlMs: 1_000 * version }),
+        }
+      }
+      const { api, prices, guard } = define(1)
+      await node.start()
+      const held = await guard.acquire('a')
+      const slow = Promise.all([api.get('slow'), prices.get('slow')])
+      await pass(node, 500)
+      define(2)
+      await node.start()
+      for (let call = 0; call < 20; call += 1) {
+        expect(await Promise.all([api.get('a'), prices.get('a')])).toEqual([2, 2])
+        await pass(node, 50)
+      }
+      expect(await slow).toEqual([1, 1])
+      expect(held.isHeld()).toBe(true)
+    }),
+  )
+
+  it(
+    'gives a new worker the slots that the old one does not use',
+    singleton(async ({ node }) => {
+      const mail = job(node, 'mail')
+      mail.consume(() => pass(node, 60_000), { concurrency: 2 })
+      await node.start()
+      const { id } = await mail.begin(null)
+      await pass(node, 500)
+      mail.consume(() => 'new', { concurrency: 2 })
+      expect(await mail.run(null)).toMatchObject({ result: 'new' })
+      expect(await mail.find(id)).toMatchObject({ status: 'running' })
+    }),
+  )
+})
+
+type Work = (input: unknown, context: { attempt: number; signal: AbortSignal }) => Promise<void>
+const one = { concurrency: 1 }
+const grouped = (name: string) => (node: HoldfastNode, work: Work) => {
+  const events = topic(node, name, { schema: z.string(), partitions: 1 })
+  events.group('all').consume(work, one)
+  return events.send
+}
+const consumers: Record<string, (node: HoldfastNode, work: Work) => (input: string) => unknown> = {
+  job(node, work) {
+    const mail = job(node, 'mail', { schema: z.string() })
+    mail.consume(work, one)
+    return mail.begin
+  },
+  workflow: (node, work) =>
+    workflow(node, 'flow', one, (input: string, flow) =>
+      flow.step('a', (step) => work(input, step)),
+    ).begin,
+  queue(node, work) {
+    const orders = queue(node, 'orders', { schema: z.string() })
+    orders.consume(work, one)
+    return orders.send
+  },
+  topic: grouped('events'),
+  'topic with a dot': grouped('shop.events'),
+}
+
+describe.each(Object.entries(consumers))('the replaced worker of a %s', (_, define) => {
+  async function replaceWhileBusy(node: HoldfastNode) {
+    const log: string[] = []
+    const work =
+      (version: number): Work =>
+      async (input, { attempt, signal }) => {
+        log.push(`${version} began ${input}, attempt ${attempt}`)
+        await sleep(node.runtime.timers, 20_000, { signal })
+        log.push(`${version} ended ${input}`)
+      }
+    const send = define(node, work(1))
+    await node.start()
+    await send('a')
+    await pass(node, 3_000)
+    define(node, work(2))
+    define(node, work(3))
+    await node.start()
+    await send('b')
+    return log
+  }
+
+  it(
+    'finishes long work once, within the concurrency',
+    singleton(async ({ node }) => {
+      const log = await replaceWhileBusy(node)
+      await pass(node, 50_000)
+      expect(log).toEqual([
+        '1 began a, attempt 1',
+        '1 ended a',
+        '3 began b, attempt 1',
+        '3 ended b',
+      ])
+    }),
+  )
+
+  it(
+    'obeys the deadline of node.stop()',
+    singleton(async ({ node }) => {
+      const log = await replaceWhileBusy(node)
+      await node.stop({ drainMs: 100 })
+      await pass(node, 50_000)
+      expect(log).toEqual(['1 began a, attempt 1'])
+    }),
+  )
+})
+
+function evaluate(node: HoldfastNode, version: number, log: string[]) {
+  const note = (name: string) => (): number => log.push(`${name} ${version}`)
+  const schema = z.number()
+  const mail = job(node, 'mail', { schema })
+  mail.consume(note('job'))
+  mail.on('completed', note('listener a'))
+  mail.on('completed', note('listener b'))
+  node.on('leaseLost', note('node listener'))
+  const orders = queue(node, 'orders', { schema })
+  orders.consume(note('queue'), one)
+  const events = topic(node, 'events', { schema, partitions: 1 })
+  events.group('all').consume(note('topic'), one)
+  const api = service('api', { procedures: { get: procedure() } })
+  serve(node, api, { get: note('service') })
+  election(node, 'leader', { ttlMs: 5_000 }).lead(
+    ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)),
+  )
+  schedule(node, 'report', { cron: '0 3 1 6 *', timeZone: 'UTC', missed: 'skip', run() {} })
+  const source = { freshMs: 1_000, load: note('load'), saveEveryMs: 100 }
+  return {
+    mail,
+    orders,
+    events,
+    api: client(node, api, { timeoutMs: 5_000, interceptors: [(call, next) => next(call)] }),
+    nightly: schedules(node, 'nightly', { to: mail }),
+    flow: workflow(node, 'flow', {}, (_, flow) => flow.step('a', note('workflow'))),
+    order: saga(node, 'order', { version: 1 }).step('a', { run: note('saga'), compensate() {} }),
+    pay: tcc(node, 'pay', { version: 1 }).step('a', {
+      try: note('tcc'),
+      confirm() {},
+      cancel() {},
+    }),
+    prices: cache<number>(node, 'prices', { ...source, save: async () => void note('save')() }),
+    logins: sessions(node, 'logins', { schema, idleMs: 60_000 }),
+    settings: configuration(node, 'settings', { schema, initial: 1 }),
+    limit: limiter(node, 'limit', {
+      rate: fixedWindow({ count: version, everyMs: 60_000 }),
+      outage: 'refuse',
+    }),
+  }
+}
+
+function countTimers(base: Runtime): { runtime: Runtime; pending: Set<unknown> } {
+  const pending = new Set<unknown>()
+  const schedule: Runtime['timers']['schedule'] = (delayMs, callback, options) => {
+    const timer = base.timers.schedule(delayMs, () => pending.delete(timer) && callback(), options)
+    pending.add(timer)
+    return { cancel: () => void (pending.delete(timer) && timer.cancel()) }
+  }
+  return { runtime: { ...base, timers: { ...base.timers, schedule } }, pending }
+}
+
+it(
+  'after a hundred reloads the first handles run the last code, and no timer is left over',
+  { timeout: 120_000 },
+  withNode(async ({ node: other, another }) => {
+    const { runtime, pending } = countTimers(other.runtime)
+    const log: string[] = []
+    const failures: unknown[] = []
+    const event = (name: string, fields: unknown) =>
+      /Failed|Lost/.test(name) && failures.push([name, fields])
+    const open = () => another({ singleton: true, runtime, observe: [{ event }] })
+    const node = open()
+    const first = evaluate(node, 1, log)
+    await node.start()
+    await first.settings.update(() => 7)
+    await pass(node, 15_000)
+    const timersBefore = pending.size
+    for (let version = 2; version <= 100; version += 1) {
+      evaluate(open(), version, log)
+      expect(first.settings.current()).toBe(7)
+      if (version % 3 !== 0) await node.start()
+    }
+    await pass(node, 15_000)
+    expect(pending.size).toBeLessThan(timersBefore + 10)
+
+    await first.nightly.set('a', { everyMs: 3_000, input: 1 })
+    await Promise.all([first.orders.send(1), first.events.send(1), first.api.get(1)])
+    await Promise.all([first.flow.run(1), first.order.run(1), first.pay.run(1)])
+    await Promise.all([first.prices.get('a'), first.prices.set('b', 1), first.logins.create(1)])
+    expect(await first.limit.take('a')).toMatchObject({ remaining: 99 })
+    node.emit('leaseLost', { name: 'a', key: 'a', reason: 'a' })
+    await pass(node, 5_000)
+    const names =
+      'job,listener a,listener b,load,node listener,queue,saga,save,service,tcc,topic,workflow'
+    expect(log.sort()).toEqual(names.split(',').map((name) => `${name} 100`))
+    expect(await first.mail.workers()).toHaveLength(1)
+    expect(addressOf(node, first.orders)).toBe('queue/orders')
+    await node.stop()
+    expect(failures).toEqual([])
+    await expect(first.orders.send(1)).rejects.toMatchObject({ code: 'closed' })
+  }),
+)
