@@ -25,6 +25,7 @@ export { type MapReduceOptions, mapReduce, type Results } from './map-reduce/map
 export { type CronCoordinator, cronCoordinator } from './schedule/cron-coordinator.ts'
 export type { ScheduledRun, ScheduleOptions } from './schedule/schedule.ts'
 export { schedule } from './schedule/schedule.ts'
+export type { Schedule } from './schedule/types.ts'
 export { type SparkEngine, type SparkOptions, spark } from './spark/spark.ts'
 export type { SqlInput } from './sql/query-input.ts'
 export type {

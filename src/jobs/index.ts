@@ -1,3 +1,6 @@
+export type { JobKind, JobName } from '../ports/jobs/job-store.ts'
+export type { ScheduleBounds } from '../primitives/cron/bounds.ts'
+export { type AllJobs, type AllJobsFilter, allJobs, type NamedJobSummary } from './all-jobs.ts'
 export type { BegunInTransaction } from './core/begin-in.ts'
 export type { HistoryOptions, HistoryPeriod, HistoryPoint } from './core/history/types.ts'
 export type { Beginning } from './core/producer.ts'
@@ -21,6 +24,8 @@ export type {
   Listed,
   ListOptions,
   LiveWorker,
+  PagedListOptions,
+  PauseOptions,
   Unique,
   UnreadableValues,
   WatchAllOptions,

@@ -80,6 +80,12 @@ export type {
   HistoryRange,
 } from './jobs/job-history.ts'
 export type {
+  CreationPage,
+  CreationPosition,
+  JobSearch,
+  StoredJobFilter,
+} from './jobs/job-search.ts'
+export type {
   Added,
   AddResult,
   JobBatchStore,

@@ -38,6 +38,9 @@ function createLazySet(
     set: async (key, schedule) => set().set(key, schedule),
     find: async (key) => set().find(key),
     delete: async (key) => set().delete(key),
+    pause: async (...values) => set().pause(...values),
+    resume: async (key) => set().resume(key),
+    trigger: async (key) => set().trigger(key),
     list: (page) => set().list(page),
   }
 }

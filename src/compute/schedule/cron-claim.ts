@@ -2,9 +2,11 @@
  * Keeps the cron expression of a running process in the schedule's record, so that a changed expression applies only from its
  * deployment. While processes with different expressions overlap, each runs its own due times and reclaims the record.
  */
+
 import type { HoldfastNode } from '../../ports/node.ts'
+import { passOverExcluded } from '../../primitives/cron/bounds.ts'
 import { isBlockedByClockSkew, recoverPosition } from '../../primitives/cron/clock-gaps.ts'
-import { effectiveAfterMs, isSameCron } from './cron-spec.ts'
+import { effectiveAfterMs, isSameCron, isSameSpec } from './cron-spec.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
 import type { ScheduleDefinition } from './types.ts'
 
@@ -69,12 +71,15 @@ export function createCronClaim(
   return {
     async read(nowMs) {
       let state = await record.read(nowMs)
-      while (!isSameCron(state.line, line)) {
+      while (!isSameSpec(state.line, line)) {
         if (hasRead && state.line !== undefined) rivalUntilMs = clock.monotonicMs() + rivalMs
-        const afterMs = effectiveAfterMs(times, state, seenMs)
+        const hasSameCron = isSameCron(state.line, line)
+        const afterMs = hasSameCron
+          ? passOverExcluded(state.line ?? {}, line, state.throughMs, seenMs)
+          : effectiveAfterMs(times, state, seenMs)
         // Use the claimed state without reading again, or two processes could reclaim the record forever.
         const version = await record.claim(state, afterMs)
-        if (version !== undefined && !hasRead) report(state, afterMs)
+        if (version !== undefined && !hasRead && !hasSameCron) report(state, afterMs)
         state =
           version === undefined
             ? await record.read(nowMs)
@@ -91,7 +96,7 @@ export function createCronClaim(
       if (!hasRead) return
       const nowMs = Math.floor(clock.wallMs())
       const state = await record.read(nowMs)
-      if (isSameCron(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
+      if (isSameSpec(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
         await record.claim(state, nowMs)
       }
     },

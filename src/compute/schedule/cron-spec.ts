@@ -1,9 +1,10 @@
 /**
  * The stored cron expression and time zone of a schedule, and when a change to them takes effect.
  */
+import { hasSameBounds, type ScheduleBounds, withinBounds } from '../../primitives/cron/bounds.ts'
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 
-export interface CronSpec {
+export interface CronSpec extends ScheduleBounds {
   readonly cron: string
   readonly timeZone: string
 }
@@ -11,6 +12,9 @@ export interface CronSpec {
 export function isSameCron(one: CronSpec | undefined, other: CronSpec): boolean {
   return one?.cron === other.cron && one.timeZone === other.timeZone
 }
+
+export const isSameSpec = (one: CronSpec | undefined, other: CronSpec): boolean =>
+  isSameCron(one, other) && hasSameBounds(one ?? {}, other)
 
 /**
  * Returns the instant after which this process's due times apply, if the record has a different cron expression or none.
@@ -33,9 +37,9 @@ function isDue(times: DueTimes, atMs: number): boolean {
   return times.next(atMs - 1) === atMs
 }
 
-function wasDue({ cron, timeZone }: CronSpec, atMs: number): boolean {
+function wasDue(spec: CronSpec, atMs: number): boolean {
   try {
-    return isDue(dueTimes(cron, timeZone, atMs - 1), atMs)
+    return isDue(withinBounds(dueTimes(spec.cron, spec.timeZone, atMs - 1), spec), atMs)
   } catch {
     return false // The expression has no due time left, or its zone is unknown here.
   }

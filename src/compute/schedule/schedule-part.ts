@@ -2,12 +2,14 @@
  * The polling loop of a schedule, which waits for the next due time and tries to claim it. A lease identifies the owner of a
  * run. The record lists the unfinished runs, so that another process can repeat them after a crash.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { type ClosedError, outcomeOf } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { isBackfill } from '../../primitives/cron/backfill.ts'
 import { advancePosition, cursorOf } from '../../primitives/cron/clock-gaps.ts'
+import { type ControlAction, refuseTimedPause } from '../../primitives/cron/control.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -23,7 +25,7 @@ import {
   type ScheduleState,
   scheduleSpace,
 } from './schedule-record.ts'
-import type { ScheduleDefinition } from './types.ts'
+import type { Schedule, ScheduleDefinition } from './types.ts'
 
 /** A change of the wall clock is noticed within this time. */
 const pollMsMax = 60_000
@@ -33,7 +35,10 @@ const openMax = 100
 /** How long a shutdown waits for its last write to the record. */
 const lastWriteMs = 1_000
 
-export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefinition): Part {
+export function createSchedulePart(
+  node: HoldfastNode,
+  definition: ScheduleDefinition,
+): Part & Schedule {
   const { name, ttlMs } = definition
   const { runtime, observer } = node
   const { timers, tasks } = runtime
@@ -87,8 +92,21 @@ export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefin
     }
   }
 
+  async function control(action: ControlAction): Promise<void> {
+    const { line, missed } = definition
+    const stored = openScheduleRecord(await node.port('records'), name, line, missed)
+    await stored.control(action, Math.floor(runtime.clock.wallMs()))
+    wake.notify()
+  }
+
   return {
     ...lifecycle.running,
+    async pause(options?: unknown) {
+      refuseTimedPause(`the schedule "${name}"`, options)
+      await control('pause')
+    },
+    resume: () => control('resume'),
+    trigger: () => control('run-now'),
     role: 'source',
     async quiesce() {
       pollingEnded.abort()
@@ -105,7 +123,7 @@ export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefin
       claim = createCronClaim(node, definition, record)
       runs = createLocalRuns(node, definition, { record, leases, ended: wake.notify })
       const poll = createPoller(node, definition, claim, runs)
-      // Only an operator's changes and the shutdown of a busy process wake it.
+      // Only a pause, a resume, a trigger and the shutdown of a busy process wake it.
       const unwatch = records.watch(scheduleSpace, wake.notify)
       polling = new Promise((resolve) => {
         tasks.spawn('schedule', () => loop(poll).finally(unwatch).finally(resolve))

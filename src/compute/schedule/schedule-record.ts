@@ -3,9 +3,10 @@
  * a compare-and-set, so only one process starts each due time.
  */
 
-import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
+import { CorruptDataError, FormatTooNewError, StoreBusyError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
+import { applyControl, type ControlAction } from '../../primitives/cron/control.ts'
 import type { CronSpec } from './cron-spec.ts'
 
 export interface OpenRun {
@@ -33,9 +34,9 @@ export interface ScheduleState extends Position {
   readonly line?: CronSpec | undefined
   /** The last runs, oldest first. Release 0.2 drops this and the next two fields as well. */
   readonly recent?: readonly EndedRun[] | undefined
-  /** Set by an operator. Nothing is due until the schedule is resumed. */
+  /** Nothing is due until the schedule is resumed. */
   readonly isPaused?: boolean | undefined
-  /** An operator has asked for one run, also of a paused schedule. */
+  /** One run was requested, also of a paused schedule. */
   readonly requestedAtMs?: number | undefined
   readonly version: bigint
 }
@@ -52,6 +53,7 @@ export interface ScheduleRecord {
   claim(state: ScheduleState, throughMs: number): Promise<bigint | undefined>
   /** Records a graceful shutdown, and leaves the run to another process. */
   handOver(run: OpenRun): Promise<void>
+  control(action: ControlAction, nowMs: number): Promise<void>
   /** Makes the other processes read the record now. */
   wakeOthers(): Promise<void>
   /**
@@ -66,6 +68,7 @@ export interface ScheduleRecord {
 export const scheduleSpace = 'schedule'
 const space = scheduleSpace
 const recentMax = 10
+const conflictsMax = 100
 
 export function openScheduleRecord(
   records: RecordStore,
@@ -124,6 +127,16 @@ export function openScheduleRecord(
         const open = state.open.map((entry) => (entry === run ? next : entry))
         if ((await put(state.version, { ...state, open })) !== undefined) return
       }
+    },
+    async control(action, nowMs) {
+      for (let round = 0; round < conflictsMax; round += 1) {
+        const { version: expected, ...state } = await read(nowMs)
+        const next = applyControl(state, action, nowMs)
+        if (next === undefined) return
+        const write = { space, key: name, expected, value: JSON.stringify(next), wakes: true }
+        if ((await records.put(write)) !== undefined) return
+      }
+      throw new StoreBusyError(`the schedule "${name}" keeps being changed by other processes`)
     },
     async wakeOthers() {
       // After a conflict, another process has just read it.

@@ -14,17 +14,18 @@ import {
   requireOneOf,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Running } from '../../ports/node.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { type ScheduleBounds, validateBounds, withinBounds } from '../../primitives/cron/bounds.ts'
 import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
 import { createSchedulePart } from './schedule-part.ts'
-import type { ScheduledRun } from './types.ts'
+import type { Schedule, ScheduledRun } from './types.ts'
 
-export type { ScheduledRun } from './types.ts'
+export type { Schedule, ScheduledRun } from './types.ts'
 
-export interface ScheduleOptions {
+export interface ScheduleOptions extends ScheduleBounds {
   /** A cron expression: minute, hour, day, month and day of the week. With six fields, the first is the second. */
   readonly cron: string
   /** An IANA name such as `Europe/Berlin`. It is required, because machines differ in their local zone. */
@@ -65,6 +66,8 @@ const scheduleNames = optionNames<ScheduleOptions>(
   {
     cron: true,
     timeZone: true,
+    startAtMs: true,
+    endAtMs: true,
     run: true,
     missed: true,
     overlap: true,
@@ -95,7 +98,7 @@ const scheduleNames = optionNames<ScheduleOptions>(
  * @example
  * schedule(node, 'nightly-report', { cron: '0 3 * * *', timeZone: 'Europe/Berlin', run: sendReport })
  */
-export function schedule(node: HoldfastNode, name: string, options: ScheduleOptions): Running {
+export function schedule(node: HoldfastNode, name: string, options: ScheduleOptions): Schedule {
   requireNode(node)
   requireText('name of the schedule', name, 100)
   const of = `of the schedule "${name}"`
@@ -111,8 +114,11 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
   requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
   requireInteger(`crashesMax ${of}`, crashesMax, 1, 1_000)
-  const line = { cron, timeZone }
-  const times = dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`)
+  const line = { cron, timeZone, ...validateBounds(`the schedule "${name}"`, options) }
+  const times = withinBounds(
+    dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`),
+    line,
+  )
   const message = describeAmbiguity(cron, timeZone)
   if (message)
     reportMisuse(node, { event: 'scheduleAmbiguous', key: name, message, fields: { name } })

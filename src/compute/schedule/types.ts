@@ -2,6 +2,7 @@
  * The types that the files of a schedule share.
  */
 
+import type { Running } from '../../ports/node.ts'
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import type { CronSpec } from './cron-spec.ts'
 
@@ -12,6 +13,19 @@ export interface ScheduledRun {
   readonly id: string
   /** Aborts at shutdown, after `timeoutMs`, when the next run replaces this one, or when the lease is lost. */
   readonly signal: AbortSignal
+}
+
+/** What `schedule` returns. `pause`, `resume` and `trigger` apply to all processes, and `stop` only to this one. */
+export interface Schedule extends Running {
+  /** Nothing is due until `resume`, also after a restart. A run in progress finishes, and a `trigger` that has not begun is withdrawn. */
+  pause(): Promise<void>
+  /** The due times of the pause are skipped. */
+  resume(): Promise<void>
+  /**
+   * Requests one run now, even during a pause or outside `startAtMs` and `endAtMs`. It resolves when the request is stored. `overlap`
+   * applies, and requests and a due time that wait together make one run.
+   */
+  trigger(): Promise<void>
 }
 
 export interface ScheduleDefinition {

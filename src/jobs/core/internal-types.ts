@@ -24,8 +24,8 @@ import type {
   JobSummary,
   JobUpdate,
   Listed,
-  ListOptions,
   LiveWorker,
+  PagedListOptions,
   SharedOptions,
 } from './types.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
@@ -112,8 +112,9 @@ export interface JobClient {
   output(id: string, after: number): Promise<readonly string[]>
   toSummary(job: StoredJob): JobSummary<unknown, unknown, StoredStatus>
   list(
-    options?: ListOptions<StoredStatus>,
+    options?: PagedListOptions<StoredStatus>,
   ): AsyncIterable<Listed<JobSummary<unknown, unknown, StoredStatus>>>
+  count(filter?: PagedListOptions<StoredStatus>): Promise<number>
   stats(): Promise<JobStats<StoredStatus>>
   history(options?: HistoryOptions): Promise<HistoryPoint[]>
   workers(): Promise<LiveWorker[]>

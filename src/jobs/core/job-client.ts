@@ -1,6 +1,7 @@
 /**
  * The client for the stored jobs of one name. Both `job()` and `workflow()` use it to add, read, change and wait for jobs.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
@@ -21,13 +22,14 @@ import { markFailure } from '../schedules/failure-markers.ts'
 import { queryHistory } from './history/reader.ts'
 import { getHistoryRecorder } from './history/recorder.ts'
 import type { JobClient, JobClientOptions } from './internal-types.ts'
-import { listMerged, readUpgradedInput, toListedJob, toPageRequests, toSummary } from './listing.ts'
+import { readUpgradedInput, toSummary } from './listing.ts'
 import { requireAdmin, requireKey, resolveRetainMs } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
 import { createDebounceOrder, getAfterDelivery, withDeliveryWait } from './outbox/delivery.ts'
 import { createParentNotifier } from './parent-notifier.ts'
 import { createRetention } from './retention.ts'
 import { isSameValue } from './same-value.ts'
+import { createListMethods } from './search/one-name.ts'
 import { createPageSize, type PageSize } from './store/page-size.ts'
 import { createNameClient } from './store/store-client.ts'
 import type { Begun, JobStats } from './types.ts'
@@ -175,12 +177,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
       return outputPage.read(reading, (values) => values.map(({ length }) => length))
     },
     toSummary: (job) => toSummary(values, job, options.upgradeInput),
-    async *list(page = {}) {
-      const pages = toPageRequests(node, `list() of ${subject}`, statusesByKind[kind], page)
-      for await (const job of listMerged(await open(), name, pages, page)) {
-        yield toListedJob(values, job, options.upgradeInput)
-      }
-    },
+    ...createListMethods({ options, subject, values, open }, statusesByKind[kind]),
     stats: async () => readStats(await open(), name, kind),
     history: (query) => queryHistory(client, query),
     workers: async () =>
@@ -313,7 +310,7 @@ async function readStats(
   name: string,
   kind: JobKind,
 ): Promise<JobStats<StoredStatus>> {
-  const { statuses, ready, oldestMs, leased, isPaused } = await store.counts(name)
+  const { statuses, ready, oldestMs, leased, isPaused, pausedUntilMs } = await store.counts(name)
   const counts = Object.fromEntries(
     statusesByKind[kind].map((status) => [status, statuses[status] ?? 0]),
   )
@@ -323,5 +320,6 @@ async function readStats(
     oldestMs,
     inFlight: leased,
     isPaused,
+    ...(pausedUntilMs !== undefined && { pausedUntilMs }),
   }
 }

@@ -21,20 +21,24 @@ import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from
 import { type JobValues, parseMeta, toJobError, versionOf } from './values.ts'
 import { decodeAttempt, parseProcessName } from './worker/lease-format.ts'
 
-const names = optionNames<ListOptions<unknown>>(
-  {
-    status: true,
-    group: true,
-    tags: true,
-    fromMs: true,
-    toMs: true,
-    order: true,
-    after: true,
-    limit: true,
-    signal: true,
-  },
-  { cursor: 'after', state: 'status', since: 'fromMs', until: 'toMs' },
-)
+export const listNames: Readonly<Record<keyof ListOptions<unknown>, true>> = {
+  status: true,
+  group: true,
+  tags: true,
+  fromMs: true,
+  toMs: true,
+  order: true,
+  after: true,
+  limit: true,
+  signal: true,
+}
+export const listAliases = {
+  cursor: 'after',
+  state: 'status',
+  since: 'fromMs',
+  until: 'toMs',
+} as const
+const names = optionNames<ListOptions<unknown>>(listNames, listAliases)
 const pageMax = 100
 
 export const toCursor = ({ changedAtMs, id }: JobPosition): string => `${changedAtMs}:${id}`
@@ -60,6 +64,16 @@ export function toPageRequests(
 ): readonly JobPage[] {
   requireOptions(`options of ${subject}`, options)
   checkOptionNames(context, subject, options, names)
+  return toPages(subject, validStatuses, options, options.after)
+}
+
+/** `toPageRequests` for a caller that has checked the names of the options. */
+export function toPages(
+  subject: string,
+  validStatuses: readonly StoredStatus[],
+  options: ListOptions<StoredStatus>,
+  after?: string,
+): readonly JobPage[] {
   const {
     status = validStatuses,
     group,
@@ -67,7 +81,6 @@ export function toPageRequests(
     fromMs = 0,
     toMs = neverMs,
     order = 'newest',
-    after,
     limit = pageMax,
   } = options
   const statuses = new Set<StoredStatus>(Array.isArray(status) ? status : [status])
@@ -108,11 +121,13 @@ async function* listPages(
   }
 }
 
+export const comparePositions = (a: JobPosition, b: JobPosition): number =>
+  a.changedAtMs - b.changedAtMs || compareIds(a.id, b.id)
+
 /** Compares ids by code point, which matches the stores' UTF-8 byte order. `<` would compare UTF-16 units. */
-export function comparePositions(a: JobPosition, b: JobPosition): number {
-  if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs - b.changedAtMs
-  for (let at = 0; at < a.id.length || at < b.id.length; at += 1) {
-    const difference = (a.id.codePointAt(at) ?? -1) - (b.id.codePointAt(at) ?? -1)
+export function compareIds(a: string, b: string): number {
+  for (let at = 0; at < a.length || at < b.length; at += 1) {
+    const difference = (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1)
     if (difference !== 0) return difference
   }
   return 0

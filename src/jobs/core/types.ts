@@ -172,6 +172,29 @@ export interface ListOptions<Status> extends Waiting {
   readonly limit?: number
 }
 
+/** The options of `list`. `count` takes the same, and ignores those for order and paging. */
+export interface PagedListOptions<Status> extends ListOptions<Status> {
+  /**
+   * `changed` sorts by when jobs got their status, through an index. `created` sorts by creation and then by id. It reads more, but a
+   * job keeps its place, so pages that continue with `after` neither skip nor repeat.
+   * @defaultValue 'changed'
+   */
+  readonly orderBy?: 'changed' | 'created'
+  /**
+   * Skips this many. Jobs that arrive or leave between two calls shift an offset, but not `after`.
+   * @defaultValue 0
+   */
+  readonly offset?: number
+}
+
+export interface PauseOptions {
+  /**
+   * Ends the pause by itself after this time, by the store's clock. It never shortens another pause. 0 to 3_153_600_000_000.
+   * @defaultValue until `resume`
+   */
+  readonly forMs?: number
+}
+
 /**
  * What `list` and `find` return for a job or workflow. Times are milliseconds since 1970, by the store's clock. `attemptsMax`,
  * `backoff` and `timeoutMs` are present if they are stored with it.
@@ -274,4 +297,6 @@ export type JobStats<Status extends string = JobStatus> = Readonly<Record<Status
   /** The number of jobs that live workers have leased. */
   readonly inFlight: number
   readonly isPaused: boolean
+  /** When the pause ends, if it ends by itself. */
+  readonly pausedUntilMs?: number
 }

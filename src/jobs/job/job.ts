@@ -20,8 +20,10 @@ import {
   sharedOptionNames,
 } from '../core/options.ts'
 import { withAliasFallback } from '../core/outbox/aliases.ts'
+import { pauseName } from '../core/pause.ts'
 import { createProducer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
+import type { PauseOptions } from '../core/types.ts'
 import { watchAll } from '../core/waiting/watch-all.ts'
 import { cancelJob, createBulkMethods, rescheduleJob, retryJob } from './commands.ts'
 import { createConsumer } from './consumer.ts'
@@ -108,6 +110,7 @@ function createJob(
     watch: client.watch as Job<unknown>['watch'],
     list: client.list as Job<unknown>['list'],
     watchAll: (watchOptions) => watchAll(client, watchOptions),
+    count: (filter) => client.count(filter),
     stats: client.stats,
     history: client.history,
     workers: client.workers,
@@ -118,7 +121,7 @@ function createJob(
       rescheduleJob({ client, prepare }, id, changes),
     ),
     ...createBulkMethods(client),
-    pause: () => client.pause(true),
+    pause: (timing?: PauseOptions) => pauseName(client, timing),
     resume: () => client.pause(false),
     ...lifecycle.running,
     start,

@@ -21,6 +21,8 @@ import type {
   Listed,
   ListOptions,
   LiveWorker,
+  PagedListOptions,
+  PauseOptions,
   SharedOptions,
   WatchAllOptions,
 } from '../core/types.ts'
@@ -217,8 +219,10 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    * retained jobs, so it misses a job that expires, or is retried or discarded, before it is read.
    */
   watchAll(options?: WatchAllOptions): AsyncIterable<JobChange<Input, Result>>
-  /** Lists jobs by the time at which they got their status. One whose status changes meanwhile may be missed or listed twice. */
-  list(options?: ListOptions<JobStatus>): AsyncIterable<Listed<JobSummary<Input, Result>>>
+  /** By default, lists jobs by when they got their status. Then one whose status changes meanwhile may be missed or listed twice. */
+  list(options?: PagedListOptions<JobStatus>): AsyncIterable<Listed<JobSummary<Input, Result>>>
+  /** The exact number that `list` selects with this filter, on all its pages. */
+  count(filter?: PagedListOptions<JobStatus>): Promise<number>
   stats(): Promise<JobStats>
   /**
    * Throughput, failures and waiting time in all processes, as evenly spaced points, oldest first. The last point is incomplete.
@@ -263,6 +267,8 @@ export interface Job<Payload, Result = unknown, Input = Payload>
     filter: ListOptions<JobStatus>,
     changes: Omit<RescheduleOptions<Input>, 'input'>,
   ): Promise<number>
+  /** With `forMs`, the pause ends by itself, even if this process stops. A handler may call it, for example after a 429. */
+  pause(options: PauseOptions): Promise<void>
   /** Stops all processes from starting jobs of this name, also after a restart. Running jobs finish, and new ones can be begun. */
   pause(): Promise<void>
   resume(): Promise<void>

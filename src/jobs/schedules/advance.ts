@@ -92,7 +92,7 @@ async function decide(
     toMs === undefined
       ? schedule
       : { ...schedule, ...advancePosition(schedule, toMs, nowMs, times) }
-  const runMs = dueMs ?? requestedAtMs
+  const runMs = dueMs ?? requestedRunMs(schedule)
   if (runMs === undefined) {
     // This process's clock may be the wrong one, so let other processes try soon.
     const isAheadOfClock = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
@@ -122,6 +122,13 @@ async function decide(
   return {
     schedule: { ...advanceTo(dueMs), ...pending, requestedAtMs: undefined, stopping: undefined },
   }
+}
+
+/** A job's id has its time, so a request in the millisecond of the last run must get a later one. */
+function requestedRunMs({ requestedAtMs, lastId = '' }: StoredSchedule): number | undefined {
+  if (requestedAtMs === undefined) return undefined
+  const lastMs = parseDueMs(lastId)
+  return lastMs >= requestedAtMs ? lastMs + 1 : requestedAtMs
 }
 
 function checkClock(

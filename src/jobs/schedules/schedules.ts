@@ -14,7 +14,18 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import {
+  hasSameBounds,
+  passOverExcluded,
+  type ScheduleBounds,
+  validateBounds,
+} from '../../primitives/cron/bounds.ts'
 import { cursorOf, isBlockedByClockSkew, rewindPosition } from '../../primitives/cron/clock-gaps.ts'
+import {
+  applyControl,
+  type ControlAction,
+  refuseTimedPause,
+} from '../../primitives/cron/control.ts'
 import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
@@ -59,6 +70,8 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
     cron: true,
     timeZone: true,
     everyMs: true,
+    startAtMs: true,
+    endAtMs: true,
     input: true,
     group: true,
     priority: true,
@@ -70,6 +83,8 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
     pattern: 'cron',
     tz: 'timeZone',
     every: 'everyMs',
+    startDate: 'startAtMs',
+    endDate: 'endAtMs',
     data: 'input',
     args: 'input',
   },
@@ -156,8 +171,28 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     throw new StoreBusyError(`"${key}" of ${subject} keeps being changed by other processes`)
   }
 
+  async function control(key: string, action: ControlAction): Promise<boolean> {
+    requireKey(`key of ${subject}`, key)
+    return updateRecord(key, async (stored, records) => {
+      if (stored === undefined) return false
+      const nowMs = Math.floor(node.runtime.clock.wallMs())
+      const next = applyControl(parseSchedule(subject, stored.value), action, nowMs)
+      if (next === undefined) return true
+      // A runner takes it at once, and sets the due time that follows from the change.
+      const change = { value: JSON.stringify(next), dueInMs: 0, wakes: true }
+      const version = await records.put({ space, key, expected: stored.version, ...change })
+      return version === undefined ? undefined : true
+    })
+  }
+
   return {
     name,
+    async pause(key, options?: unknown) {
+      refuseTimedPause(subject, options)
+      return control(key, 'pause')
+    },
+    resume: (key) => control(key, 'resume'),
+    trigger: (key) => control(key, 'run-now'),
     async set(key, entry) {
       requireKey(`key of ${subject}`, key)
       const desired = await toStoredSchedule(config, entry)
@@ -222,7 +257,7 @@ async function register(config: ScheduleSetConfig, records: RecordStore): Promis
 /** @throws {InvalidArgumentError} */
 export function validateTiming(
   { subject, timesOf }: Pick<ScheduleSetConfig, 'subject' | 'timesOf'>,
-  entry: ScheduleTiming,
+  entry: ScheduleTiming & ScheduleBounds,
   nowMs: number,
 ): Timing {
   const { cron, timeZone, everyMs } = entry
@@ -239,7 +274,12 @@ export function validateTiming(
     if (ambiguity)
       throw new InvalidArgumentError(`a schedule of ${subject} is refused: ${ambiguity}`)
   }
-  const timing: Timing = everyMs === undefined ? { cron, timeZone } : { everyMs, fromMs: nowMs }
+  const bounds = validateBounds(subject, entry)
+  const fromMs = bounds.startAtMs ?? nowMs
+  const timing: Timing = {
+    ...(everyMs === undefined ? { cron, timeZone } : { everyMs, fromMs }),
+    ...bounds,
+  }
   timesOf(timing, nowMs)
   return timing
 }
@@ -289,7 +329,9 @@ export async function storeSchedule(
   const inherited = previous ? undefined : await findInheritedJob(records, config.name, key)
   const timingSource =
     previous && isSameTiming(previous.timing, desired.timing) ? previous : desired
-  const { timing, throughMs } = timingSource
+  const kept = timingSource.timing
+  const timing = { ...desired.timing, ...('everyMs' in kept && { fromMs: kept.fromMs }) }
+  const throughMs = passOverExcluded(kept, timing, timingSource.throughMs, nowMs)
   const times = config.timesOf(timing, throughMs - 1)
   // A time that was begun early is begun again under the same id, which has no effect while its job is retained.
   const { gaps } = isBlockedByClockSkew(timingSource, times, nowMs)
@@ -297,6 +339,7 @@ export async function storeSchedule(
     : timingSource
   const schedule: StoredSchedule = {
     ...desired,
+    format: hasSameBounds(timing, {}) ? desired.format : 3,
     timing,
     throughMs,
     lastId: (previous ?? inherited)?.lastId,

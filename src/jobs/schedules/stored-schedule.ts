@@ -4,19 +4,22 @@
 
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
+import { type ScheduleBounds, withinBounds } from '../../primitives/cron/bounds.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { ScheduledJobOptions } from './types.ts'
 
-export type Timing =
+export type Timing = Recurrence & ScheduleBounds
+
+type Recurrence =
   | { readonly cron: string; readonly timeZone: string }
   /** Due at `fromMs` plus each multiple of `everyMs`. */
   | { readonly everyMs: number; readonly fromMs: number }
 
 export interface StoredSchedule extends Position, ScheduledJobOptions {
-  /** 2 if it has options that release 0.3 would drop. */
-  readonly format: 1 | 2
+  /** 2 if it has options that release 0.3 would drop, and 3 if it has bounds, which 0.4 would ignore. */
+  readonly format: 1 | 2 | 3
   readonly timing: Timing
   /** In the lossless encoding. */
   readonly input: string
@@ -32,9 +35,9 @@ export interface StoredSchedule extends Position, ScheduledJobOptions {
   readonly isBackfill?: true | undefined
   /** Since when that job has been asked to stop, for `overlap: 'replace'`. */
   readonly stopping?: { readonly id: string; readonly sinceMs: number } | undefined
-  /** Set by an operator. Nothing is due until the schedule is resumed. */
+  /** Nothing is due until the schedule is resumed. */
   readonly isPaused?: boolean | undefined
-  /** An operator has asked for one run, also of a paused schedule. */
+  /** One run was requested, also of a paused schedule. */
   readonly requestedAtMs?: number | undefined
 }
 
@@ -58,9 +61,9 @@ export function parseSchedule(subject: string, text: string): StoredSchedule {
   } catch (cause) {
     throw new CorruptDataError(corrupt, { cause })
   }
-  const isKnown = stored?.format === 1 || stored?.format === 2
+  const isKnown = stored?.format === 1 || stored?.format === 2 || stored?.format === 3
   if (isKnown && stored?.timing && Number.isFinite(stored.throughMs)) return stored
-  if (!(Number(stored?.format) > 2)) throw new CorruptDataError(corrupt)
+  if (!(Number(stored?.format) > 3)) throw new CorruptDataError(corrupt)
   throw new FormatTooNewError(
     `a schedule of ${subject} was written by a newer version of Holdfast; upgrade this process`,
   )
@@ -76,8 +79,14 @@ export function pickJobOptions(options: ScheduledJobOptions): ScheduledJobOption
 /** The id of a scheduled job ends with its due time. */
 export const parseDueMs = (id: string): number => Date.parse(id.slice(id.lastIndexOf('@') + 1))
 
+/** Ignores the bounds, except a start that gives the interval of `b` another phase. */
 export function isSameTiming(a: Timing, b: Timing): boolean {
-  if ('everyMs' in a) return 'everyMs' in b && a.everyMs === b.everyMs
+  if ('everyMs' in a)
+    return (
+      'everyMs' in b &&
+      a.everyMs === b.everyMs &&
+      ((b.startAtMs ?? a.fromMs) - a.fromMs) % a.everyMs === 0
+    )
   return 'cron' in b && a.cron === b.cron && a.timeZone === b.timeZone
 }
 
@@ -93,13 +102,14 @@ const cachedMax = 1_000
 export function createDueTimesCache(subject: string): DueTimesLookup {
   const cache = new Map<string, DueTimes>()
   return (timing, afterMs) => {
-    if ('everyMs' in timing) return intervalTimes(timing.everyMs, timing.fromMs)
+    if ('everyMs' in timing)
+      return withinBounds(intervalTimes(timing.everyMs, timing.fromMs), timing)
     const key = JSON.stringify([timing.cron, timing.timeZone])
     const times =
       cache.get(key) ?? dueTimes(timing.cron, timing.timeZone, afterMs, `cron of ${subject}`)
     if (cache.size >= cachedMax) cache.clear()
     cache.set(key, times)
-    return times
+    return withinBounds(times, timing)
   }
 }
 

@@ -1,7 +1,9 @@
 /**
  * The public types of `schedules()`.
  */
+
 import type { Page } from '../../ports/node.ts'
+import type { ScheduleBounds } from '../../primitives/cron/bounds.ts'
 import type { JobBeginOptions } from '../core/types.ts'
 
 export interface SchedulesOptions<Input> {
@@ -31,7 +33,7 @@ export type ScheduleTiming =
       readonly everyMs?: undefined
     }
   | {
-      /** A fixed interval, counted from the `set` that gave it. 100 to 3_153_600_000_000. */
+      /** A fixed interval, counted from the `set` that gave it, or from `startAtMs`, which is then the first due time. 100 to 3_153_600_000_000. */
       readonly everyMs: number
       readonly cron?: undefined
       readonly timeZone?: undefined
@@ -44,10 +46,12 @@ export type ScheduledJobOptions = Pick<
 >
 
 export type ScheduleEntry<Input> = ScheduleTiming &
+  ScheduleBounds &
   ScheduledJobOptions &
   (undefined extends Input ? { readonly input?: Input } : { readonly input: Input })
 
 export type FoundSchedule<Input> = ScheduleTiming &
+  ScheduleBounds &
   ScheduledJobOptions & {
     readonly key: string
     /** In the job's present `version`. Reading it throws if this process has no `upgrade` for the stored one. */
@@ -56,7 +60,7 @@ export type FoundSchedule<Input> = ScheduleTiming &
     readonly next: Date | undefined
     /** The id of the job that it began last. */
     readonly lastId?: string
-    /** An operator has paused it in the console. `set` does not resume it. */
+    /** It was paused, in code or in the console. `set` does not resume it. */
     readonly isPaused?: true
   }
 
@@ -70,6 +74,16 @@ export interface Schedules<Input> {
   find(key: string): Promise<FoundSchedule<Input> | undefined>
   /** Jobs that it has begun continue, and `overlap` applies to them if the key is set again. @returns `false` if there was none. */
   delete(key: string): Promise<boolean>
+  /** Nothing is due until `resume`, also after a `set`. It withdraws a `trigger` that has not begun. @returns `false` if there is no such schedule. */
+  pause(key: string): Promise<boolean>
+  /** The due times of the pause are skipped. @returns `false` if there is no such schedule. */
+  resume(key: string): Promise<boolean>
+  /**
+   * Requests one run now, even during a pause or outside `startAtMs` and `endAtMs`. It resolves when the request is stored. `overlap`
+   * applies, and requests and a due time that wait together begin one job.
+   * @returns `false` if there is no such schedule.
+   */
+  trigger(key: string): Promise<boolean>
   /** Lists schedules by key. `after` is a key. A record that cannot be read is left out, with the event `scheduleUnreadable`. */
   list(page?: Page): AsyncIterable<FoundSchedule<Input>>
 }

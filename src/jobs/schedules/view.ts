@@ -4,6 +4,7 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import type { StoredRecord } from '../../ports/record-store.ts'
+import { pickBounds } from '../../primitives/cron/bounds.ts'
 import { cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { decodeValue } from '../core/values.ts'
 import type { ScheduleSetConfig } from './config.ts'
@@ -20,7 +21,7 @@ export function toScheduleView(
   const nextMs = isPaused ? undefined : timesOf(timing, throughMs - 1).next(cursorMs)
   const view = {
     key,
-    ...('everyMs' in timing ? { everyMs: timing.everyMs } : timing),
+    ...('everyMs' in timing ? { everyMs: timing.everyMs, ...pickBounds(timing) } : timing),
     input: decodeValue(schedule.input),
     ...pickJobOptions(schedule),
     next: nextMs === undefined ? undefined : new Date(nextMs),

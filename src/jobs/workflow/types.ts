@@ -17,6 +17,8 @@ import type {
   Listed,
   ListOptions,
   LiveWorker,
+  PagedListOptions,
+  PauseOptions,
   SharedOptions,
 } from '../core/types.ts'
 import type { AnySignals } from './flow-types.ts'
@@ -238,7 +240,11 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   ): Promise<(WorkflowView<Input, Result> & ByStatus<Result, WorkflowStatus>) | undefined>
   /** Its present status and progress, then each later one, until it ends. */
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result, WorkflowStatus>>
-  list(options?: ListOptions<WorkflowStatus>): AsyncIterable<Listed<WorkflowSummary<Input, Result>>>
+  list(
+    options?: PagedListOptions<WorkflowStatus>,
+  ): AsyncIterable<Listed<WorkflowSummary<Input, Result>>>
+  /** The exact number that `list` selects with this filter, on all its pages. */
+  count(filter?: PagedListOptions<WorkflowStatus>): Promise<number>
   stats(): Promise<JobStats<WorkflowStatus>>
   /** Throughput, failures and waiting time of all runs, as `history` of a job gives them. For the steps of one run, use `find`. */
   history(options?: HistoryOptions): Promise<HistoryPoint[]>
@@ -343,6 +349,8 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   retryAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
   discardAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
 
+  /** With `forMs`, the pause ends by itself, even if this process stops. A handler may call it, for example after a 429. */
+  pause(options: PauseOptions): Promise<void>
   /** No process starts or resumes a run until `resume`, also after restarts. Runs that are executing continue until they wait. */
   pause(): Promise<void>
   /**

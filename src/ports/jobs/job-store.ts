@@ -10,11 +10,13 @@
  * groups compare by their UTF-8 bytes. The feature checks arguments and batches calls; a driver does neither. Errors are as
  * in `QueueStore`.
  */
+
 import type { HoldsValues } from '../data/stored-values.ts'
 import type { DatabaseStore } from '../database-store.ts'
 import type { TransactionPart } from '../transaction.ts'
 import type { JobAdmin } from './job-admin.ts'
 import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
+import type { JobSearch } from './job-search.ts'
 import type { JobTags, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
 export interface JobStore extends HoldsValues {
@@ -25,8 +27,13 @@ export interface JobStore extends HoldsValues {
   declare(name: string, kind: JobKind): Promise<JobKind>
   /** Lists the declared names. It creates nothing, even in a store that has never had a job. */
   names(): Promise<readonly JobName[]>
-  /** While a name is paused, `take` leases nothing. */
+  /** While a name is paused, `take` leases nothing. `false` also ends a timed pause. */
   pause(name: string, isPaused: boolean): Promise<void>
+  /**
+   * Pauses a name until at least `forMs` from now, independently of `pause`. Meanwhile, an exchange that would have leased or
+   * surveyed jobs has a `nextInMs` no later than the end.
+   */
+  pauseFor?(name: string, forMs: number): Promise<void>
 
   /** Stores 1 to 1_000 jobs, in order. No two have the same id, debounce key or unique key. */
   add(name: string, jobs: readonly NewJob[]): Promise<readonly AddResult[]>
@@ -67,6 +74,7 @@ export interface JobStore extends HoldsValues {
   output?(name: string, id: string, after: number, limit: number): Promise<readonly string[]>
   list(name: string, page: JobPage): Promise<JobListing>
   counts(name: string): Promise<JobCounts>
+  readonly search?: JobSearch | undefined
   readonly admin?: JobAdmin | undefined
 
   /**
@@ -131,6 +139,8 @@ export interface JobName {
   readonly name: string
   readonly kind: JobKind
   readonly isPaused: boolean
+  /** When the pause ends, if it ends by itself. */
+  readonly pausedUntilMs?: number
 }
 
 /**
@@ -218,6 +228,8 @@ export interface JobCounts {
   /** Leases that have not expired. */
   readonly leased: number
   readonly isPaused: boolean
+  /** When the pause ends, if it ends by itself. */
+  readonly pausedUntilMs?: number
 }
 
 /** @deprecated Use `AddResult`. */

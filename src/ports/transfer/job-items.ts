@@ -12,8 +12,12 @@ export interface NameItem extends TransferItem {
   readonly type: 'name'
   readonly kind: JobKind
   readonly isPaused: boolean
-  /** No job of this name has a higher `sequence`. */
-  readonly local: { readonly sequenceMax: number }
+  readonly local: {
+    /** No job of this name has a higher `sequence`. */
+    readonly sequenceMax: number
+    /** The end of a timed pause, which can pass during the move. */
+    readonly pausedUntilMs?: number | undefined
+  }
 }
 
 /** `expiresAtMs` is the `dueAtMs` of a job in the state `ended`. */

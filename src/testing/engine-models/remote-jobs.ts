@@ -13,6 +13,11 @@ export function jobService(jobs: JobStore): LinkService {
       'jobs.declare': jobs.declare,
       'jobs.names': jobs.names,
       'jobs.pause': jobs.pause,
+      ...(jobs.pauseFor && { 'jobs.pauseFor': jobs.pauseFor }),
+      ...(jobs.search && {
+        'jobs.count': jobs.search.count,
+        'jobs.byCreation': jobs.search.byCreation,
+      }),
       'jobs.add': jobs.add,
       'jobs.exchange': jobs.exchange,
       'jobs.get': jobs.get,
@@ -43,6 +48,11 @@ export function remoteJobs(runtime: Runtime, link: Link): JobStore {
     declare: (...values) => link.call('jobs.declare', ...values),
     names: () => link.call('jobs.names'),
     pause: (...values) => link.call('jobs.pause', ...values),
+    pauseFor: (...values) => link.call('jobs.pauseFor', ...values),
+    search: {
+      count: (...values) => link.call('jobs.count', ...values),
+      byCreation: (...values) => link.call('jobs.byCreation', ...values),
+    },
     add: (...values) => link.call('jobs.add', ...values),
     exchange: (...values) => link.call('jobs.exchange', ...values),
     get: (...values) => link.call('jobs.get', ...values),

@@ -1,6 +1,7 @@
 /**
  * The forms that create and edit a schedule of a `schedules()` set, and its next due times.
  */
+
 import { StoreBusyError } from '../../../errors.ts'
 import { decodeValue, encodeValue } from '../../../jobs/core/values.ts'
 import {
@@ -21,6 +22,7 @@ import {
 } from '../../../jobs/schedules/stored-schedule.ts'
 import type { ScheduleTiming } from '../../../jobs/schedules/types.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { pickBounds } from '../../../primitives/cron/bounds.ts'
 import { findStore } from '../stores.ts'
 import {
   checkInput,
@@ -72,10 +74,19 @@ function revisionOfSchedule(node: HoldfastNode, schedule: StoredSchedule): strin
   return hashRevision(node, [when, input, version, pickJobOptions(schedule)])
 }
 
-async function parseTiming(node: HoldfastNode, { timing }: FormFields): Promise<Timing> {
+/** The form has no fields for the start and end, so an edit keeps them. */
+async function parseTiming(
+  node: HoldfastNode,
+  { timing }: FormFields,
+  stored: StoredSchedule | undefined,
+): Promise<Timing> {
   const { cron, timeZone, everyMs } = Object(timing)
   const check = (settings: object) => () =>
-    validateTiming({ subject, timesOf }, settings as ScheduleTiming, nowOf(node))
+    validateTiming(
+      { subject, timesOf },
+      { ...(settings as ScheduleTiming), ...pickBounds(stored?.timing) },
+      nowOf(node),
+    )
   if (everyMs !== undefined) return checkField('everyMs', check({ cron, everyMs }))
   await checkField('timeZone', check({ cron: '0 0 * * *', timeZone })).catch((cause: unknown) => {
     const message = `the time zone is not valid; expected an IANA name such as Europe/Berlin`
@@ -90,7 +101,7 @@ async function open(node: HoldfastNode, request: CheckedRequest): Promise<FormSt
   const { stored } = form === 'edit' ? await read(id) : {}
   if (form === 'edit' && stored === undefined) throw formError(`the schedule "${id}" was deleted`)
   if (fields.timing !== undefined)
-    return { times: nextTimes(await parseTiming(node, fields), stored, nowOf(node)) }
+    return { times: nextTimes(await parseTiming(node, fields, stored), stored, nowOf(node)) }
   const definition = await inferDefinition(node, to.kind, to.name)
   requireSameEncryption(node, definition, true)
   const input = scheduleInputHint(definition, stored)
@@ -106,7 +117,10 @@ async function open(node: HoldfastNode, request: CheckedRequest): Promise<FormSt
     tags,
     attemptsMax,
     timeoutMs,
-    timing: 'cron' in timing ? timing : { everyMs: timing.everyMs },
+    timing:
+      'cron' in timing
+        ? { cron: timing.cron, timeZone: timing.timeZone }
+        : { everyMs: timing.everyMs },
     input: formatInput(decodeValue(stored.input)),
     revision: revisionOfSchedule(node, stored),
   }
@@ -148,7 +162,7 @@ async function buildSchedule(
   const isJob = definition.kind === 'job'
   for (const field of ['attemptsMax', 'timeoutMs'] as const)
     if (!isJob && fields[field]) throw formError('a workflow sets this in its code', field)
-  const timing = stored && !fields.timing ? stored.timing : await parseTiming(node, fields)
+  const timing = stored && !fields.timing ? stored.timing : await parseTiming(node, fields, stored)
   let version = stored?.version ?? 1
   if (stored === undefined && isJob) version = requireVersion(definition, fields.version).version
   let input = stored?.input

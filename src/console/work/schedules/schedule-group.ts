@@ -3,7 +3,9 @@
  */
 
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
-import { advancePosition, cursorOf, type Position } from '../../../primitives/cron/clock-gaps.ts'
+import type { ScheduleBounds } from '../../../primitives/cron/bounds.ts'
+import { cursorOf } from '../../../primitives/cron/clock-gaps.ts'
+import type { Control } from '../../../primitives/cron/control.ts'
 import type { DueTimes } from '../../../primitives/cron/due-times.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../types.ts'
 
@@ -36,12 +38,6 @@ export const allowedActions = ({ status }: WorkEntry): readonly WorkAction[] =>
 
 const lateMs = 60_000
 
-/** The fields of a record that an operator sets. */
-export interface Control extends Position {
-  readonly isPaused?: boolean | undefined
-  readonly requestedAtMs?: number | undefined
-}
-
 export function deriveState(
   control: Control,
   times: DueTimes | undefined,
@@ -50,23 +46,6 @@ export function deriveState(
   if (control.isPaused) return { status: 'paused' }
   const dueAtMs = times?.next(cursorOf(control, nowMs))
   return { status: dueAtMs !== undefined && dueAtMs < nowMs - lateMs ? 'late' : 'active', dueAtMs }
-}
-
-/**
- * Applies an operator's action. Runs that were missed during a pause are skipped.
- * @returns `undefined` if nothing changes.
- */
-export function applyControl<State extends Control>(
-  state: State,
-  action: WorkAction,
-  nowMs: number,
-): State | undefined {
-  const { isPaused, requestedAtMs } = state
-  if (action === 'pause' && !isPaused) return { ...state, isPaused: true, requestedAtMs: undefined }
-  if (action === 'resume' && isPaused)
-    return { ...state, isPaused: undefined, ...advancePosition(state, nowMs, nowMs) }
-  if (action === 'run-now' && requestedAtMs === undefined) return { ...state, requestedAtMs: nowMs }
-  return undefined
 }
 
 export function timeFacts({ status, dueAtMs }: WorkEntry, times: DueTimes | undefined): WorkFact[] {
@@ -80,6 +59,12 @@ export function timeFacts({ status, dueAtMs }: WorkEntry, times: DueTimes | unde
   }
   return facts
 }
+
+export const boundFacts = ({ startAtMs, endAtMs }: ScheduleBounds = {}): WorkFact[] =>
+  [
+    { label: 'Start', atMs: startAtMs },
+    { label: 'End', atMs: endAtMs },
+  ].filter(({ atMs }) => atMs !== undefined)
 
 export function notesOf(
   { status }: WorkEntry,

@@ -1,6 +1,7 @@
 /**
  * A set of `schedules()`: each of its schedules begins a job or a workflow.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { decodeValue } from '../../../jobs/core/values.ts'
 import { rememberLastJob } from '../../../jobs/schedules/inherited-job.ts'
@@ -14,13 +15,14 @@ import {
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
+import { applyControl } from '../../../primitives/cron/control.ts'
 import { findStore } from '../stores.ts'
 import type { WorkEntry, WorkFact } from '../types.ts'
 import { formatInterval, toWorkValue } from '../values.ts'
 import { createFailureReader, type GetFailure } from './last-failures.ts'
 import {
   allowedActions,
-  applyControl,
+  boundFacts,
   deriveState,
   notesOf,
   type ScheduleGroup,
@@ -110,6 +112,7 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
             ? []
             : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunFacts(last)]),
           ...timeFacts(entry, times),
+          ...boundFacts(stored.timing),
           { label: 'Missed runs', text: missed },
           { label: 'Overlap', text: overlap },
           ...(group === undefined ? [] : [{ label: 'Group', text: group }]),

@@ -1,13 +1,15 @@
 /**
  * The schedules of `schedule()`: each runs a function of the application, and its record keeps the last runs.
  */
+
 import { parseState, scheduleSpace } from '../../../compute/schedule/schedule-record.ts'
 import { createDueTimesCache } from '../../../jobs/schedules/stored-schedule.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
+import { applyControl } from '../../../primitives/cron/control.ts'
 import type { WorkAttempt, WorkEntry } from '../types.ts'
 import {
   allowedActions,
-  applyControl,
+  boundFacts,
   deriveState,
   notesOf,
   type ScheduleGroup,
@@ -59,7 +61,7 @@ export function createStaticGroup(): ScheduleGroup {
       return {
         ...entry,
         actions: allowedActions(entry),
-        facts: [...last, ...timeFacts(entry, times)],
+        facts: [...last, ...timeFacts(entry, times), ...boundFacts(stored.line)],
         values: [],
         attemptList: [...ended, ...open],
         notes: notesOf(entry, stored),

@@ -1,6 +1,7 @@
 /**
  * Encodes the exchanges of many job names as arguments of `holdfast_job_exchange_batch_v2`, and parses its rows.
  */
+
 import type {
   Exchange,
   JobWrite,
@@ -11,6 +12,7 @@ import type { BatchExchangeResult, Locked } from '../../../ports/jobs/job-store.
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import type { Pauses } from '../../shared/jobs/timed-pause.ts'
 import {
   allowedStateList,
   keepsLaterEntries,
@@ -36,6 +38,8 @@ export interface ExchangeContext {
   readonly bytes: number
   /** When a call with maintenance next sweeps orphaned tags and output, by the monotonic clock. All calls of a store share it. */
   readonly sweep: { dueAtMs: number }
+  /** The scopes whose timed pause stops the call. */
+  readonly checked: readonly string[]
   /** A retry whose unique key has no committed row is `locked`, because another transaction may be inserting that. */
   readonly skipsNewKeys?: boolean
 }
@@ -49,7 +53,7 @@ export async function exchangeBatch(
   context: ExchangeContext,
   requests: readonly ScopedExchange[],
   waits: boolean,
-): Promise<readonly BatchExchangeResult[]> {
+): Promise<readonly BatchExchangeResult[] | Pauses> {
   try {
     return await callExchange(context, requests, waits)
   } catch (error) {
@@ -65,7 +69,9 @@ export async function exchangeBatch(
       ...request,
       exchange: { ...request.exchange, tends: false },
     }))
-    return (await callExchange(context, withoutMaintenance, false)).map((result, index) =>
+    const results = await callExchange(context, withoutMaintenance, false)
+    if (results instanceof Map) return results
+    return results.map((result, index) =>
       requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
     )
   }
@@ -77,8 +83,8 @@ async function callExchange(
   context: ExchangeContext,
   unsorted: readonly ScopedExchange[],
   waits: boolean,
-): Promise<readonly BatchExchangeResult[]> {
-  const { statements, clock, sweep, bytes } = context
+): Promise<readonly BatchExchangeResult[] | Pauses> {
+  const { statements, clock, sweep, bytes, checked } = context
   const requests = unsorted.map(({ scope, exchange }, index) => {
     const writes = exchange.writes.map((write, place) => ({ write, place }))
     if (waits) writes.sort((a, b) => compare(a.write.id, b.write.id))
@@ -88,16 +94,23 @@ async function callExchange(
   const sweeps =
     unsorted.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
   if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
-  const rows = await callProcedure(statements, 'holdfast_job_exchange_batch_v2', [
+  const procedure =
+    checked.length > 0 ? 'holdfast_job_exchange_unless_paused' : 'holdfast_job_exchange_batch_v2'
+  const rows = await callProcedure(statements, procedure, [
     encodeWrites(context, requests),
     JSON.stringify(requests.map(encodeRequest)),
     toJsonOrNull(requests.flatMap(encodeGroupCounts)),
     Number(waits),
     Number(sweeps),
     bytes,
+    ...(checked.length > 0 ? [JSON.stringify(checked)] : []),
   ])
 
   const [call = {}] = rows
+  if (call.part !== 'call') {
+    if (sweeps) sweep.dueAtMs = Number.NEGATIVE_INFINITY
+    return new Map(rows.map((row) => [String(row.scope), Number(row.left_ms)]))
+  }
   if (Number(call.has_more_orphans) === 1) sweep.dueAtMs = Number.NEGATIVE_INFINITY
   const nowMs = Number(call.t)
   const outcomes = String(call.written).split(';').values()

@@ -2,14 +2,16 @@
  * Jobs and workflow runs in MySQL and MariaDB. Each change is one procedure call. Notifications reach only this process, so
  * other processes poll.
  */
+
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
-import { toJobCounts, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import { toJobCounts, toJobName, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
+import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection } from '../client.ts'
@@ -22,13 +24,24 @@ import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
 import { type ListSource, listJobs } from './list.ts'
 import { mysqlJobSchemas } from './schema.ts'
-import { exactDue, isRetained, journalLength, nowMs, runningJobs } from './sql.ts'
+import { mysqlJobSearch } from './search.ts'
+import {
+  exactDue,
+  extendPauseSql,
+  isRetained,
+  journalLength,
+  nowMs,
+  pausedUntil,
+  runningJobs,
+} from './sql.ts'
 import { createTagDigests } from './tags.ts'
 
 type Row = Rows[number]
 
-const namesStatement =
-  'select name, kind, paused from holdfast_job_name where namespace = ? order by name'
+const namesStatement = `select name, kind, paused, ${pausedUntil('n.scope')} as paused_until
+  from holdfast_job_name as n where namespace = ? order by name`
+const resumeStatement = `update holdfast_job_name as n left join holdfast_job_pause as p on p.scope = n.scope
+  set n.paused = false, p.expires = 0 where n.scope = ?`
 const journalStatement = `select name, value from holdfast_job_entry
   where job = (select seq from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
     and position <= (select ${journalLength} from holdfast_job where scope = ? and id = ?)
@@ -39,7 +52,7 @@ const outputStatement = `select value from holdfast_job_output_value
 
 const totalsStatement = `select queued + running - leased as ready, leased,
     ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
-    (select paused from holdfast_job_name where scope = ?) as paused
+    (select paused from holdfast_job_name where scope = ?) as paused, ${pausedUntil('?')} as paused_until
   from (select count(*) as queued, min(due) as queued_since from holdfast_job
       where scope = ? and state in ('delayed', 'waiting') and due <= ${nowMs}) as queue,
     (select count(*) as running, count(if(${exactDue} > ${nowMs}, 1, null)) as leased, min(${exactDue}) as first_expiry
@@ -106,15 +119,20 @@ export function mysqlJobs(
       return results
     },
     async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
-      const scoped = requests.map(({ name, exchange }) => ({ scope: scope(name), exchange }))
       const statements = isHeartbeat ? connection.urgent : connection
       const call = () =>
         connection.sized(
-          scoped.flatMap(({ scope: key, exchange }) =>
-            exchange.tends || exchange.take ? key : [],
+          requests.flatMap(({ name, exchange }) =>
+            exchange.tends || exchange.take ? scope(name) : [],
           ),
           (bytes) =>
-            exchangeBatch({ ...exchangeContext, statements, bytes }, scoped, waitsForLocks),
+            exchangeUnlessPaused(requests, scope, (allowed, checked) =>
+              exchangeBatch(
+                { ...exchangeContext, statements, bytes, checked },
+                allowed.map(({ name, exchange }) => ({ scope: scope(name), exchange })),
+                waitsForLocks,
+              ),
+            ),
           requests.reduce((sum, { exchange }) => sum + exchange.writes.length, 0),
         )
       const results = await call().catch(async (error: unknown) => {
@@ -135,15 +153,15 @@ export function mysqlJobs(
     async names() {
       if (!(await openIfExists())) return []
       const rows = await connection.query<Row>(namesStatement, [namespace])
-      return rows.map(({ name, kind, paused }) => ({
-        name: String(name),
-        kind: kind as JobKind,
-        isPaused: Number(paused) === 1,
-      }))
+      return rows.map(toJobName)
     },
     async pause(name, isPaused) {
-      await declare(name, kinds.get(name) ?? 'job', Number(isPaused))
+      if (isPaused) await declare(name, kinds.get(name) ?? 'job', 1)
+      else await connection.query(resumeStatement, [scope(name)])
       notify(name, 'ready')
+    },
+    async pauseFor(name, forMs) {
+      await connection.query(extendPauseSql(`${nowMs} + ?`), [scope(name), forMs])
     },
     ...withSingleName(batch),
     database,
@@ -180,10 +198,11 @@ export function mysqlJobs(
       const key = scope(name)
       const [statuses, [totals]] = await Promise.all([
         countStatuses(connection, key),
-        connection.query<Row>(totalsStatement, [key, key, key]),
+        connection.query<Row>(totalsStatement, [key, key, key, key]),
       ])
       return toJobCounts(statuses, totals)
     },
+    search: mysqlJobSearch(scope, connection, digestsOf),
     admin: mysqlJobAdmin({ statements: connection, namespace, ensureTables, openIfExists }),
     watch: (name, kind, wake) => watchers.add(`${kind}:${name}`, wake),
   }

@@ -38,3 +38,12 @@ export const keyRetentionMs = 3_600_000
 
 /** Holds a JSON object, with a member for each call whose job was not added, until the caller has read that. */
 export const outcomesVariable = '@holdfast_job_outcomes'
+
+/** The end of a timed pause, or null. */
+export const pausedUntil = (scope: string): string =>
+  `(select expires from holdfast_job_pause as p where p.scope = ${scope} and expires > ${nowMs})`
+
+export const extendPauseSql = (
+  untilMs: string,
+): string => `insert into holdfast_job_pause (scope, expires) values (?, ${untilMs})
+  on duplicate key update expires = greatest(expires, values(expires))`

@@ -1,6 +1,7 @@
 /**
  * Pages of jobs, entries and output. A page is measured first, so that the server sends no value beyond its limit in bytes.
  */
+
 import {
   type JobSortKey,
   type JobTransferTables,
@@ -10,7 +11,7 @@ import {
 } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlValue } from '../client.ts'
-import { idText, isRetained, storedJobColumns } from '../jobs/sql.ts'
+import { idText, isRetained, pausedUntil, storedJobColumns } from '../jobs/sql.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { serverKindOf } from '../server/preflight.ts'
 import { withMysqlCollation } from '../sql.ts'
@@ -18,7 +19,7 @@ import type { MysqlTransferContext } from './context.ts'
 
 type Row = Rows[number]
 
-const nameStatement = `select kind, paused, low, high from holdfast_job_name,
+const nameStatement = `select kind, paused, ${pausedUntil('n.scope')} as paused_until, low, high from holdfast_job_name as n,
   (select min(seq) as low, max(seq) as high from holdfast_job force index (holdfast_job_ready) where scope = ?) as bounds
   where scope = ?`
 

@@ -2,12 +2,13 @@
  * Stores pages of jobs. Each statement commits by itself and is safe to repeat. A job is stored before the rows that belong to it,
  * because the workers of other namespaces delete rows without a job.
  */
+
 import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
 import { callProcedure } from '../jobs/call-procedure.ts'
 import { invalidateCountStatement } from '../jobs/counts.ts'
-import { keyRetentionMs } from '../jobs/sql.ts'
+import { extendPauseSql, keyRetentionMs } from '../jobs/sql.ts'
 import { createTagDigests, type TagDigests } from '../jobs/tags.ts'
 import type { MysqlTransferContext } from './context.ts'
 
@@ -168,6 +169,8 @@ export function createJobWriter({
     async writeName(name, { kind, isPaused, local }) {
       const scope = scopeOf(namespace, name)
       await connection.query(nameStatement, [scope, namespace, name, kind, Number(isPaused)])
+      if (local.pausedUntilMs)
+        await connection.query(extendPauseSql('?'), [scope, local.pausedUntilMs])
       for (;;) {
         const values = [scope, local.sequenceMax + 1]
         const [row] = await connection.sized([scope], (bytes) =>

@@ -20,9 +20,16 @@ import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.t
 import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
 import { createByteLimits } from '../../shared/connection/byte-limits.ts'
 import { reportSweep } from '../../shared/connection/outages.ts'
-import { pageStart, toJobListing, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import {
+  pageStart,
+  toJobListing,
+  toJobName,
+  toJournalEntry,
+  toStoredJob,
+} from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
+import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { createScanPositions, watchHorizon } from '../positions/scan-positions.ts'
@@ -40,7 +47,8 @@ import {
 } from './encoding.ts'
 import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'
 import { postgresJobSchema } from './schema.ts'
-import { APPEND, toJobScope, typedJobColumns } from './sql.ts'
+import { postgresJobSearch } from './search.ts'
+import { APPEND, extendPauseSql, nowMs, pausedUntil, toJobScope, typedJobColumns } from './sql.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -53,13 +61,15 @@ const DECLARE = `
   select name, kind, (select nextval('holdfast_job_seq')) <= greatest(
     (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind from declared`
 const PAUSE = `
+  with ended as (delete from holdfast_job_linger where scope = 'pause:' || $1::text and not $5::boolean)
   insert into holdfast_job_name (scope, namespace, name, kind, paused) values ($1::text, $2::text, $3::text, $4::text, $5::boolean)
   on conflict (scope) do update set paused = excluded.paused`
 /** Logical replication does not copy sequences. The margin covers jobs added by processes that have started in the meantime. */
 const ADVANCE_SEQUENCE = `
   select setval('holdfast_job_seq', max(seq) + 1000000) from holdfast_job having max(seq) >= nextval('holdfast_job_seq')`
-const NAMES =
-  'select name, kind, paused from holdfast_job_name where namespace = $1::text order by name'
+const NAMES = `
+  select name, kind, paused, ${pausedUntil('n.scope')} as paused_until
+  from holdfast_job_name n where namespace = $1::text order by name`
 const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
 const ADD_NEW = 'select holdfast_job_add_new($1::text::json) as result'
 const ADD_IN = `
@@ -68,9 +78,11 @@ const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
 const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'own')}`
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 const EXCHANGE = `
-  select holdfast_job_exchange_batch_v2(
+  select pauses, case when pauses is null then holdfast_job_exchange_batch_v2(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json,
-    $9::text::jsonb, $10::bigint) as result`
+    $9::text::jsonb, $10::bigint) end as result
+  from (select json_agg(json_build_array(substr(scope, 7), greatest(1, expires - ${nowMs})))::text as pauses
+    from holdfast_job_linger where scope = any($11::text::text[]) and expires > ${nowMs}) timed`
 const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`
 const JOURNAL =
   'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'
@@ -223,18 +235,17 @@ export function postgresJobs(
       const appendValues = toAppendValues(getScope, requests)
       const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
       if (appended != null) return [parseAppendResult(appended)]
-      const { values, parseResults } = buildExchangeCall(
-        getScope,
-        requests,
-        waitsForLocks,
-        beginScan,
-      )
-      const [row] = await byteLimits.use(
-        requests.filter(({ exchange }) => exchange.tends).map(({ name }) => name),
-        (bytes) =>
-          query(EXCHANGE, [...values, bytes], isHeartbeat ? connection.urgent : connection),
-      )
-      const results = parseResults(row?.result)
+      const results = await exchangeUnlessPaused(requests, getScope, async (allowed, checked) => {
+        const call = buildExchangeCall(getScope, allowed, waitsForLocks, beginScan)
+        const pauseKeys = checked.map((scope) => `pause:${scope}`)
+        const target = isHeartbeat ? connection.urgent : connection
+        const [row] = await byteLimits.use(
+          requests.filter(({ exchange }) => exchange.tends).map(({ name }) => name),
+          (bytes) => query(EXCHANGE, [...call.values, bytes, pauseKeys], target),
+        )
+        if (row?.pauses == null) return call.parseResults(row?.result)
+        return new Map<string, number>(JSON.parse(String(row.pauses)))
+      })
       const clientNotifications: ScopedNotification[] = []
       for (const [index, { name, exchange }] of requests.entries()) {
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
@@ -264,15 +275,14 @@ export function postgresJobs(
       if (!ensureTables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
       await ensureTables()
       const rows = await query(NAMES, [namespace])
-      return rows.map(({ name, kind, paused }) => ({
-        name: String(name),
-        kind: kind as JobKind,
-        isPaused: paused === true,
-      }))
+      return rows.map(toJobName)
     },
     async pause(name, isPaused) {
       await query(PAUSE, [getScope(name), namespace, name, kindOf(name), isPaused])
       await notifier.ensure([[getScope(name), 'ready']])
+    },
+    async pauseFor(name, forMs) {
+      await query(extendPauseSql(`${nowMs} + $2::bigint`), [getScope(name), forMs])
     },
     ...withSingleName(batch),
     *addIn(name, job, waitFor) {
@@ -299,6 +309,7 @@ export function postgresJobs(
       (await query(OUTPUT, [getScope(name), id, after, limit])).map(({ value }) => String(value)),
     list: (name, page) => listJobs(query, getScope(name), page),
     counts: (name) => countJobs(getScope(name)),
+    search: postgresJobSearch(getScope, query),
     admin: postgresJobAdmin(namespace, getScope, (text, values) =>
       ensureTables().then(() => query(text, values)),
     ),

@@ -20,3 +20,11 @@ export const typedJobColumns = `id text, state text, status text, input text, me
 /** The fast path for an exchange that only appends one journal entry. */
 export const APPEND =
   'select holdfast_job_append($1::text, $2::text, $3::text, $4::int, $5::text) as result'
+
+/** The end of a timed pause, or null. Such ends share the table of `keepExpired`, under a prefix that no scope has. */
+export const pausedUntil = (scope: string): string =>
+  `(select expires from holdfast_job_linger pause where pause.scope = 'pause:' || ${scope} and expires > ${nowMs})`
+
+export const extendPauseSql = (untilMs: string): string => `
+  insert into holdfast_job_linger as pause (scope, expires) values ('pause:' || $1::text, ${untilMs})
+  on conflict (scope) do update set expires = greatest(pause.expires, excluded.expires)`

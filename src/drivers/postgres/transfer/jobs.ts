@@ -4,6 +4,7 @@
  * A table that has just been filled has no statistics, and a plan for 1,000 rows could then sort all jobs of the name for each page.
  * So every statement finds one row at a time, by its key or by a step in a recursive query.
  */
+
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { JobItem } from '../../../ports/transfer/job-items.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
@@ -14,14 +15,14 @@ import {
   pageBytesMax,
   pageItemsMax,
 } from '../../shared/jobs/job-transfer.ts'
-import { nowMs, toJobScope } from '../jobs/sql.ts'
+import { extendPauseSql, nowMs, pausedUntil, toJobScope } from '../jobs/sql.ts'
 import type { PostgresTransferContext } from './context.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
 const NAMES = 'select name from holdfast_job_name where namespace = $1::text order by name'
 const NAME = `
-  select kind, paused, low::text, high::text
+  select kind, paused, ${pausedUntil('$1::text')} as paused_until, low::text, high::text
   from holdfast_job_name, (select min(seq) as low, max(seq) as high from holdfast_job where scope = $1::text) numbers
   where scope = $1::text`
 
@@ -126,6 +127,8 @@ export function postgresJobCollection(context: PostgresTransferContext): Collect
     readPartsAfter: (name, type, id, after) =>
       connection.query(partsAfterSql(type), [scope(name), id, after]),
     async writeName(name, { kind, isPaused, local }) {
+      if (local.pausedUntilMs)
+        await connection.query(extendPauseSql('$2::bigint'), [scope(name), local.pausedUntilMs])
       const values = [scope(name), namespace, name, kind, isPaused, local.sequenceMax]
       return Number((await connection.query<Row>(WRITE_NAME, values))[0]?.lowest)
     },

@@ -175,11 +175,12 @@ export type ExchangeReply = readonly [
       ]
     | LuaNil,
   survey: string | LuaNil,
+  pausedUntil?: string,
 ]
 
 export function parseExchangeResult(reply: ExchangeReply, nowMs: number): ExchangeResult {
-  const [written, taken, isTruncated, maintenance, groupCounts] = reply
-  const nextMs = maintenance ? Number(maintenance[1]) : neverMs
+  const [written, taken, isTruncated, maintenance, groupCounts, pausedUntil = neverMs] = reply
+  const nextMs = Math.min(maintenance ? Number(maintenance[1]) : neverMs, Number(pausedUntil))
   return {
     written: written === '' ? [] : written.split(',').map(parseWriteResult),
     taken: taken.map((job) => parseJob(job)),

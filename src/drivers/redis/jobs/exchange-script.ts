@@ -25,8 +25,9 @@ const nameFields = `
 local cachedName
 local function nameFields()
   if not cachedName then
-    local values = call('HMGET', base .. 'name', 'paused', 'gate', 'rate', 'linger')
-    cachedName = { isPaused = values[1] == '1', gate = values[2], rate = values[3], linger = values[4] }
+    local values = call('HMGET', base .. 'name', 'paused', 'gate', 'rate', 'linger', 'pausedUntil')
+    local pausedUntil = values[5] and tonumber(values[5]) > now and values[5]
+    cachedName = { isPaused = values[1] == '1' or pausedUntil, pausedUntil = pausedUntil, gate = values[2], rate = values[3], linger = values[4] }
   end
   return cachedName
 end
@@ -329,7 +330,8 @@ local function forName(request, nameKey)
   local taken, isTruncated = {}, 0
   if request.take then taken, isTruncated = lease(request.take, nameKey) end
   flush()
-  return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey) or false }
+  local surveyed = request.survey and survey(request.survey) or false
+  return { written, taken, isTruncated, maintenance, surveyed, cachedName and cachedName.pausedUntil or nil }
 end
 local requests = decode(ARGV[1])
 ${forEachName}`),

@@ -7,6 +7,7 @@ import type { ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Clock, Timers } from '../../../runtime/clock.ts'
+import { toPauseState } from '../../shared/jobs/job-rows.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { escapeName, scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
@@ -33,10 +34,12 @@ import {
   getScript,
   journalScript,
   outputScript,
+  pauseForScript,
   pauseScript,
   readHashScript,
   setIfAbsentScript,
 } from './scripts.ts'
+import { redisJobSearch } from './search.ts'
 import { redisJobValues } from './stored-values.ts'
 
 /** The request of one job name within a batched script call. */
@@ -102,14 +105,15 @@ export function redisJobs(
       )
       names.sort((a, b) => (a.name < b.name ? -1 : 1))
       return Promise.all(
-        names.map(async (entry) => ({
-          ...entry,
-          isPaused: (await store.counts(entry.name)).isPaused,
-        })),
+        names.map(async (entry) => {
+          const { isPaused, pausedUntilMs } = await store.counts(entry.name)
+          return { ...entry, isPaused, ...(pausedUntilMs !== undefined && { pausedUntilMs }) }
+        }),
       )
     },
     pause: (name, isPaused) =>
       runScript<void>(pauseScript, name, [keyPrefix(name), Number(isPaused)]),
+    pauseFor: (name, forMs) => runScript<void>(pauseForScript, name, [forMs]),
     ...withSingleName(batch),
     // In a cluster each name has its own slot, and must not wait for another name's primary.
     batch: connection.isCluster ? undefined : batch,
@@ -128,14 +132,13 @@ export function redisJobs(
     output: (name, id, after, limit) => runScript(outputScript, name, [id, after, limit]),
     list: (name, page) => listJobs((script, values) => runScript(script, name, values), page),
     async counts(name) {
-      const [ready = 0, oldestMs = 0, leased = 0, paused, ...counts] = await runScript<number[]>(
-        countsScript,
-        name,
-        statuses,
-      )
+      const [ready = 0, oldestMs = 0, leased = 0, paused, untilMs, ...counts] = await runScript<
+        number[]
+      >(countsScript, name, statuses)
       const byStatus = Object.fromEntries(statuses.map((status, index) => [status, counts[index]]))
-      return { statuses: byStatus, ready, oldestMs, leased, isPaused: paused === 1 }
+      return { statuses: byStatus, ready, oldestMs, leased, ...toPauseState(paused, untilMs) }
     },
+    search: redisJobSearch((name) => (script, values) => runScript(script, name, values)),
     admin: redisJobAdmin(connection, keyPrefix),
     watch: (name, kind, wake) =>
       subscribeWithRetry(timers, wake, (onChange) =>

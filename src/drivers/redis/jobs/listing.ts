@@ -18,27 +18,21 @@ export type RunScript = <Reply>(
   values: readonly (string | number)[],
 ) => Promise<Reply>
 
-const scannedMax = 1_000
+export const scannedMax = 1_000
 
 /** A filter is the JSON of a page's `group` and `tags`. */
-const filterFunction = `
+export const filterFunction = `
 local function matches(id, filter)
   local job = read(id)
   if not job or (filter.group and filter.group ~= job[GROUP]) then return false end
   for name, value in pairs(filter.tags or {}) do
     if not job[TAGS] or job[TAGS][name] ~= value then return false end
   end
-  return true
+  return job
 end
 `
 
-/**
- * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to include expired
- * jobs that are still stored. Returns the server time, the jobs, and the time and id of the next cursor.
- */
-const statusPageScript = `${prelude}${filterFunction}
-local isBackwards, limit, filter = ARGV[2] == '1', tonumber(ARGV[6]), decode(ARGV[7])
-local reach = next(filter) and ${scannedMax} or limit
+export const rankFunction = `
 local function isBefore(one, other)
   for at = 1, math.min(#one, #other) do
     local a, b = string.byte(one, at), string.byte(other, at)
@@ -46,16 +40,29 @@ local function isBefore(one, other)
   end
   return #one < #other
 end
--- Returns a function that gives the id and time of each member from the start of the page.
-local function membersOf(key)
-  -- The rank of the first member that is not before the start, by bisection among those of the same time.
-  local low = call('ZCOUNT', key, '-inf', '(' .. ARGV[3])
-  local high = low + call('ZCOUNT', key, ARGV[3], ARGV[3])
+-- The rank of the first member from a position on, or after it, by bisection among those of the same time.
+local function rankOf(key, changed, start, isAfter)
+  local low = call('ZCOUNT', key, '-inf', '(' .. changed)
+  local high = low + call('ZCOUNT', key, changed, changed)
   while low < high do
     local middle = math.floor((low + high) / 2)
     local id = call('ZRANGE', key, middle, middle)[1]
-    if isBefore(id, ARGV[4]) or (id == ARGV[4] and not isBackwards) then low = middle + 1 else high = middle end
+    if isBefore(id, start) or (id == start and isAfter) then low = middle + 1 else high = middle end
   end
+  return low
+end
+`
+
+/**
+ * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to include expired
+ * jobs that are still stored. Returns the server time, the jobs, and the time and id of the next cursor.
+ */
+const statusPageScript = `${prelude}${filterFunction}${rankFunction}
+local isBackwards, limit, filter = ARGV[2] == '1', tonumber(ARGV[6]), decode(ARGV[7])
+local reach = next(filter) and ${scannedMax} or limit
+-- Returns a function that gives the id and time of each member from the start of the page.
+local function membersOf(key)
+  local low = rankOf(key, ARGV[3], ARGV[4], not isBackwards)
   local members = {}
   if not isBackwards then members = call('ZRANGE', key, low, low + reach - 1, 'WITHSCORES')
   elseif low > 0 then members = call('ZRANGE', key, math.max(0, low - reach), low - 1, 'WITHSCORES') end

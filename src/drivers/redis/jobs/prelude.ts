@@ -5,7 +5,7 @@
  *
  * | part | type | contents |
  * | --- | --- | --- |
- * | `name` | hash | `paused`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags`; `linger`, until when expired jobs are kept |
+ * | `name` | hash | `paused`, `pausedUntil`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags`; `linger`, until when expired jobs are kept |
  * | `job:ID` | hash | `r`, the small fields as one JSON array; `input`, `meta`, `progress`, `result`; and the output as `o0`, `o1`, … |
  * | `log:ID`, `keys:ID` | list, hash | the journal, and the keys of its entries |
  * | `due:STATE` | sorted set | ids by `dueAtMs`; an expired job that is kept, by the time of its deletion |

@@ -22,7 +22,13 @@ export const readHashScript = "return redis.call('HGETALL', KEYS[1])"
 /** ARGV: the channel, and 1 or 0. */
 export const pauseScript: string = allowOom(`
 redis.call('HSET', KEYS[1], 'paused', ARGV[2])
+if ARGV[2] == '0' then redis.call('HDEL', KEYS[1], 'pausedUntil') end
 redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
+
+/** ARGV: the duration. */
+export const pauseForScript: string = allowOom(`${basics}
+local stored = tonumber(call('HGET', KEYS[1], 'pausedUntil') or 0)
+call('HSET', KEYS[1], 'pausedUntil', integerText(math.max(stored, now + ARGV[1])))`)
 
 /**
  * The request for a name holds its channel and its jobs. Each job is `[id, group, priority, delayMs, child, debounce,
@@ -122,7 +128,7 @@ local lengths = {}
 for place, id in ipairs(ARGV) do lengths[place] = (read(id) or {})[OUTPUT] or 0 end
 return lengths`
 
-/** ARGV: statuses. Returns ready, oldestMs, leased, paused, and the count of each status. */
+/** ARGV: statuses. Returns ready, oldestMs, leased, paused, the end of a timed pause or 0, and the count of each status. */
 export const countsScript: string = `${prelude}
 local ready, oldest = 0, now
 for _, state in ipairs({ 'delayed', 'waiting', 'running' }) do
@@ -130,6 +136,7 @@ for _, state in ipairs({ 'delayed', 'waiting', 'running' }) do
   oldest = math.min(oldest, tonumber(call('ZRANGE', base .. 'due:' .. state, 0, 0, 'WITHSCORES')[2] or now))
 end
 local leased = call('ZCOUNT', base .. 'due:running', '(' .. nowText, '+inf')
-local counts = { ready, now - oldest, leased, tonumber(call('HGET', KEYS[1], 'paused') or 0) }
+local pausedUntil = tonumber(call('HGET', KEYS[1], 'pausedUntil') or 0)
+local counts = { ready, now - oldest, leased, tonumber(call('HGET', KEYS[1], 'paused') or 0), pausedUntil > now and pausedUntil or 0 }
 for _, status in ipairs(ARGV) do counts[#counts + 1] = call('ZCARD', base .. 'at:' .. status) end
 return counts`

@@ -8,12 +8,13 @@ const pageBytesMax = 4_000_000
 /** The size of an entry is unknown until it is read, so only this many are read at once. */
 const entriesAtOnce = 16
 
-/** Returns whether the name is paused, and its highest sequence number. */
-export const readNameScript = "return redis.call('HMGET', KEYS[1], 'paused', 'seq')"
+/** Returns whether the name is paused, its highest sequence number, and the end of a timed pause. */
+export const readNameScript = "return redis.call('HMGET', KEYS[1], 'paused', 'seq', 'pausedUntil')"
 
-/** ARGV: 1 or 0 for paused, and the highest sequence number. */
+/** ARGV: 1 or 0 for paused, the highest sequence number, and the end of a timed pause or 0. */
 export const writeNameScript = `
 redis.call('HSET', KEYS[1], 'paused', ARGV[1])
+if ARGV[3] ~= '0' then redis.call('HSET', KEYS[1], 'pausedUntil', ARGV[3]) end
 if tonumber(redis.call('HGET', KEYS[1], 'seq') or 0) < tonumber(ARGV[2]) then redis.call('HSET', KEYS[1], 'seq', ARGV[2]) end`
 
 /**

@@ -48,8 +48,11 @@ export function redisJobCollection(
   async function readName(name: string): Promise<TransferPage<JobItem>> {
     const kind = (await readKinds()).get(name)
     if (kind === undefined) return { items: [] }
-    const [paused, sequence] = await runScript<unknown[]>(readNameScript, name, [])
-    const local = { sequenceMax: Number(sequence || 0) }
+    const [paused, sequence, untilMs] = await runScript<unknown[]>(readNameScript, name, [])
+    const local = {
+      sequenceMax: Number(sequence || 0),
+      ...(untilMs ? { pausedUntilMs: Number(untilMs) } : {}),
+    }
     return { items: [{ type: 'name', kind, isPaused: paused === '1', local }], next: '[0]' }
   }
 
@@ -77,7 +80,11 @@ export function redisJobCollection(
       )
     }
     await connection.script(setIfAbsentScript, namesKey, [name, kind])
-    await runScript(writeNameScript, name, [Number(isPaused), local.sequenceMax])
+    await runScript(writeNameScript, name, [
+      Number(isPaused),
+      local.sequenceMax,
+      local.pausedUntilMs ?? 0,
+    ])
   }
 
   return {

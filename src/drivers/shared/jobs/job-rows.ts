@@ -1,7 +1,13 @@
 /**
  * Jobs as the SQL engines return them. Clients differ in how they give large integers, so every number is converted.
  */
-import type { JobCounts, JobListing, JobPage } from '../../../ports/jobs/job-store.ts'
+import type {
+  JobCounts,
+  JobKind,
+  JobListing,
+  JobName,
+  JobPage,
+} from '../../../ports/jobs/job-store.ts'
 import type {
   JobState,
   JournalEntry,
@@ -63,13 +69,28 @@ export function pageStart(page: JobPage): readonly [changedAtMs: number, id: str
   return [isNewestFirst ? toMs + 1 : fromMs, '']
 }
 
-/** @param statuses rows of `status` and `count`. @param load a row of `ready`, `oldest`, `leased` and `paused`. */
+/** @param statuses rows of `status` and `count`. @param load a row of `ready`, `oldest`, `leased`, `paused` and `paused_until`. */
 export function toJobCounts(statuses: readonly Row[], load: Row = {}): JobCounts {
   return {
     statuses: Object.fromEntries(statuses.map(({ status, count }) => [status, Number(count)])),
     ready: Number(load.ready ?? 0),
     oldestMs: Math.max(0, Number(load.oldest ?? 0)),
     leased: Number(load.leased ?? 0),
-    isPaused: Number(load.paused ?? 0) === 1,
+    ...toPauseState(load.paused, load.paused_until),
   }
 }
+
+/** @param untilMs the end of a timed pause, unless that has passed. */
+export function toPauseState(
+  flag: unknown,
+  untilMs: unknown,
+): Pick<JobName, 'isPaused' | 'pausedUntilMs'> {
+  const isPaused = Number(flag) === 1
+  return isPaused || !untilMs ? { isPaused } : { isPaused: true, pausedUntilMs: Number(untilMs) }
+}
+
+export const toJobName = (row: Row): JobName => ({
+  name: String(row.name),
+  kind: row.kind as JobKind,
+  ...toPauseState(row.paused, row.paused_until),
+})

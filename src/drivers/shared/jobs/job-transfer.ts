@@ -27,7 +27,7 @@ export const pageBytesMax = 4_000_000
 
 export interface JobTransferTables {
   names(): Promise<readonly string[]>
-  /** @returns `kind`, `paused`, and the lowest and highest `seq` of its jobs as `low` and `high`. */
+  /** @returns `kind`, `paused`, `paused_until`, and the lowest and highest `seq` of its jobs as `low` and `high`. */
   readName(name: string): Promise<Row | undefined>
   /**
    * The jobs after this sort key, including expired ones. A row has the columns of `JobRow`, `expired`, `outputs` (their
@@ -98,7 +98,10 @@ async function readName(tables: JobTransferTables, name: string): Promise<Transf
   const row = await tables.readName(name)
   if (row === undefined) return { items: [] }
   const low = Number(row.low ?? 0)
-  const local = { sequenceMax: Number(row.high ?? 0) - low }
+  const local = {
+    sequenceMax: Number(row.high ?? 0) - low,
+    ...(row.paused_until != null && { pausedUntilMs: Number(row.paused_until) }),
+  }
   const kind = row.kind as JobKind
   return toPage([{ type: 'name', kind, isPaused: isSet(row.paused), local }], {
     low,

@@ -18,22 +18,26 @@ import {
   pageStart,
   toJobCounts,
   toJobListing,
+  toJobName,
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
+import { withPause } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanceCounter, clockParameters, createDueClock, nowForReads } from '../due-clock.ts'
+import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
 import type { SqliteStoresOptions } from '../store-files.ts'
 import { hashTopic } from '../topic.ts'
 import { planAdd } from './add.ts'
 import { addInTransaction } from './add-in-transaction.ts'
 import { NO_CLOCK, sqliteJobAdmin } from './admin.ts'
 import { createCountAdvancer, statusesSql, storedMin } from './counts.ts'
+import { endPauseSql, extendPauseSql, pausedUntil, pauseLeftSql } from './pause.ts'
 import type { Plan } from './plan.ts'
 import { sqliteJobSchema } from './schema.ts'
+import { sqliteJobSearch } from './search.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
 import { planGroupCounts, planMaintenance, planTake } from './take.ts'
 import { planWrite } from './write.ts'
@@ -44,7 +48,8 @@ const DECLARE = `
 const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.
-const NAMES = `SELECT name, kind, paused FROM holdfast_job_name WHERE namespace = ?4 AND ${NO_CLOCK} ORDER BY name`
+const NAMES = `SELECT name, kind, paused, ${pausedUntil('n.scope', nowForReads)} AS paused_until
+  FROM holdfast_job_name n WHERE namespace = ?4 ORDER BY name`
 const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowForReads})`
 const visible = (includesExpired = false): string =>
   includesExpired ? `scope = ?4 AND ${NO_CLOCK}` : LIVE
@@ -64,7 +69,7 @@ const listSql = ({ isNewestFirst, includesExpired }: JobPage): string => `
 const TOTALS = `
   SELECT count(*) AS ready, ${nowForReads} - min(due) AS oldest,
     (SELECT count(*) FROM holdfast_job WHERE scope = ?4 AND state = 'running' AND due > ${nowForReads}) AS leased,
-    (SELECT paused FROM holdfast_job_name WHERE scope = ?4) AS paused
+    (SELECT paused FROM holdfast_job_name WHERE scope = ?4) AS paused, ${pausedUntil('?4', nowForReads)} AS paused_until
   FROM holdfast_job WHERE scope = ?4 AND state IN ('delayed', 'waiting', 'running') AND due <= ${nowForReads}`
 
 export function sqliteJobs(
@@ -137,14 +142,17 @@ export function sqliteJobs(
     },
     async names() {
       if (!(await openIfExists())) return []
-      return (await read(NAMES, namespace)).map(({ name, kind, paused }) => ({
-        name: String(name),
-        kind: kind as JobKind,
-        isPaused: paused === 1,
-      }))
+      return (await read(NAMES, namespace)).map(toJobName)
     },
     async pause(name, isPaused) {
-      await write(planSingle(PAUSE, [scope(name), Number(isPaused)]), [topic(name, 'ready')])
+      const plan = combinePlans([
+        planSingle(PAUSE, [scope(name), Number(isPaused)]),
+        isPaused ? emptyPlan : planSingle(endPauseSql, [scope(name)]),
+      ])
+      await write(plan, [topic(name, 'ready')])
+    },
+    async pauseFor(name, forMs) {
+      await write(planSingle(extendPauseSql(`${now} + ?2`), [scope(name), forMs]), [])
     },
     ...withSingleName(batch),
     database,
@@ -177,6 +185,7 @@ export function sqliteJobs(
       if (statuses.some(({ live }) => Number(live) >= storedMin)) advanceCounts(scope(name))
       return toJobCounts(statuses, totals)
     },
+    search: sqliteJobSearch(scope, read),
     admin: sqliteJobAdmin(namespace, { ensureTables, openIfExists, read, write }),
     watch: (name, kind, wake) => file.listen(topic(name, kind), wake),
   }
@@ -235,12 +244,16 @@ function planExchange(
     runsMaintenance ? planMaintenance(scope) : emptyPlan,
     take === undefined ? emptyPlan : planTake(scope, take),
     countsRequest === undefined ? emptyPlan : planGroupCounts(scope, countsRequest),
+    (take ?? countsRequest) ? planSingle(pauseLeftSql, [scope]) : emptyPlan,
   ])
   return {
     statements: plan.statements,
     parse(results) {
-      const [written, maintained, leased, groupCounts] = plan.parse(results)
-      return { written, unreported: [], taken: [], ...maintained, ...leased, surveyed: groupCounts }
+      const [written, maintained, leased, groupCounts, pause] = plan.parse(results)
+      return withPause(
+        { written, unreported: [], taken: [], ...maintained, ...leased, surveyed: groupCounts },
+        Number(pause?.ms) || undefined,
+      )
     },
   }
 }

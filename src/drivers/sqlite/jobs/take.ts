@@ -2,6 +2,7 @@
  * The statements with which a worker finds and leases jobs. Groups are found by a skip scan over the index of waiting jobs, so
  * there is no table of groups, and the cost does not grow with the backlog.
  */
+
 import {
   type ExchangeResult,
   maintenanceBatchMax,
@@ -17,6 +18,7 @@ import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { now } from '../due-clock.ts'
 import { deleteExpired, nextDeletion } from './admin.ts'
 import { inBatch } from './batch.ts'
+import { hasNoTimedPause } from './pause.ts'
 import type { Plan } from './plan.ts'
 import { taggedJobColumns } from './tags.ts'
 
@@ -101,11 +103,11 @@ const leaseSql = (shares: string, condition: string): string => `
 
 const LEASE_ROUND_ROBIN = leaseSql(
   `${GROUPS}, shares AS MATERIALIZED (SELECT grp, place, (SELECT (CAST(?3 AS INTEGER) - one.place + count(*)) / count(*) FROM found) AS count FROM found one)`,
-  'NOT EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND paused)',
+  `NOT EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND paused) AND ${hasNoTimedPause}`,
 )
 
 const ADVANCE_LIMITER = `
-  UPDATE holdfast_job_name SET gate = gate + 1, rate = ?3, mark = ?4 WHERE scope = ?1 AND gate = ?2 AND NOT paused`
+  UPDATE holdfast_job_name SET gate = gate + 1, rate = ?3, mark = ?4 WHERE scope = ?1 AND gate = ?2 AND NOT paused AND ${hasNoTimedPause}`
 const wasAdmitted = (mark: string): string =>
   `EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND mark = ${mark})`
 const LEASE_SHARES = leaseSql(
@@ -158,7 +160,7 @@ export function planTake(scope: string, take: Take): Plan<TakeResult> {
 const RUNNING = "holdfast_job INDEXED BY holdfast_job_due WHERE scope = ?1 AND state = 'running'"
 const READ_LIMITER_STATE = `
   SELECT gate, rate, ${now} AS now, (SELECT count(*) FROM ${RUNNING}) AS running
-  FROM holdfast_job_name WHERE scope = ?1 AND NOT paused`
+  FROM holdfast_job_name WHERE scope = ?1 AND NOT paused AND ${hasNoTimedPause}`
 const COUNT_GROUPS = `
   WITH RECURSIVE ${GROUPS}, busy AS MATERIALIZED (SELECT grp, count(*) AS running FROM ${RUNNING} GROUP BY grp)
   SELECT found.grp, coalesce(running, 0) AS running,

@@ -2,6 +2,7 @@
  * The jobs and runs of a SQLite file, for `holdfast move`. Reads step from row to row in a recursive query, so that they stop at
  * the limit in bytes without reading further values.
  */
+
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { JobItem } from '../../../ports/transfer/job-items.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
@@ -14,12 +15,14 @@ import {
 } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
+import { extendPauseSql, pausedUntil } from '../jobs/pause.ts'
 import { insertTags, taggedJobColumns } from '../jobs/tags.ts'
 import type { SqliteTransferContext } from './context.ts'
 
 const NAMES = 'SELECT name FROM holdfast_job_name WHERE namespace = ?1 ORDER BY name'
 const NAME = `
-  SELECT kind, paused, low, high FROM holdfast_job_name, (SELECT min(seq) AS low, max(seq) AS high FROM holdfast_job WHERE scope = ?1)
+  SELECT kind, paused, ${pausedUntil('?1', '0')} AS paused_until, low, high
+  FROM holdfast_job_name, (SELECT min(seq) AS low, max(seq) AS high FROM holdfast_job WHERE scope = ?1)
   WHERE scope = ?1`
 
 const bytesOf = (...columns: string[]): string =>
@@ -133,6 +136,9 @@ export function sqliteJobCollection(context: SqliteTransferContext): Collection<
         statements: [
           advanceCounter(readClock()),
           { sql: WRITE_NAME, parameters: [scope(name), namespace, name, kind, Number(isPaused)] },
+          ...(local.pausedUntilMs
+            ? [{ sql: extendPauseSql('?2'), parameters: [scope(name), local.pausedUntilMs] }]
+            : []),
           { sql: DELETE_EXPIRED, parameters: [scope(name)] },
           { sql: RESERVE, parameters: [count] },
         ],

@@ -1,6 +1,7 @@
 /**
  * The public methods of one version of a workflow. They validate their arguments, and call the job client or a command.
  */
+
 import {
   requireInteger,
   requireObject,
@@ -18,9 +19,10 @@ import { applyToAll, discardCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { requireKey } from '../../core/options.ts'
 import { withAliasFallback } from '../../core/outbox/aliases.ts'
+import { pauseName } from '../../core/pause.ts'
 import type { Producer } from '../../core/producer.ts'
 import { targets } from '../../core/targets.ts'
-import type { BeginOptions } from '../../core/types.ts'
+import type { BeginOptions, PauseOptions } from '../../core/types.ts'
 import type { Definition } from '../definition.ts'
 import { exportRuns } from '../export.ts'
 import { loadRunner } from '../load-runner.ts'
@@ -120,6 +122,7 @@ export function createWorkflowMethods(
     find: (id) => findRun(client, id) as ReturnType<Workflow<unknown, unknown>['find']>,
     watch: (id, options) => client.watch(id, options),
     list: (options) => client.list(options),
+    count: (filter) => client.count(filter),
     stats: () => client.stats(),
     history: (options) => client.history(options),
     workers: () => client.workers(),
@@ -187,7 +190,7 @@ export function createWorkflowMethods(
         apply: ({ id }) => retryRun(client, id).catch((error) => skipIfRefused(client, id, error)),
       }),
     discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
-    pause: () => client.pause(true),
+    pause: (timing?: PauseOptions) => pauseName(client, timing),
     resume: ((id?: unknown) =>
       typeof id === 'string' ? resumeById(id) : client.pause(false)) as Workflow<
       unknown,

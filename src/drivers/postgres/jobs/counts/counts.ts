@@ -5,7 +5,7 @@ import type { JobCounts } from '../../../../ports/jobs/job-store.ts'
 import type { Clock } from '../../../../runtime/clock.ts'
 import { toJobCounts } from '../../../shared/jobs/job-rows.ts'
 import type { Query } from '../admin.ts'
-import { nowMs } from '../sql.ts'
+import { nowMs, pausedUntil } from '../sql.ts'
 
 const now = `(select ${nowMs})`
 const dueJobsIn = (state: string): string =>
@@ -29,7 +29,7 @@ const COUNTS = `
         + (select count(*) from holdfast_job where scope || '' = $1::text and state = 'waiting' and status <> 'waiting') as ready,
       ${now} - least(min(due), (select due from ${dueJobsIn('waiting')} order by due limit 1)) as oldest,
       (select count(*) from holdfast_job where scope || state = $1::text || 'running' and due > ${now}) as leased,
-      (select paused::int from holdfast_job_name where scope = $1::text) as paused
+      (select paused::int from holdfast_job_name where scope = $1::text) as paused, ${pausedUntil('$1::text')} as paused_until
     from (select due from ${dueJobsIn('delayed')} union all select due from ${dueJobsIn('running')}) overdue)
   select * from load left join statuses on true`
 const ADVANCE_WATERMARKS = 'select holdfast_job_advance_counts(array[$1::text], null)'

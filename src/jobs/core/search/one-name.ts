@@ -1,0 +1,54 @@
+/**
+ * `list` and `count` of a job or workflow.
+ */
+import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
+import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import type { JobClient } from '../internal-types.ts'
+import { listAliases, listMerged, listNames, toListedJob, toPages } from '../listing.ts'
+import type { PagedListOptions } from '../types.ts'
+import { countJobs, listByCreation, parseCursor, type Query, toQuery } from './search.ts'
+
+const names = optionNames<PagedListOptions<unknown>>(
+  { ...listNames, orderBy: true, offset: true },
+  { ...listAliases, skip: 'offset', take: 'limit' },
+)
+
+export function createListMethods(
+  { options, subject, values, open }: Pick<JobClient, 'options' | 'subject' | 'values' | 'open'>,
+  statuses: readonly StoredStatus[],
+): Pick<JobClient, 'list' | 'count'> {
+  const { node, name, upgradeInput } = options
+
+  function check(method: string, page: PagedListOptions<StoredStatus>): Query {
+    const call = `${method}() of ${subject}`
+    requireOptions(`options of ${call}`, page)
+    checkOptionNames(node, call, page, names)
+    if (page.orderBy !== undefined) requireOneOf('orderBy', page.orderBy, ['changed', 'created'])
+    return toQuery(call, statuses, page)
+  }
+
+  return {
+    async *list(page = {}) {
+      const query = check('list', page)
+      if (page.orderBy === 'created') {
+        const after = parseCursor(page.after)
+        const source = { store: await open(), names: [name] }
+        const nowMs = node.runtime.clock.wallMs()
+        for await (const { job, cursor } of listByCreation(source, query, after, nowMs))
+          yield { ...toListedJob(values, job, upgradeInput), cursor }
+        return
+      }
+      let { offset } = query
+      const limit = Math.min(Number.MAX_SAFE_INTEGER, offset + query.limit)
+      const withSkipped = offset === 0 ? page : { ...page, limit }
+      const pages = toPages(query.subject, statuses, withSkipped, page.after)
+      for await (const job of listMerged(await open(), name, pages, withSkipped))
+        if (--offset < 0) yield toListedJob(values, job, upgradeInput)
+    },
+    async count(filter = {}) {
+      const query = check('count', filter)
+      return countJobs({ store: await open(), names: [name] }, query)
+    },
+  }
+}
