@@ -1,7 +1,7 @@
 /**
  * The table of jobs, workflows and schedules, for `public-api.ts`.
  */
-import { job, schedules, workflow } from '../../src/jobs/index.ts'
+import { allJobs, job, schedules, workflow } from '../../src/jobs/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { any, only, optional, options, text } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
@@ -58,6 +58,13 @@ export function ofBackgroundJobs(started: HoldfastNode): Pick<Made, 'calls' | 'o
       text(),
       options({ everyMs: only(86_400_000), priority: number }),
     ]),
+    allJobs: row(allJobs, () => [only(node)]),
+    'allJobs().count': row(allJobs(node).count, () => [
+      optional(options({ name: optional(text()), kind: optional(only('job')), offset: number })),
+    ]),
+    'schedules().pause': row(digests.pause, () => [text()]),
+    'schedules().resume': row(digests.resume, () => [text()]),
+    'schedules().trigger': row(digests.trigger, () => [text()]),
     'schedules().find': row(digests.find, () => [text()]),
     'schedules().delete': row(digests.delete, () => [text()]),
   }

@@ -1,6 +1,7 @@
 /**
  * Conformance of a `JobStore`: taking jobs in a fair order, limits, reads and notifications.
  */
+
 import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
@@ -12,6 +13,7 @@ import { historyCases } from './history.conformance.ts'
 import { endMove, idsOf, jobCase } from './job-fixture.ts'
 import { keepsLaterCases, outputCases } from './output.conformance.ts'
 import { schedulingCases } from './scheduling.conformance.ts'
+import { searchCases } from './search.conformance.ts'
 import { tagCases } from './tags.conformance.ts'
 import { uniqueCases } from './unique.conformance.ts'
 import { addCases, writeCases } from './writes.conformance.ts'
@@ -264,4 +266,5 @@ export const jobStoreCases: readonly ConformanceCase<JobStore>[] = [
   ...schedulingCases,
   ...adminCases,
   ...historyCases,
+  ...searchCases,
 ]

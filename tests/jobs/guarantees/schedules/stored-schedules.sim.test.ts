@@ -133,7 +133,7 @@ test('a damaged record is told from a newer one, and both can be deleted', async
       (changes) => [changed(changes), corrupt],
     ),
     [
-      changed({ format: 3 }),
+      changed({ format: 4 }),
       'a schedule of schedules "s" was written by a newer version of Holdfast; upgrade this process',
     ],
   ]) {
