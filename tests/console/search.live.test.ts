@@ -162,3 +162,21 @@ it('shows a viewer tags and errors, and nothing of inputs', async () => {
   await page.goto('about:blank')
   open.complaints.length = 0 // the stream of a page that was left
 })
+
+it('finds a tag in every name, and shows times with their zone and whole stack frames', async () => {
+  const tags = { customer: 'c7' }
+  await charging.run({ number: 3 }, { id: 'declined', tags })
+  await job(app, 'import').begin('row', { tags })
+  await go('')
+  await click('Find anything')
+  await page.getByLabel('Name or id').fill('customer=c7')
+  await see('waiting job · import')
+  await keepPicture(page, 'find-tag')
+  await page.getByRole('link', { name: /charge.*1 job with this tag/ }).click()
+  await rows().toBe(1)
+  await page.getByRole('link', { name: 'declined', exact: true }).click()
+  const stack = page.locator('pre:has(.frame)').first()
+  await page.setViewportSize({ width: 600, height: 900 })
+  expect(await stack.evaluate((pre) => pre.scrollWidth - pre.clientWidth)).toBe(0)
+  expect(await page.locator('time').first().textContent()).toContain('UTC')
+})

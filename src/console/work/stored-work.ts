@@ -2,6 +2,7 @@
  * The facade over all kinds of stored work, for the console's routes and the command line. It validates its arguments, which
  * may be untrusted, and logs every action.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { historyPeriods } from '../../jobs/core/history/reader.ts'
 import { requireTags } from '../../jobs/core/options.ts'
@@ -21,6 +22,7 @@ import type { HistoryQuery, WorkHistory } from './history.ts'
 import { patternLengthMax } from './search/error-pattern.ts'
 import { anyStatus } from './search/report.ts'
 import { searchPage } from './search/search.ts'
+import { parseTag, type TaggedWork } from './search/tag-text.ts'
 import { type WorkSources, workSources } from './sources.ts'
 import type {
   WorkAction,
@@ -45,6 +47,8 @@ export interface KindNames {
 
 export interface FindResult {
   readonly entries: readonly WorkEntry[]
+  /** Present if the text has the form `name=value`. */
+  readonly tagged?: readonly TaggedWork[]
   /** The kinds that could not be searched. */
   readonly failures: readonly (CommandFailure & { readonly kind: WorkKind })[]
 }
@@ -61,7 +65,7 @@ export interface StoredWork extends WorkForms {
   names(kind: WorkKind): Promise<KindNames>
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
   history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
-  /** Searches every kind for exactly this id. */
+  /** Searches every kind for exactly this id, and jobs and runs also for a tag such as `customer=c7`. */
   find(id: string): Promise<FindResult>
   show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
   /** Lists the workers of one job or workflow name, or of all names. */
@@ -135,15 +139,20 @@ export function createStoredWork(
     async find(id) {
       requireKey('id', id)
       const failures: FindResult['failures'][number][] = []
+      const tags = parseTag(id)
+      const tagged: TaggedWork[] = []
       const lookups = kinds.map(async (kind) => {
+        let entries: readonly WorkEntry[] = []
         try {
-          return await (await getSource(kind)).find(id)
+          const source = await getSource(kind)
+          entries = await source.find(id)
+          if (tags && source.findTagged) tagged.push(...(await source.findTagged(tags)))
         } catch (error) {
           failures.push({ kind, ...commandFailure(error).error })
-          return []
         }
+        return entries
       })
-      return { entries: (await Promise.all(lookups)).flat(), failures }
+      return { entries: (await Promise.all(lookups)).flat(), failures, ...(tags && { tagged }) }
     },
     async show(kind, name, id) {
       const source = await getSource(kind)

@@ -4,12 +4,14 @@
  *
  * User data appears only in a `WorkValue` or in `logs`, so that it can be redacted for viewers.
  */
+
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { WorkHealth } from './health/types.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import type { ForkPoint, RunActivity, RunDifference, RunStreams } from './runs/types.ts'
 import type { SearchReport } from './search/report.ts'
+import type { TaggedWork } from './search/tag-text.ts'
 
 export type WorkKind =
   | 'job'
@@ -46,6 +48,7 @@ export interface WorkSource {
   list(name: string, query: WorkQuery): Promise<WorkPage>
   /** The entries of every name that have exactly this id. */
   find(id: string): Promise<readonly WorkEntry[]>
+  findTagged?(tags: Readonly<Record<string, string>>): Promise<readonly TaggedWork[]>
   show(name: string, id: string): Promise<WorkDetail | undefined>
   /** Only jobs and workflows have this. */
   history?(query: HistoryQuery): Promise<readonly WorkHistory[]>
@@ -68,6 +71,8 @@ export interface WorkName {
   /** Counting stopped at a bound, so there may be more. */
   readonly isPartial?: boolean | undefined
   readonly isPaused?: boolean | undefined
+  /** When the pause ends, if it ends by itself. */
+  readonly pausedUntilMs?: number | undefined
   /** The actions on the whole name, which take neither ids nor a filter. */
   readonly actions: readonly WorkAction[]
   readonly facts?: readonly WorkFact[] | undefined

@@ -8,8 +8,11 @@ const invalid = { outcome: 'invalid' }
 test('allJobs reads names that another process defines', async ({ node, deploy, pass }) => {
   const all = allJobs(node)
   expect([await all.names(), await all.count()]).toEqual([[], 0])
-  const { app } = await deploy((own) => [job(own, 'mail'), workflow(own, 'order', { run: async () => {} })])
-  for (const [id, gapMs] of Object.entries({ a: 1_900_000, b: 130_000, c: 70_000, d: 5 })) {
+  const { app } = await deploy((own) => [
+    job(own, 'mail'),
+    workflow(own, 'order', {}, async () => {}),
+  ])
+  for (const [id, gapMs] of Object.entries({ a: 70_000, b: 5, c: 70_000, d: 5 })) {
     await Promise.all(app.map((one) => one.begin(id, { id, tags: { id }, delayMs: 1e9 })))
     await pass(gapMs)
   }
@@ -56,7 +59,7 @@ test('a handler pauses its name in every process', async ({ node, deploy, pass, 
 })
 
 test('a timed pause never lifts one without an end', async ({ node, pass }) => {
-  const order = workflow(node, 'order', { run: async () => {} })
+  const order = workflow(node, 'order', {}, async () => {})
   await order.pause({ forMs: 1_000 })
   await order.pause()
   await order.pause({ forMs: 1_000 })

@@ -150,6 +150,7 @@ export function stateCase(newSource: NewSide, newTarget: NewSide): void {
   test('jobs and runs in every state arrive whole, and go on as they would have', async () => {
     const [source, target] = [await newSource(), await newTarget()]
     await fillStates(source.store)
+    await source.store.pauseFor('empty', hourMs)
     expect(await target.jobs.names()).toEqual([])
     const contents = await contentsOf(source)
     expect(Object.keys(contents).filter((key) => key.includes('expired'))).toEqual([])
@@ -170,6 +171,7 @@ export function stateCase(newSource: NewSide, newTarget: NewSide): void {
     await copy(source, target)
     expect(await contentsOf(target)).toEqual(contents)
     expect(await contentsOf(source)).toEqual(contents)
+    expect(await target.store.names()).toEqual(await source.store.names())
     await source.store.exchange('mail', { writes: [], tends: true })
     expect(await readsOf(target)).toEqual(await readsOf(source))
     for (const side of [source, target]) {

@@ -1,17 +1,22 @@
 /**
- * Ctrl K: finds any page, process, queue, transaction or lock by its name, and asks the store for work with this id.
+ * Ctrl K: finds any page, process, queue, transaction or lock by its name, and asks the store for work with this id or tag.
  */
 
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { anyStatus } from '../../work/search/report.ts'
+import { parseTag } from '../../work/search/tag-text.ts'
 import type { FindResult } from '../../work/stored-work.ts'
+import type { WorkEntry } from '../../work/types.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { session, view } from '../data/view.ts'
 import { selectLocks } from '../locks/lock-list.ts'
 import { Modal } from '../parts/dialog.tsx'
+import { pluralize } from '../parts/quantity.tsx'
 import { matches } from '../parts/rows.tsx'
 import { selectQueues } from '../queues/queue-list.ts'
+import { toParameters } from '../search/filter-parameters.ts'
 import { selectServices } from '../services/service-list.ts'
 import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
@@ -62,10 +67,13 @@ function useStoreMatches(id: string): StoreMatches | undefined {
     if (!isEnabled) return
     let isCurrent = true
     const timer = setTimeout(async () => {
-      const results = await request<FindResult>('find', { id }).then(toMatches, ({ message }) => ({
-        things: [],
-        gaps: [`The store was not searched: ${message}`],
-      }))
+      const results = await request<FindResult>('find', { id }).then(
+        (found) => toMatches(id, found),
+        ({ message }) => ({
+          things: [],
+          gaps: [`The store was not searched: ${message}`],
+        }),
+      )
       if (isCurrent) setResult({ ...results, id })
     }, 200)
     return () => {
@@ -77,12 +85,25 @@ function useStoreMatches(id: string): StoreMatches | undefined {
   return result?.id === id ? result : undefined
 }
 
-function toMatches({ entries, failures }: FindResult): StoreMatches {
+function toMatch(entry: Pick<WorkEntry, 'id' | 'kind' | 'name' | 'status'>): Match {
+  const { id, kind, name, status } = entry
+  return [id, `${statusText(status)} ${kinds[kind].one} · ${name}`, workHref(entry)]
+}
+
+function toMatches(text: string, { entries, tagged = [], failures }: FindResult): StoreMatches {
+  const filter = toParameters({ status: anyStatus, tags: parseTag(text) })
+  const lists = tagged.map(
+    ({ kind, name, count }): Match => [
+      name,
+      `${pluralize(count, kinds[kind].one, kinds[kind].many)} with this tag`,
+      workHref({ kind, name }, filter),
+    ],
+  )
+  const newest = tagged
+    .flatMap(({ kind, name, newest: jobs }) => jobs.map((job) => ({ ...job, kind, name })))
+    .sort((a, b) => b.createdAtMs - a.createdAtMs)
   return {
-    things: entries.map((entry) => {
-      const { id, kind, name, status } = entry
-      return [id, `${statusText(status)} ${kinds[kind].one} · ${name}`, workHref(entry)]
-    }),
+    things: [...entries.map(toMatch), ...lists, ...newest.map(toMatch)],
     gaps: failures.map(({ kind, message }) => `${kinds[kind].title} were not searched: ${message}`),
   }
 }
@@ -98,6 +119,7 @@ export function Find(): JSX.Element {
     ...(stored?.things ?? []),
     ...things.filter(([name, kind]) => matches(text, name, kind)),
   ]
+  const shownCount = Math.max(shownMax, stored?.things.length ?? 0)
   // Enter may come before the store's answer, as after a paste.
   const [isEntered, setEntered] = useState(false)
   useEffect(() => {
@@ -116,14 +138,14 @@ export function Find(): JSX.Element {
           type="search"
           data-first
           aria-label="Name or id"
-          placeholder="The whole id of a job, message or order, or a name"
+          placeholder="A whole id, a name, or a tag such as customer=c7"
           maxLength={512}
           onKeyDown={({ key }) => setEntered(key === 'Enter')}
           value={text}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
         <ul>
-          {results.slice(0, shownMax).map(([name, kind, href]) => (
+          {results.slice(0, shownCount).map(([name, kind, href]) => (
             <li key={`${href} ${name}`}>
               <a href={href} onClick={close}>
                 <span class="cut">{name}</span>
@@ -134,9 +156,11 @@ export function Find(): JSX.Element {
         </ul>
         <p class="q" role="status">
           {stored === undefined && 'Searching the store … '}
-          {stored && results.length === 0 && 'Nothing has that name or id. '}
+          {stored &&
+            results.length === 0 &&
+            `Nothing has that ${parseTag(text) ? 'tag, ' : ''}name or id. `}
           {stored?.gaps.map((gap) => `${gap}\n`)}
-          {results.length > shownMax && `… and ${results.length - shownMax} more`}
+          {results.length > shownCount && `… and ${results.length - shownCount} more`}
         </p>
       </div>
     </Modal>

@@ -1,12 +1,13 @@
 /**
  * The table of log lines. A line opens to show all that was written, and where.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
 import { EmptyState } from '../parts/panel.tsx'
-import { formatCount, formatTime } from '../parts/quantity.tsx'
+import { formatClock, formatCount, formatZone } from '../parts/quantity.tsx'
 import { findRepeated, type Line, messageOf, patternOf } from './log-search.ts'
 
 export function LogLines(props: {
@@ -76,8 +77,8 @@ function Row({ line }: { readonly line: Line }): JSX.Element {
     <tr>
       <td class="q">
         {day !== new Date().toDateString() && day.slice(4, 11)}
-        {formatTime(atMs)}
-        <span class="w">.{String(atMs).slice(-3)}</span>
+        {formatClock(atMs)}
+        <span class="w">.{String(atMs).slice(-3)}</span> {formatZone(atMs)}
       </td>
       <td>
         {tone ? (

@@ -130,6 +130,8 @@ function checkBacklog(info: NameInfo): Finding[] {
       ...linkTo(info, counts.waiting ? 'waiting' : undefined),
     },
   ]
+  if (info.pausedUntilMs !== undefined)
+    return finding('warn', `${name} is paused`, 'The pause ends by itself. Its page says when.')
   if (isPaused) return finding('warn', `${name} is paused`, 'Resume it on its page.')
   if (workers?.concurrency === 0 && !hasUnlistedWorker) {
     if (oldestMs < unservedMs) return []

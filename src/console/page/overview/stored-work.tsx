@@ -47,6 +47,11 @@ export function Loads(props: {
     (load) => formatCount(countOf(load, status)),
     classes,
   ]
+  const parked: Column<Load> = [
+    'parked',
+    (load) => load.kind === 'workflow' && formatCount(countOf(load, 'parked')),
+    'num w',
+  ]
   const nameCell = (load: Load) => (
     <>
       <a href={workHref(load)}>{load.name}</a> {load.isPaused && <Status status="paused" />}
@@ -78,6 +83,7 @@ export function Loads(props: {
           count('running'),
           count('waiting'),
           count('delayed', 'num w'),
+          ...(list.some(({ kind }) => kind === 'workflow') ? [parked] : []),
           count('completed', 'num w'),
           count('failed', 'num w'),
         ]}

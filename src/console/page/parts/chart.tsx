@@ -1,12 +1,13 @@
 /**
  * Line charts of a value over time. All charts of a page share one cursor; arrow keys move it, too.
  */
+
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Histories } from '../data/histories.ts'
 import { Marks } from './marks.tsx'
-import { formatTime } from './quantity.tsx'
+import { formatClock, formatTime } from './quantity.tsx'
 
 export interface Line {
   readonly name: string
@@ -135,7 +136,7 @@ function Plot(
       ))}
       {timeTicks(nowMs, stepMs * last).map((atMs) => (
         <text class="tick" key={atMs} x={xOf(atMs)} y={height - 4} text-anchor="middle">
-          {stepMs * last > dayMs ? weekday(atMs) : formatTime(atMs, false)}
+          {stepMs * last > dayMs ? weekday(atMs) : formatClock(atMs, false)}
         </text>
       ))}
       {limit !== undefined && limit[0] <= high && (

@@ -66,8 +66,20 @@ export function pluralize(count: number, singular: string, plural = `${singular}
   return `${formatCount(count)} ${count === 1 ? singular : plural}`
 }
 
-/** Formats the time of day in the browser's time zone. */
-export function formatTime(atMs: number, withSeconds = true): string {
+/** The browser's offset at that time: `UTC`, `UTC+2`, `UTC-3:30`. */
+export function formatZone(atMs: number): string {
+  const offset = new Date(atMs).getTimezoneOffset()
+  if (offset === 0) return 'UTC'
+  const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60]
+  return `UTC${offset < 0 ? '+' : '-'}${hours}${minutes === 0 ? '' : `:${minutes}`}`
+}
+
+/** Formats the time of day in the browser's time zone, and names that zone. */
+export const formatTime = (atMs: number, withSeconds = true): string =>
+  `${formatClock(atMs, withSeconds)} ${formatZone(atMs)}`
+
+/** The time of day alone, where the zone is shown nearby. */
+export function formatClock(atMs: number, withSeconds = true): string {
   const at = new Date(atMs)
   const parts = [at.getHours(), at.getMinutes(), ...(withSeconds ? [at.getSeconds()] : [])]
   return parts.map((part) => String(part).padStart(2, '0')).join(':')

@@ -1,9 +1,10 @@
 /**
  * Times with their date, in the reader's time zone. The tooltip has UTC and the distance from now.
  */
+
 import type { JSX } from 'preact'
 import { view } from '../data/view.ts'
-import { formatDuration, formatTime } from './quantity.tsx'
+import { formatClock, formatDuration, formatZone } from './quantity.tsx'
 
 const pad2 = (part: number): string => String(part).padStart(2, '0')
 
@@ -30,7 +31,7 @@ export function When(props: {
   return (
     <>
       <time class="nb" dateTime={iso} title={`${iso}, ${formatRelative(atMs)}`}>
-        {formatDate(atMs)} {formatTime(atMs)}
+        {formatDate(atMs)} {formatClock(atMs)} <small>{formatZone(atMs)}</small>
       </time>
       {withDistance && (
         <>

@@ -23,14 +23,18 @@ export function Activity(props: {
   readonly of: RunActivity
   readonly after?: string
 }): JSX.Element {
-  const { status, type, label, sinceMs, dueAtMs, link, hasOthers } = props.of
+  const { status, type, label, sinceMs, dueAtMs, link, hasOthers, isAfter } = props.of
   const nowMs = view.value?.nowMs ?? Date.now()
+  const elapsed = formatDuration(Math.max(1_000, nowMs - (sinceMs ?? nowMs)))
+  const hasEnded = ['completed', 'failed', 'cancelled'].includes(status)
   const isRepeated = status === props.after
   return (
     <span class="activity">
+      {label === undefined && status === 'running' && <small>no step is stored yet</small>}
       {label !== undefined && (
         <span>
-          <small>{type}</small> {link ? <a href={workHref(link)}>{label}</a> : <b>{label}</b>}
+          <small>{isAfter ? `after ${type}` : type}</small>{' '}
+          {link ? <a href={workHref(link)}>{label}</a> : <b>{label}</b>}
           {hasOthers && <small> and others</small>}
         </span>
       )}{' '}
@@ -38,7 +42,7 @@ export function Activity(props: {
         {!isRepeated && <Status status={status} />}{' '}
         {sinceMs !== undefined && (
           <span class="q nb" title={new Date(sinceMs).toJSON()}>
-            for {formatDuration(Math.max(1_000, nowMs - sinceMs))}
+            {hasEnded ? `${elapsed} ago` : `for ${elapsed}`}
           </span>
         )}
       </span>{' '}

@@ -2,11 +2,12 @@
  * The waterfall: one row for each span on one scale of time, with events and log lines between them. A row opens to its
  * attributes.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { hrefOf } from '../frame/route.ts'
 import { Icon } from '../parts/icon.tsx'
-import { formatTime, Quantity } from '../parts/quantity.tsx'
+import { formatClock, formatZone, Quantity } from '../parts/quantity.tsx'
 import type { AssembledTrace, SpanRow } from './assembled-trace.ts'
 import type { TraceLine } from './trace-requests.ts'
 import { fineTime, slowMs } from './trace-words.tsx'
@@ -118,8 +119,8 @@ function Span(props: {
             {isExpanded && <Attributes row={row} />}
             {lines.map(({ atMs, level, text }, index) => (
               <div key={index}>
-                {formatTime(atMs)}.{String(Math.floor(atMs % 1_000)).padStart(3, '0')}{' '}
-                <b class={tones[level]}>{level}</b> {text}
+                {formatClock(atMs)}.{String(Math.floor(atMs % 1_000)).padStart(3, '0')}{' '}
+                {formatZone(atMs)} <b class={tones[level]}>{level}</b> {text}
               </div>
             ))}
             {row.error !== undefined && (

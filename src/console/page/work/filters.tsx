@@ -1,12 +1,13 @@
 /**
  * The filter of a list: status, time, text, tags, group, input and error. It lives in the address, so a link and the back button keep it.
  */
+
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { WorkFilter, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct, view } from '../data/view.ts'
 import { changeQuery, route } from '../frame/route.ts'
-import { formatCount, formatTime } from '../parts/quantity.tsx'
+import { formatClock, formatCount, formatZone } from '../parts/quantity.tsx'
 import { formatDate } from '../parts/when.tsx'
 import { ActiveConditions, ExactField, TextField } from '../search/conditions.tsx'
 import { parseConditions } from '../search/filter-parameters.ts'
@@ -139,11 +140,12 @@ function Bound(props: {
       {name}{' '}
       <input
         type="datetime-local"
-        defaultValue={atMs === undefined ? '' : `${formatDate(atMs)}T${formatTime(atMs, false)}`}
+        defaultValue={atMs === undefined ? '' : `${formatDate(atMs)}T${formatClock(atMs, false)}`}
         onChange={({ currentTarget }) =>
           changeQuery({ [name]: new Date(currentTarget.value).getTime() + restMs || '' })
         }
-      />
+      />{' '}
+      <small aria-hidden="true">{formatZone(atMs ?? Date.now())}</small>
     </label>
   )
 }

@@ -1,6 +1,7 @@
 /**
  * The names of one kind with their counts, and the page of one name.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { WorkKind, WorkName } from '../../work/types.ts'
@@ -11,6 +12,7 @@ import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
 import { formatCount } from '../parts/quantity.tsx'
 import { byName, More, matches, Search } from '../parts/rows.tsx'
+import { When } from '../parts/when.tsx'
 import { WorkersOfName } from '../workers/workers.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
@@ -150,7 +152,10 @@ export function NamePage(props: { readonly kind: WorkKind; readonly name: string
       {of?.isPaused && (
         <div class="note warn">
           <Status status="paused" />
-          <div>No process starts work of this name until it is resumed.</div>
+          <div>
+            No process starts work of this name until{' '}
+            {of.pausedUntilMs === undefined ? 'it is resumed' : <When atMs={of.pausedUntilMs} />}.
+          </div>
         </div>
       )}
       <Obstacles kind={kind} name={name} />

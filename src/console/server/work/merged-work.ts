@@ -57,7 +57,13 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
     },
     async find(id) {
       const all = await queryAll([...new Set(kinds.flatMap(distinct))], ({ work }) => work.find(id))
+      // Services that share a store give the same answer.
+      const tagged = uniqueBy(
+        all.flatMap((result) => result.tagged ?? []),
+        ({ kind, name }) => `${kind}/${name}`,
+      )
       return {
+        ...(tagged.length > 0 && { tagged }),
         entries: uniqueBy(
           all.flatMap(({ entries }) => entries),
           ({ kind, name }) => `${kind}/${name}`,

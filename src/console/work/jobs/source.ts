@@ -1,6 +1,7 @@
 /**
  * The source of jobs and of workflow runs, which are rows of one store. Lists follow its index of status and time.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
 import { isInvalidId } from '../../../jobs/core/options.ts'
 import { getAfterDelivery } from '../../../jobs/core/outbox/delivery.ts'
@@ -15,6 +16,7 @@ import { createActivityReader } from '../runs/activities.ts'
 import { scanJobs } from '../search/job-scan.ts'
 import { anyStatus } from '../search/report.ts'
 import { startDeadline } from '../search/search.ts'
+import { findTaggedWork } from '../search/tagged-work.ts'
 import { findStore, readEach } from '../stores.ts'
 import type { WorkFilter, WorkName, WorkSource } from '../types.ts'
 import { applyAction, requireAction, workStatuses } from './actions.ts'
@@ -46,7 +48,7 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     context: ReadContext & JobName,
     getHealth: ReadHealth,
   ): Promise<WorkName> {
-    const { store, name, isPaused } = context
+    const { store, name, isPaused, pausedUntilMs } = context
     const counts = await store.counts(name)
     const { statuses: byStatus, oldestMs } = counts
     const health = await getHealth(context, counts)
@@ -55,7 +57,8 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       name,
       counts: Object.fromEntries(statuses.map(({ status }) => [status, count(status)])),
       isPaused,
-      actions: [isPaused ? 'resume' : 'pause'],
+      pausedUntilMs,
+      actions: pausedUntilMs === undefined ? [isPaused ? 'resume' : 'pause'] : ['resume', 'pause'],
       facts: [
         oldestMs >= 1_000 && { label: 'Longest wait for a worker', durationMs: oldestMs },
         health.expired > 0 && { label: 'Expired leases', text: String(health.expired) },
@@ -93,6 +96,7 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       const entries = await search(({ store, name }) => stored(store, name, [id]))
       return entries.length > 0 ? entries : search((context) => delivered(node, context, [id]))
     },
+    findTagged: (tags) => findTaggedWork(node, kind, tags),
     async show(name, id) {
       const context = await findContext(name)
       const [job] = context === undefined ? [] : await delivered(node, context, [id])

@@ -1,6 +1,7 @@
 /**
  * One workflow run: where it is, why it is parked, its timeline and its streams.
  */
+
 import { readJournal } from '../../../jobs/core/job-client.ts'
 import { isParkedAtPivot } from '../../../jobs/workflow/client/commands.ts'
 import { type ParkedEntry, parseCallKey } from '../../../jobs/workflow/replay/entries.ts'
@@ -11,6 +12,7 @@ import { readForkFacts } from '../runs/forks.ts'
 import {
   childrenMax,
   deriveActivity,
+  findLastEnded,
   findMissingVersion,
   listOpenCalls,
   readSnapshot,
@@ -53,7 +55,11 @@ export async function readWorkflowDetail(
     const error = decodeFinalError(values, job) ?? parked?.error ?? history.stop?.error
     const open = listOpenCalls(history, job)
     const snapshot = await readSnapshot(store, node.runtime.clock.wallMs(), open)
-    const activity = deriveActivity(snapshot, name, job, { open, parkedKey: parked?.keys[0] })
+    const activity = deriveActivity(snapshot, name, job, {
+      open,
+      last: findLastEnded(history),
+      parkedKey: parked?.keys[0],
+    })
     const timeline = buildTimeline(snapshot, name, job, history)
     const difference = parked && toDifference(parked)
     const version = findMissingVersion(snapshot, name, job, history.version)

@@ -2,13 +2,20 @@
  * The current step of each run in a list. It is read from the end of the journal, so a row costs the same however long its
  * run is, and an unchanged row is not read again by each poll.
  */
+
 import { History } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ReadContext } from '../jobs/stored-entry.ts'
 import { readEach } from '../stores.ts'
 import type { WorkEntry } from '../types.ts'
-import { deriveActivity, listOpenCalls, type RunPosition, readSnapshot } from './open-calls.ts'
+import {
+  deriveActivity,
+  findLastEnded,
+  listOpenCalls,
+  type RunPosition,
+  readSnapshot,
+} from './open-calls.ts'
 
 const rowsMax = 100
 /** The longer tail is read only if the shorter one has no open call. */
@@ -73,7 +80,12 @@ async function readPosition(context: ReadContext, run: StoredJob): Promise<RunPo
       return { open: [], isPartial: true } // The run's own page shows the error.
     }
     const open = listOpenCalls(history, run).slice(0, callsMax)
-    position = { open, parkedKey: history.parked?.keys[0], isPartial: from > 0 }
+    position = {
+      open,
+      last: findLastEnded(history),
+      parkedKey: history.parked?.keys[0],
+      isPartial: from > 0,
+    }
     const isFound = run.status === 'parked' ? history.parked !== undefined : open.length > 0
     // A leased run is usually in a step that is too short to be stored before its end.
     if (isFound || from === 0 || run.state === 'running') break

@@ -74,6 +74,14 @@ export function listOpenCalls(history: History, run: StoredJob): CallRecord[] {
     .sort((a, b) => b.lastAt - a.lastAt)
 }
 
+export function findLastEnded({ records }: History): RunPosition['last'] {
+  let last: CallRecord | undefined
+  for (const record of records.values())
+    if (record.end !== undefined && record.kind !== 'begin' && record.lastAt > (last?.lastAt ?? -1))
+      last = record
+  return last && { key: last.key, endedAtMs: last.endedAtMs }
+}
+
 export function describeCall(key: string): { readonly type: string; readonly label: string } {
   const { kind, name, number, isUndo } = parseCallKey(key)
   const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep'
@@ -170,6 +178,7 @@ const blockedStatuses = ['gone', 'parked', 'paused', needsWorker, 'retrying']
 /** What the journal, or its end, says about where a run is. */
 export interface RunPosition {
   readonly open: readonly OpenCall[]
+  readonly last?: Pick<CallRecord, 'key' | 'endedAtMs'> | undefined
   readonly parkedKey?: string | undefined
   /** Earlier entries were not read. */
   readonly isPartial?: boolean | undefined
@@ -179,7 +188,7 @@ export function deriveActivity(
   snapshot: StoreSnapshot,
   name: string,
   run: StoredJob,
-  { open, parkedKey, isPartial }: RunPosition,
+  { open, last, parkedKey, isPartial }: RunPosition,
 ): RunActivity | undefined {
   if (hasEnded(run.status)) return undefined
   const runStatus = rowStatus(snapshot, name, run)
@@ -194,7 +203,11 @@ export function deriveActivity(
     // A run without an open call is released only by a worker that lacks its version or secret.
     const isSkipped =
       runStatus.status === 'waiting' && runStatus.dueAtMs !== undefined && !isPartial
-    return isSkipped ? { status: needsWorker } : runStatus
+    if (isSkipped) return { status: needsWorker }
+    const isExecuting = runStatus.status === 'running' || runStatus.status === 'compensating'
+    if (!isExecuting || last === undefined) return runStatus
+    // A step is stored only once it has ended or has run for a second.
+    return { ...runStatus, ...describeCall(last.key), isAfter: true, sinceMs: last.endedAtMs }
   }
   const { call, live } = current
   const isStalled = runStatus.status === needsWorker || runStatus.status === 'paused'

@@ -10,6 +10,8 @@ export interface RunActivity {
   /** `type` and `label` are as in `WorkStep`. They are absent if the run has no stored current call. */
   readonly type?: string | undefined
   readonly label?: string | undefined
+  /** That call has ended, and the next is not stored yet. */
+  readonly isAfter?: boolean | undefined
   readonly sinceMs?: number | undefined
   /** When the delay, timer, timeout or backoff ends. */
   readonly dueAtMs?: number | undefined

@@ -174,3 +174,17 @@ test('shows replies and the end of streams, but not to a viewer', async ({ node 
   for (const what of ['POST work/form', 'POST work/submit'])
     expect((await handleWorkRequest(work, { what, query }, { access: 'view' })).status).toBe(403)
 })
+
+test('names the last step of a run whose steps are too short to be stored before they end', async ({
+  node,
+}) => {
+  const order = workflow(node, 'order', {}, async (_, flow) => {
+    for (let at = 0; at < 5; at += 1) await flow.step('pack', () => pass(node, 800))
+  })
+  await node.start()
+  await order.begin(0, { id: 'a' })
+  await pass(node, 2_000)
+  const expected = { status: 'running', label: 'pack #2', isAfter: true }
+  expect((await activities(workOf(node))).a).toMatchObject(expected)
+  expect((await workOf(node).show('workflow', 'order', 'a')).activity).toMatchObject(expected)
+})

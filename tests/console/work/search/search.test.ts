@@ -56,6 +56,11 @@ it('gives errors one pattern if only their ids and numbers differ', () => {
     ['the bank answered 404'],
     ["reading 'name'"],
     ["reading 'email'"],
+    ['Error: 552 refused for u1', 'Error: 552 refused for u2'],
+    ['Error: 554 refused for u1'],
+    ['Message failed: 550 5.1.1 no'],
+    ['Message failed: 553 5.1.1 no'],
+    ['Error: 452.5 s passed', 'Error: 512.25 s passed'],
     ['S3Error: denied'],
     ['Ec2Error: denied'],
   ]
