@@ -17,7 +17,12 @@ export type { RecoveryWindow, Verified } from './backup/open-backup.ts'
 export type { BackupOptions } from './backup/options.ts'
 export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
-export type { CacheOptions, SaveOptions } from './cache/options.ts'
+export type {
+  CacheLoadOptions,
+  CacheOptions,
+  CacheSetOptions,
+  SaveOptions,
+} from './cache/options.ts'
 export type { WarmOptions } from './cache/warm-up.ts'
 export {
   type Aggregate,

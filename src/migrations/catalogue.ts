@@ -8,6 +8,7 @@ import { auditLogSchema } from '../data/audit-log/audit-table.ts'
 import { projectionSchema } from '../data/event-sourcing/checkpoint-table.ts'
 import { eventSchema } from '../data/event-sourcing/event-tables.ts'
 import { shardSchema } from '../data/sharding/ownership.ts'
+import { mysqlCacheSchemas } from '../drivers/mysql-family/cache/schema.ts'
 import { mysqlJobSchemas } from '../drivers/mysql-family/jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../drivers/mysql-family/schema.ts'
 import { postgresJobSchema } from '../drivers/postgres/jobs/schema.ts'
@@ -32,8 +33,8 @@ import type { JoinedTables } from './joined-names.ts'
 /** The tables and routines behind a driver's ports. */
 export const storeSchemas: Readonly<Record<Dialect | 'mariadb', readonly SqlSchema[]>> = {
   postgres: [postgresStoreSchema, advisoryLockSchema, searchSchema, cacheSchema, postgresJobSchema],
-  mariadb: [mariadbStoreSchema, mysqlJobSchemas.mariadb],
-  mysql: [mysqlStoreSchema, mysqlJobSchemas.mysql],
+  mariadb: [mariadbStoreSchema, mysqlJobSchemas.mariadb, mysqlCacheSchemas.mariadb],
+  mysql: [mysqlStoreSchema, mysqlJobSchemas.mysql, mysqlCacheSchemas.mysql],
   sqlite: [sqliteStoreSchema, sqliteJobSchema],
 }
 

@@ -31,7 +31,9 @@ export type { BackupEngine, BackupSource } from './data/backup-engine.ts'
 export type {
   CacheAnswer,
   CacheCapabilities,
+  CacheChanges,
   CacheClaim,
+  CacheLimits,
   CacheStore,
   FillRight,
 } from './data/cache-store.ts'

@@ -10,6 +10,8 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
   const rows = cache(node, 'rows', { freshMs: 1_000, load: work })
   const number = optional(only(500))
   const paired = (good: unknown) => notYet(optional(only(good)))
+  const key = { good: 'a', legal: [...text().legal, 'empty text', 'a lone surrogate'] }
+  const list = { good: ['a'], legal: ['a list'] }
   const calls = {
     cache: row(cache, () => [
       only(node),
@@ -20,6 +22,7 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
         absentMs: number,
         timeoutMs: number,
         concurrency: number,
+        entriesMax: number,
         version: number,
         load: paired(work),
         save: optional(only(work)),
@@ -32,12 +35,19 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
     ]),
     lru: row(lru, () => [options({ entriesMax: only(5) })]),
     lfu: row(lfu, () => [options({ entriesMax: only(5) })]),
-    'cache().get': row(rows.get, () => [text(), waiting]),
-    'cache().set': row(rows.set, () => [text(), any(1)]),
-    'cache().delete': row(rows.delete, () => [text()]),
-    'cache().invalidate': row(rows.invalidate, () => [only(tx), notYet(text())]),
+    'cache().get': row(rows.get, () => [key, waiting]),
+    'cache().getAll': row(rows.getAll, () => [list, waiting]),
+    'cache().deleteTag': row(rows.deleteTag, () => [key]),
+    'cache().clear': row(rows.clear, () => []),
+    'cache().set': row(rows.set, () => [
+      key,
+      any(1),
+      options({ freshMs: number, tags: optional(list) }),
+    ]),
+    'cache().delete': row(rows.delete, () => [key]),
+    'cache().invalidate': row(rows.invalidate, () => [only(tx), notYet(key)]),
     'cache().warm': row(rows.warm, () => [
-      { good: ['a'], legal: ['a list'] },
+      list,
       options({ signal, count: paired(5), everyMs: paired(5) }),
     ]),
   }

@@ -7,9 +7,13 @@
  * process crashes between `save` and their removal; `invalidate` has no such gap.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { requireList, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import {
+  requireLength,
+  requireList,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
@@ -17,29 +21,35 @@ import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { replicatedStoreOpener } from '../keyspace/cache-option.ts'
 import { type Counts, createCacheContext } from './context.ts'
-import { createEntryCodec, type Entry } from './entry.ts'
+import { createCleanup } from './entries/cleanup.ts'
+import { keyLengthMax, reservedPrefix, toStoredKey } from './entries/keys.ts'
+import { createReader } from './entries/reader.ts'
+import { createTags } from './entries/tags.ts'
+import { createWriter } from './entries/writer.ts'
+import { createEntryCodec } from './entry.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
 import { createLoader } from './loader.ts'
 import { createCoherentStore } from './mesi/coherent-store.ts'
 import { createNearTier } from './near-tier.ts'
 import {
   type CacheOptions,
+  type CacheSetOptions,
   type Load,
   type OptionsWithLoad,
   resolveSettings,
   type Saves,
   type Settings,
 } from './options.ts'
-import { createSharedTier, rethrowInvalid } from './shared-tier.ts'
+import { createSharedTier, readsMax, rethrowInvalid } from './shared-tier.ts'
 import { createSource } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
 /**
- * A cache with string keys of 1 to 512 characters. `get` returns a `Value`, in the same form on a hit and on a miss.
+ * A cache with keys and tags of up to 16_384 characters. `get` returns a `Value`, in the same form on a hit and on a miss.
  * `set` takes an `Input`.
  */
 export interface Cache<Value, Miss, Input = Value> {
@@ -49,13 +59,28 @@ export interface Cache<Value, Miss, Input = Value> {
    */
   get(key: string, options?: Waiting): Promise<Value | Miss>
   /**
-   * With `save`, writes the source and then removes the entry in all processes. Without `save`, replaces the entry.
+   * Like `get` for up to 1_000 keys, with the results in their order. It takes one round trip, and a second if entries have tags.
+   */
+  getAll(keys: readonly string[], options?: Waiting): Promise<(Value | Miss)[]>
+  /**
+   * With `save`, writes the source and then removes the entry in all processes. Without `save`, replaces the entry,
+   * and accepts options.
    * @throws the error of `save` (a Holdfast error other than a refusal has the outcome `unknown`); or `outcome-unknown`
    * with `details.saved`, if the old entry may still be cached.
    */
-  set(key: string, value: Input): Promise<void>
-  /** Removes the entry in all processes. It waits for a write-behind save in flight, and discards an unsaved value. */
-  delete(key: string): Promise<void>
+  set(key: string, value: Input, options?: CacheSetOptions): Promise<void>
+  /**
+   * Removes the entry in all processes. It waits for a write-behind save in flight, and discards an unsaved value.
+   * @returns whether the key had an entry, fresh or stale.
+   */
+  delete(key: string): Promise<boolean>
+  /** Invalidates every entry with this tag in all processes, including those being loaded. After an error, call it again. */
+  deleteTag(tag: string): Promise<void>
+  /**
+   * Removes all entries in all processes, including those being loaded. Unsaved write-behind values are still saved.
+   * @throws {CapabilityMissingError} on memcached, and with `copies` or MESI.
+   */
+  clear(): Promise<void>
   /** Removes the entry in all processes soon after your transaction commits, and only then. Requires `node.start()`. */
   invalidate<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
   /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
@@ -134,9 +159,6 @@ export function cache(
   return node.part('cache', name, options, () => createCachePart(node, settings))
 }
 
-/** The age of a value is sampled once in this many shared hits. */
-const ageSampling = 64
-
 function createCachePart<Value>(
   node: HoldfastNode,
   settings: Settings<Value>,
@@ -144,7 +166,8 @@ function createCachePart<Value>(
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
   const lifecycle = createLifecycle(`the cache "${name}"`, {
-    drain: (drainMs): Promise<unknown> => settledWithin(runtime.timers, drainMs, outbox.drain()),
+    drain: (drainMs): Promise<unknown> =>
+      settledWithin(runtime.timers, drainMs, Promise.all([outbox.drain(), cleanup.trim()])),
     async close(_reason, drainMs) {
       near?.invalidate('all')
       unpublish()
@@ -152,7 +175,7 @@ function createCachePart<Value>(
     },
   })
   const context = createCacheContext(node, name, lifecycle.signal)
-  const { counters, tick } = context
+  const { counters } = context
   const entries = createEntryCodec(node, settings)
   const coherent = settings.coherence === 'mesi' ? createCoherentStore(node, settings) : undefined
   const eviction = coherent?.eviction ?? settings.near
@@ -161,88 +184,45 @@ function createCachePart<Value>(
   // Let a coherent store time out first, because it knows that the call had no effect.
   const storeTimeoutMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
   const openStore = coherent?.open ?? replicatedStoreOpener(node, settings, storeTimeoutMs)
-  const shared = createSharedTier(context, storeTimeoutMs, near?.invalidate, openStore)
+  const cleanup = createCleanup(context, settings.entriesMax)
+  const shared = createSharedTier(context, storeTimeoutMs, near?.invalidate, cleanup, openStore)
+  const tags = createTags(context, shared, storeTimeoutMs)
   const catchUp = (): Promise<void> => outbox.catchUp()
-  const { load, write, discard } = createSource(context, settings, entries.values, drop, catchUp)
-  const loads = load && createLoader(context, settings, { shared, entries, load })
+  const source = createSource(context, settings, entries.values, drop, catchUp)
+  const { load, discard } = source
+  const loads = load && createLoader(context, settings, { shared, entries, tags, cleanup, load })
+  const reader = createReader(context, concurrency, { shared, entries, tags, near, loads })
+  const requireOpen = (): void => lifecycle.stopping.throwIfAborted()
+  const writer = createWriter(context, settings, {
+    shared,
+    entries,
+    tags,
+    cleanup,
+    source,
+    requireOpen,
+    requireKey,
+    drop,
+    invalidateLocally,
+  })
   const outbox: Invalidations = createInvalidations(context, drop, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
   const unpublish = observer.snapshot(`caches/${name}`, stats)
   const keySubject = `key of the cache "${name}"`
   const getSubject = `get() of the cache "${name}"`
 
-  function requireKey(key: string): void {
-    requireText(keySubject, key, 512)
-    if (key.includes('\0'))
-      throw new InvalidArgumentError(`${keySubject} has a NUL character; expected text without one`)
-    lifecycle.stopping.throwIfAborted()
+  /** @returns the stored key. */
+  function requireKey(key: string): string {
+    requireLength(keySubject, key, keyLengthMax)
+    requireOpen()
+    return toStoredKey(runtime, key)
   }
-  function invalidateLocally(keys: readonly string[]): void {
+  function invalidateLocally(keys: readonly string[] | 'all'): void {
     near?.invalidate(keys)
-    for (const key of keys) loads?.detach(key)
+    if (keys === 'all') loads?.detachAll()
+    else for (const key of keys) loads?.detach(key)
   }
   function drop(keys: readonly string[]): Promise<void> {
     return shared.execute((store) => store.drop(name, keys)).finally(() => invalidateLocally(keys))
-  }
-  function dropWithRetry(key: string): Promise<void> {
-    return drop([key]).catch((error: unknown) => {
-      if (outcomeOf(error) === 'invalid') throw error
-      shared.dropLater(key)
-      const message = `the cache "${name}" may serve the old value until its store answers`
-      throw new OutcomeUnknownError(message, { cause: error })
-    })
-  }
-
-  const afterFailedChange = (key: string) => async (error: unknown) => {
-    if (outcomeOf(error) === 'unknown') await dropWithRetry(key).catch(() => {}) // the shared tier reports it
-    throw error
-  }
-
-  function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
-    const counts = counters.forUpdate()
-    if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
-      observer.measure('cacheAgeMs', retainMs - leftMs, { cache: name })
-    }
-    if (leftMs > staleMs) counts.sharedHits += 1
-    else counts.staleHits += 1
-  }
-
-  async function getShared(
-    key: string,
-    signal: AbortSignal | undefined,
-  ): Promise<Value | undefined> {
-    requireKey(key)
-    const requestedAt = tick()
-    const requestedMs = runtime.clock.monotonicMs()
-    try {
-      const response = await untilAborted(shared.read(key), signal)
-      if (response.value !== undefined) {
-        const decoded = entries.decode(response.value)
-        const entry = decoded instanceof Promise ? await decoded : decoded
-        const leftMs = Math.min(response.leftMs, entry.retainMs)
-        if (leftMs >= entry.expiredMs) {
-          countHit(entry, leftMs)
-          if (leftMs <= entry.refreshMs) loads?.refresh(key, entry.refreshMs)
-          near?.set(
-            key,
-            entry.value,
-            response.value,
-            requestedMs + leftMs - entry.refreshMs,
-            requestedAt,
-          )
-          return entry.value
-        }
-      }
-    } catch (error) {
-      // The loader meets the same failure, and decides whether it can bypass the store.
-      if (!loads) throw error
-    }
-    counters.forUpdate().misses += 1
-    if (!loads) return undefined
-    const { text, endsMs, currentAt } = await loads.find(key, requestedAt, signal)
-    const { value, refreshMs } = await entries.decode(text)
-    near?.set(key, value, text, endsMs - refreshMs, currentAt)
-    return value
   }
 
   /** This is not `async`, so that a near hit can return the cached promise. */
@@ -251,46 +231,38 @@ function createCachePart<Value>(
       requireOptions('options of get', options)
       checkSignalOption(node, getSubject, options)
       if (options?.signal?.aborted) throw abortedWaitError(options.signal)
-      if (typeof key !== 'string' || key.length > 512) requireKey(key)
-      return near?.get(key) ?? getShared(key, options?.signal)
+      const mayBePlain =
+        typeof key === 'string' && key.length <= 512 && key[0] !== reservedPrefix[0]
+      const hit = mayBePlain ? near?.get(key) : undefined
+      if (hit) return hit
+      const storedKey = requireKey(key)
+      const otherHit = mayBePlain && storedKey === key ? undefined : near?.get(storedKey)
+      return otherHit ?? reader.read(key, storedKey, options?.signal)
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  async function set(key: string, value: Value): Promise<void> {
-    requireKey(key)
-    if (!write) {
-      const { text, retainMs } = await entries.encode(value)
-      return shared
-        .execute((store) => store.put(name, key, text, retainMs))
-        .finally(() => invalidateLocally([key]))
-    }
-    const ready = () => shared.open().catch(rethrowInvalid)
-    await write(key, value, ready).catch(afterFailedChange(key))
-    // Delete instead of overwriting, because two writers can reach the source and the cache in different orders.
-    await dropWithRetry(key).catch((cause: unknown) => {
-      throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
-        cause,
-        details: { saved: true },
-      })
-    })
-  }
-
   return {
     ...lifecycle.running,
     get,
-    set,
+    set: writer.set,
+    deleteTag: writer.deleteTag,
+    clear: writer.clear,
     stats,
-    async delete(key) {
-      requireKey(key)
-      await discard?.(key).catch(afterFailedChange(key))
-      await dropWithRetry(key)
+    async getAll(keys, options) {
+      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, readsMax)
+      requireOptions('options of getAll', options)
+      checkSignalOption(node, `getAll() of the cache "${name}"`, options)
+      if (options?.signal?.aborted) throw abortedWaitError(options.signal)
+      return reader.readAll(
+        Array.from(keys, (key) => [key, requireKey(key)] as const),
+        options?.signal,
+      )
     },
-    invalidate(tx, key) {
-      requireKey(key)
-      return outbox.write(tx, key)
-    },
+    // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
+    delete: async (key) => reader.isLive(await writer.take(key)).catch(() => true),
+    invalidate: (tx, key) => outbox.write(tx, requireKey(key)),
     async warm(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, 1_000_000)
       for (const key of keys) requireKey(key)

@@ -1,7 +1,7 @@
 /**
  * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it is
  * `undefined`, and is followed by `true` if it needs a codec. The entry holds only durations, and the engine reports the
- * remaining TTL, so clocks are never compared.
+ * remaining TTL, so clocks are never compared. An entry with tags or its own TTL ends with `Extras`.
  */
 
 import { SchemaMismatchError } from '../../errors.ts'
@@ -16,8 +16,35 @@ type StoredEntry = readonly [
   staleMs: number,
   loadMs: number,
   value?: unknown,
-  needsCodec?: true,
+  needsCodec?: boolean,
+  extras?: Extras,
 ]
+
+export type TagVersions = readonly (readonly [tagKey: string, version: string])[]
+
+interface Extras {
+  readonly tags?: TagVersions
+  /** Replaces that of the head. */
+  readonly freshMs: number
+  /** The TTL was given to `set`, so that of the cache does not cap it. */
+  readonly hasOwnTtl?: true
+  readonly isUndefined?: true
+}
+
+/**
+ * The `freshMs` in the head of a tagged entry. Release 0.4 cannot check tags. It concludes from this TTL that the entry is far
+ * older than it allows, and misses.
+ */
+const taggedFreshMs = '1e15'
+
+export const hasTags = (text: string | undefined): boolean =>
+  text?.startsWith(taggedFreshMs, text.indexOf(',') + 1) === true
+
+/** Reads the tags without parsing the value. */
+export function tagVersionsOf(text: string | undefined): TagVersions | undefined {
+  if (text === undefined || !hasTags(text)) return undefined
+  return (JSON.parse(text.slice(text.lastIndexOf('{'), -1)) as Extras).tags
+}
 
 /** A loaded value that is in its stored form already, so that no transform is applied to it twice. */
 export class AlreadyStored {
@@ -31,6 +58,7 @@ export class AlreadyStored {
 export interface EncodedEntry {
   readonly text: string
   readonly retainMs: number
+  withTags(tags: TagVersions): string
 }
 
 export interface Entry<Value> {
@@ -53,7 +81,9 @@ export interface EntryCodec<Value> {
    * @param loadMs how long the load took; absent for `set`.
    * @throws if the value fails the schema or is not JSON.
    */
-  encode(value: unknown, loadMs?: number): Promise<EncodedEntry>
+  encode(value: unknown, loadMs?: number, ownFreshMs?: number): Promise<EncodedEntry>
+  /** The `expiredMs` of an entry, without decoding its value. */
+  expiredMsOf(text: string): number
   /** @throws {SchemaMismatchError | FormatTooNewError} */
   decode(text: string): Entry<Value> | Promise<Entry<Value>>
 }
@@ -72,12 +102,18 @@ export function createEntryCodec<Value>(
    * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
    */
   function toEntry(stored: StoredEntry, value: Value): Entry<Value> {
-    const [, storedFreshMs, storedStaleMs, loadMs, json = null] = stored
+    const [, headFreshMs, storedStaleMs, loadMs, json = null, , extras] = stored
+    const storedFreshMs = extras?.freshMs ?? headFreshMs
     const retainMs = storedFreshMs + storedStaleMs
     // A `null` that was set, not loaded, has exactly `freshMs`.
     const isAbsent =
-      json === null && settings.load !== undefined && storedFreshMs !== settings.freshMs
-    const freshMs = Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
+      json === null &&
+      !extras?.hasOwnTtl &&
+      settings.load !== undefined &&
+      storedFreshMs !== settings.freshMs
+    const freshMs = extras?.hasOwnTtl
+      ? storedFreshMs
+      : Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
     const staleMs = retainMs - freshMs
     // A process without `load` cannot have a `staleMs`, and follows that of the loading processes.
     const allowedStaleMs = settings.load === undefined ? storedStaleMs : settings.staleMs
@@ -89,7 +125,8 @@ export function createEntryCodec<Value>(
 
   return {
     values,
-    async encode(value, loadMs) {
+    expiredMsOf: (text) => toEntry(parseEntry(subject, text), undefined as Value).expiredMs,
+    async encode(value, loadMs, ownFreshMs) {
       const isLoaded = loadMs !== undefined
       const stored: StoredValue =
         value instanceof AlreadyStored
@@ -101,20 +138,33 @@ export function createEntryCodec<Value>(
       const isAbsent = isLoaded && (json === undefined || json === null)
       // Add jitter, so that entries that were loaded together do not expire together.
       const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
-      const freshMs = Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
+      const freshMs =
+        ownFreshMs ?? Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
       const staleMs = isAbsent ? 0 : settings.staleMs
-      const head = [stored.version, freshMs, staleMs, Math.round(loadMs ?? 0)]
+      const valueText = JSON.stringify(json) as string | undefined
+      const head = (fresh: number | string) =>
+        `[${stored.version},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
+      function withExtras(tags?: TagVersions): string {
+        const extras: Extras = {
+          freshMs,
+          ...(tags && { tags }),
+          ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
+          ...(valueText === undefined && { isUndefined: true }),
+        }
+        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${stored.codec === true},${JSON.stringify(extras)}]`
+      }
+      const tail = valueText === undefined ? '' : `,${valueText}${stored.codec ? ',true' : ''}`
       return {
-        text: JSON.stringify(
-          json === undefined ? head : [...head, json, ...(stored.codec ? [true] : [])],
-        ),
+        text: ownFreshMs === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
         retainMs: freshMs + staleMs,
+        withTags: withExtras,
       }
     },
     decode(text) {
       const stored = parseEntry(subject, text)
-      const [version, , , , json, needsCodec] = stored
-      if (json === undefined || json === null) return toEntry(stored, json as Value)
+      const [version, , , , json, needsCodec, extras] = stored
+      if (json === undefined || json === null)
+        return toEntry(stored, (extras?.isUndefined ? undefined : json) as Value)
       const value =
         version === currentVersion && codec === undefined && !needsCodec
           ? parseMaybeAsync(schema, json, subject)

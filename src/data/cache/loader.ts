@@ -12,6 +12,9 @@ import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
+import type { Cleanup } from './entries/cleanup.ts'
+import { toTagKeys } from './entries/keys.ts'
+import type { Tags } from './entries/tags.ts'
 import type { EntryCodec } from './entry.ts'
 import { createLoadSlots } from './load-slots.ts'
 import { retainMaxMs, type Settings } from './options.ts'
@@ -29,11 +32,25 @@ export interface LoadResult {
 
 export interface Loader {
   /** @returns a value that was current at the `tick` or later. */
-  find(key: string, since: number, signal: AbortSignal | undefined): Promise<LoadResult>
+  find(
+    key: string,
+    storedKey: string,
+    since: number,
+    signal: AbortSignal | undefined,
+  ): Promise<LoadResult>
   /** Reloads in the background, unless another caller is loading or the remaining TTL now exceeds `staleMs`. */
-  refresh(key: string, staleMs: number): void
+  refresh(key: string, storedKey: string, staleMs: number): void
   /** Called when the key changes, so that later readers do not wait for the load in flight. */
-  detach(key: string): void
+  detach(storedKey: string): void
+  detachAll(): void
+}
+
+interface LoaderParts<Value> {
+  readonly shared: SharedTier
+  readonly entries: EntryCodec<Value>
+  readonly tags: Tags
+  readonly cleanup: Cleanup
+  readonly load: SourceLoad
 }
 
 const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
@@ -43,7 +60,7 @@ const failedPauseMs = 1_000
 export function createLoader<Value>(
   { node, name, stopped, counters, tick, pause }: CacheContext,
   { timeoutMs, concurrency }: Settings<Value>,
-  { shared, entries, load }: { shared: SharedTier; entries: EntryCodec<Value>; load: SourceLoad },
+  { shared, entries, tags, cleanup, load }: LoaderParts<Value>,
 ): Loader {
   const { runtime, observer } = node
   const { clock, timers, random } = runtime
@@ -63,24 +80,38 @@ export function createLoader<Value>(
     lease: FillRight | undefined,
     signal: AbortSignal,
   ): Promise<LoadResult> {
+    const position = lease && (await tags.position())
+    let tagKeys: readonly string[] = []
+    function addTags(more: readonly string[]): void {
+      tagKeys = toTagKeys(runtime, name, more, tagKeys)
+    }
     const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
     const value = await timed.execute(
       (attempt) =>
         slots.run(key, attempt.signal, () => {
           counters.forUpdate().loads += 1
           return observer.span('cache load', { attributes: { cache: name } }, async () =>
-            throwIfRefusal(await load(key, { signal: attempt.signal })),
+            throwIfRefusal(await load(key, { signal: attempt.signal, addTags })),
           )
         }),
       { signal },
     )
     const nowMs = clock.monotonicMs()
     observer.measure('cacheLoadMs', nowMs - beganMs, { cache: name })
-    const { text, retainMs } = await entries.encode(value, nowMs - beganMs)
+    let { text, retainMs, withTags } = await entries.encode(value, nowMs - beganMs)
     const filledAt = tick()
     try {
-      const isFilled = lease && (await shared.execute((store) => store.fill(lease, text, retainMs)))
-      if (isFilled) return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
+      if (lease && tagKeys.length > 0) {
+        text = withTags(await tags.versions(tagKeys, retainMs))
+        if (await tags.mayBeDeletedSince(position, tagKeys)) {
+          await release(lease)
+          return { text, endsMs: 0, currentAt: loadedAt }
+        }
+      }
+      if (lease && (await shared.execute((store) => store.fill(lease, text, retainMs)))) {
+        cleanup.countWrite()
+        return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
+      }
     } catch (error) {
       if (outcomeOf(error) === 'invalid')
         observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
@@ -90,6 +121,8 @@ export function createLoader<Value>(
   }
 
   async function isUsable(text: string, leftMs: number): Promise<boolean> {
+    const [current] = await tags.filter([{ value: text, leftMs }]).catch(() => []) // the shared tier reports it
+    if (current?.value === undefined) return false
     try {
       return leftMs >= (await entries.decode(text)).expiredMs
     } catch (error) {
@@ -98,7 +131,11 @@ export function createLoader<Value>(
     }
   }
 
-  async function readOrLoad(key: string, signal: AbortSignal): Promise<LoadResult> {
+  async function readOrLoad(
+    key: string,
+    storedKey: string,
+    signal: AbortSignal,
+  ): Promise<LoadResult> {
     // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
@@ -106,7 +143,7 @@ export function createLoader<Value>(
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
       const [currentAt, requestedMs] = [tick(), clock.monotonicMs()]
       const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
-      const response = await shared.read(key, claim).catch(rethrowInvalid)
+      const response = await shared.read(storedKey, claim).catch(rethrowInvalid)
       const { value: text, leftMs = 0, right } = response ?? {}
       if (text !== undefined && text !== unusable && (await isUsable(text, leftMs))) {
         await release(right)
@@ -127,8 +164,13 @@ export function createLoader<Value>(
     )
   }
 
-  async function refresh(key: string, staleMs: number, signal: AbortSignal): Promise<void> {
-    const { right } = await shared.read(key, { ttlMs: timeoutMs, staleMs })
+  async function refresh(
+    key: string,
+    storedKey: string,
+    staleMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { right } = await shared.read(storedKey, { ttlMs: timeoutMs, staleMs })
     if (!right) return pause(pollBackoff.capMs)
     await loadAndFill(key, right, signal).catch(async (error: unknown) => {
       if (!stopped.aborted) {
@@ -140,20 +182,24 @@ export function createLoader<Value>(
   }
 
   return {
-    find: (key, since, signal) =>
+    find: (key, storedKey, since, signal) =>
       slots.waitFor(key, async () => {
-        const join = () => flights.join(key, (abandoned) => readOrLoad(key, abandoned), signal)
+        const join = () =>
+          flights.join(storedKey, (abandoned) => readOrLoad(key, storedKey, abandoned), signal)
         const result = await join()
         // The joined load may predate a change that this caller has seen. The next load cannot.
         return result.currentAt > since ? result : join()
       }),
-    refresh(key, staleMs) {
+    refresh(key, storedKey, staleMs) {
       if (refreshing.has(key)) return
       refreshing.add(key)
       // The shared tier reports its own failures, and the next reader tries again.
       const end = () => refreshing.delete(key)
-      refreshes.join(key, (signal) => refresh(key, staleMs, signal), undefined).then(end, end)
+      refreshes
+        .join(key, (signal) => refresh(key, storedKey, staleMs, signal), undefined)
+        .then(end, end)
     },
     detach: flights.detach,
+    detachAll: flights.detachAll,
   }
 }

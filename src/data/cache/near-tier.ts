@@ -3,6 +3,8 @@
  * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
  */
 import type { CacheContext } from './context.ts'
+import { tagPrefix } from './entries/keys.ts'
+import { tagVersionsOf } from './entry.ts'
 import { createBoundedMap, type Eviction } from './eviction.ts'
 import { hashKey } from './frequency-sketch.ts'
 
@@ -18,11 +20,16 @@ interface NearEntry<Value> {
   /** A resolved promise, so that a hit allocates nothing, or the entry's text if the value cannot be frozen. */
   readonly result: Promise<Value> | string
   readonly untilMs: number
+  readonly requestedAt: number
+  readonly tagSlots: readonly number[] | undefined
 }
 
 /** Keys share tombstones by their hash, which bounds the memory. A power of two. */
 const tombstonesMax = 1_024
 const tombstoneOf = (key: string): number => hashKey(key) & (tombstonesMax - 1)
+/** Tags have more tombstones, because a collision removes entries. A power of two. */
+const tagSlotsMax = 16_384
+const tagSlotOf = (key: string): number => hashKey(key) & (tagSlotsMax - 1)
 
 export function createNearTier<Value>(
   { node, counters, tick }: CacheContext,
@@ -35,19 +42,31 @@ export function createNearTier<Value>(
     counters.forUpdate().evictions += 1
   })
   const tombstones = new Float64Array(tombstonesMax)
+  let tagTombstones: Float64Array | undefined
+  const hasDeletedTag = ({ tagSlots, requestedAt }: NearEntry<Value>) =>
+    tagSlots?.some((slot) => requestedAt < (tagTombstones?.[slot] ?? 0))
   return {
     size: () => entries.size,
     get(key) {
       const entry = entries.get(key)
       if (entry === undefined || isReadable?.(key) === false) return undefined
-      if (clock.monotonicMs() >= entry.untilMs) return void entries.delete(key)
+      if (clock.monotonicMs() >= entry.untilMs || (tagTombstones && hasDeletedTag(entry)))
+        return void entries.delete(key)
       counters.forUpdate().nearHits += 1
       return typeof entry.result === 'string' ? decode(entry.result) : entry.result
     },
     set(key, value, text, untilMs, requestedAt) {
       const isShared = freeze(value)
       if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
-      entries.set(key, { result: isShared ? Promise.resolve(value) : text, untilMs })
+      const tagSlots = tagVersionsOf(text)?.map(([tagKey]) => tagSlotOf(tagKey))
+      // A coherent read must hold the lines of the tags too, which the shared tier checks.
+      if (tagSlots && isReadable) return void entries.delete(key)
+      entries.set(key, {
+        result: isShared ? Promise.resolve(value) : text,
+        untilMs,
+        requestedAt,
+        tagSlots,
+      })
     },
     invalidate(keys) {
       if (keys === 'all') {
@@ -56,6 +75,11 @@ export function createNearTier<Value>(
         return
       }
       for (const key of keys) {
+        if (key.startsWith(tagPrefix)) {
+          tagTombstones ??= new Float64Array(tagSlotsMax)
+          tagTombstones[tagSlotOf(key)] = tick()
+          continue
+        }
         tombstones[tombstoneOf(key)] = tick()
         entries.delete(key)
       }

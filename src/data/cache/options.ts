@@ -20,7 +20,22 @@ import { requireVersioned } from '../../ports/versioned.ts'
 import type { ReplicaPlacement } from '../keyspace/placement.ts'
 import { type Eviction, requireEviction } from './eviction.ts'
 
-export type Load<Value> = (key: string, options: Required<Waiting>) => Promise<Value>
+export interface CacheLoadOptions extends Required<Waiting> {
+  /** Tags the entry that is being loaded, for `deleteTag`. Call it before `load` ends. An entry has at most 100 tags. */
+  addTags(tags: readonly string[]): void
+}
+
+export interface CacheSetOptions {
+  /**
+   * The TTL of this entry. At least 1 ms, and together with `staleMs` at most 30 days.
+   * @defaultValue the `freshMs` of the cache
+   */
+  readonly freshMs?: number | undefined
+  /** Up to 100 tags for `deleteTag`. They replace those of the old entry. */
+  readonly tags?: readonly string[] | undefined
+}
+
+export type Load<Value> = (key: string, options: CacheLoadOptions) => Promise<Value>
 
 export interface SaveOptions extends Required<Waiting> {
   /** With `saveEveryMs`: a fencing token that grows with each save of the key. Reject smaller ones in the source. */
@@ -58,6 +73,12 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
    * each caller.
    */
   readonly near?: Eviction
+  /**
+   * Only on SQL engines: the most entries to keep. Those that expire soonest are evicted in the background, so the cache can
+   * briefly hold more. 1 to 1_000_000.
+   * @defaultValue no limit
+   */
+  readonly entriesMax?: number
   /**
    * With `invalidate`, in-process entries are removed shortly after a change. With `mesi`, the processes hold the
    * values themselves and no read is stale.
@@ -113,6 +134,7 @@ const cacheNames = optionNames<OptionsWithLoad<unknown>>(
     staleMs: true,
     absentMs: true,
     near: true,
+    entriesMax: true,
     coherence: true,
     ttlMs: true,
     load: true,
@@ -170,6 +192,14 @@ export function resolveSettings<Value>(
   }
   if (options.copies !== undefined) {
     requireOneOf(`with copies, coherence of ${subject}`, coherence, ['invalidate'])
+  }
+  if (options.entriesMax !== undefined) {
+    requireInteger(`entriesMax of ${subject}`, options.entriesMax, 1, 1_000_000)
+    if (coherence === 'mesi' || options.copies !== undefined) {
+      throw new InvalidArgumentError(
+        `entriesMax of ${subject} limits a SQL engine; remove it, because a cache with copies or MESI limits its own memory`,
+      )
+    }
   }
   return { ...options, name, staleMs, absentMs, timeoutMs, concurrency, outbox }
 }

@@ -7,17 +7,22 @@ import { outcomeOf, UnavailableError } from '../../errors.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../ports/data/cache-store.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext } from './context.ts'
+import type { Cleanup } from './entries/cleanup.ts'
 
 export interface SharedTier {
   open(): Promise<CacheStore>
   /** Calls the store even if the circuit is open. */
   execute<Result>(operation: (store: CacheStore) => Promise<Result>): Promise<Result>
   read(key: string, claim?: CacheClaim): Promise<CacheAnswer>
+  readAll(keys: readonly string[]): Promise<readonly CacheAnswer[]>
+  /** Drops a key, and returns what it held. */
+  take(key: string): Promise<CacheAnswer>
   /** Retries the deletion in the background. Beyond 10_000 pending keys, an entry stays until it expires. */
   dropLater(key: string): void
 }
 
 const pauseMs = 1_000
+export const readsMax = 1_000
 const pendingDropsMax = 10_000
 
 /** @param onChange receives the notifications of the store's `watch`. */
@@ -25,6 +30,7 @@ export function createSharedTier(
   { node, name, stopped, pause }: CacheContext,
   timeoutMs: number,
   onChange: Parameters<CacheStore['watch']>[1] | undefined,
+  cleanup: Pick<Cleanup, 'start'>,
   openStore: () => Promise<CacheStore> = () => node.port('cache'),
 ): SharedTier {
   const { runtime, observer } = node
@@ -37,6 +43,7 @@ export function createSharedTier(
   async function open(): Promise<CacheStore> {
     const opened = await openStore()
     stopped.throwIfAborted()
+    if (!store) cleanup.start(opened)
     if (!store && onChange)
       stopped.addEventListener('abort', opened.watch(name, onChange), { once: true })
     store = opened
@@ -75,17 +82,35 @@ export function createSharedTier(
     isDropping = false
   }
 
+  const executeUnlessDown: SharedTier['execute'] = (operation) => {
+    if (outage) {
+      const nowMs = runtime.clock.monotonicMs()
+      if (nowMs < outage.retryAtMs) return Promise.reject(outage.error)
+      outage.retryAtMs = nowMs + pauseMs
+    }
+    return execute(operation)
+  }
+  async function readAll(target: CacheStore, keys: readonly string[]) {
+    if (!target.readAll) return Promise.all(keys.map((key) => target.read(name, key)))
+    const pages: Promise<readonly CacheAnswer[]>[] = []
+    for (let from = 0; from < keys.length; from += readsMax)
+      pages.push(target.readAll(name, keys.slice(from, from + readsMax)))
+    return (await Promise.all(pages)).flat()
+  }
+
   return {
     open,
     execute,
-    read(key, claim) {
-      if (outage) {
-        const nowMs = runtime.clock.monotonicMs()
-        if (nowMs < outage.retryAtMs) return Promise.reject(outage.error)
-        outage.retryAtMs = nowMs + pauseMs
-      }
-      return execute((target) => target.read(name, key, claim))
-    },
+    read: (key, claim) => executeUnlessDown((target) => target.read(name, key, claim)),
+    readAll: (keys) => executeUnlessDown((target) => readAll(target, keys)),
+    take: (key) =>
+      execute(async (target) => {
+        let old = target.capabilities.reportsDrops ? { leftMs: 0 } : await target.read(name, key)
+        await target.drop(name, [key], (_, answer) => {
+          old = answer
+        })
+        return old
+      }),
     dropLater(key) {
       if (pendingDrops.size < pendingDropsMax) pendingDrops.add(key)
       if (!isDropping) void dropAll()

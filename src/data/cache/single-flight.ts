@@ -13,6 +13,7 @@ export interface SingleFlight<Result> {
   ): Promise<Result>
   /** Makes later callers start new work. Those that have joined keep waiting for the old result. */
   detach(key: string): void
+  detachAll(): void
 }
 
 interface Flight<Result> {
@@ -60,5 +61,6 @@ export function createSingleFlight<Result>(stopped: AbortSignal): SingleFlight<R
       }
     },
     detach: (key) => void joinable.delete(key),
+    detachAll: () => joinable.clear(),
   }
 }

@@ -3,12 +3,13 @@
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
-import { isRefusal, outcomeOf } from '../../errors.ts'
+import { InvalidArgumentError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
 import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext, Timestamp } from './context.ts'
+import { toStoredKey } from './entries/keys.ts'
 import { AlreadyStored } from './entry.ts'
 import type { Load, SaveOptions, Settings } from './options.ts'
 import { createJournal, type Journal } from './write-behind.ts'
@@ -21,7 +22,7 @@ export interface Source<Value> {
   /** Once this resolves, `load` returns this value or a later one. The value is encoded immediately and written after `ready`. */
   write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
   /** Once this resolves, no value that was set up to `upTo` is loaded or saved. */
-  discard?(key: string, upTo?: Timestamp): Promise<void>
+  discard?(storedKey: string, upTo?: Timestamp): Promise<void>
 }
 
 export function createSource<Value>(
@@ -33,6 +34,7 @@ export function createSource<Value>(
 ): Source<Value> {
   if (!load || !save) return { load }
   const { node, name } = context
+  const storedKey = (key: string): string => toStoredKey(node.runtime, key)
   const timed = timeoutExecutor(node.runtime, { timeoutMs })
   const saveNow = async (key: string, value: Value, more?: Pick<SaveOptions, 'token'>) => {
     const result: unknown = await timed.execute(async ({ signal }) => {
@@ -42,7 +44,7 @@ export function createSource<Value>(
         throw escapedError(cause)
       } finally {
         // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
-        if (signal.aborted) await drop([key]).catch(() => {})
+        if (signal.aborted) await drop([storedKey(key)]).catch(() => {})
       }
     })
     if (isRefusal(result)) throw result
@@ -75,7 +77,7 @@ export function createSource<Value>(
   const find =
     saveEveryMs === undefined ? createLeftoverLookup(node, unsaved, timeoutMs) : unsaved.get
   const loadLatest: SourceLoad = async (key, options) => {
-    const stored = await find(key)
+    const stored = await find(storedKey(key))
     return stored ? new AlreadyStored(stored) : load(key, options)
   }
   if (saveEveryMs === undefined) {
@@ -85,7 +87,9 @@ export function createSource<Value>(
         if (await find(key)) await unsaved.discard(key, upTo)
       },
       write: writeThrough(async (key, value) =>
-        (await find(key)) ? unsaved.supersede(key, () => saveNow(key, value)) : saveNow(key, value),
+        (await find(storedKey(key)))
+          ? unsaved.supersede(key, () => saveNow(key, value))
+          : saveNow(key, value),
       ),
     }
   }
@@ -93,6 +97,12 @@ export function createSource<Value>(
     discard: unsaved.discard,
     load: loadLatest,
     async write(key, value, ready) {
+      // Any process may save a record of the journal, and release 0.4 would pass a digest to `save`.
+      if (storedKey(key) !== key) {
+        throw new InvalidArgumentError(
+          `with saveEveryMs, a key of the cache "${name}" must be valid Unicode of 1 to 512 characters, not blank and without NUL; encode or shorten it`,
+        )
+      }
       const stored = await values.store(value)
       await ready()
       await unsaved.set(key, stored)

@@ -75,6 +75,7 @@ export async function openReplicatedCache(
         watchEveryMs: 200,
         revives: 'on-failover-or-restart',
       },
+      hasLaggingLog: true,
       changes: (_, after) => changes(after),
       readMany: (keys) =>
         Promise.all(keys.map(async ({ key }) => (await read(key, 'eventual')).found)),

@@ -57,16 +57,19 @@ export function memcachedCache(
     space: string,
     keys: readonly string[],
     command: (item: string) => string,
-  ): Promise<void> {
+    first: readonly string[] = [],
+  ): Promise<Reply | undefined> {
     const items = keys.map((key) => itemKey({ space, key }))
     const commands = items.flatMap((item) => [command(item), `md ${item}:right`])
-    const counter = (await request([...commands, incrementCommand(space, 1)])).at(-1)
+    const replies = await request([...first, ...commands, incrementCommand(space, 1)])
+    const counter = replies.at(-1)
     const entry = setCommand(
       `${changeLogKey(space)}:${counter?.value}`,
       JSON.stringify(keys),
       60_000,
     )
     await request([entry]).catch(() => {}) // a number without its entry is a gap
+    return replies[0]
   }
   async function changes(space: string, after: string | undefined): Promise<Changes> {
     const [counter] = await request([incrementCommand(space, 0)])
@@ -96,6 +99,7 @@ export function memcachedCache(
   const engine: CacheEngine = {
     capabilities,
     changes,
+    hasLaggingLog: true,
     release,
     readMany: async (keys) =>
       (await request(keys.map((key) => `mg ${itemKey(key)} v t`))).map(parseValue),
@@ -130,9 +134,15 @@ export function memcachedCache(
       ]
       return (await request(commands, Number(session)))[0]?.code === 'HD'
     },
-    put: (space, key, value, retainMs) =>
-      change(space, [key], (item) => setCommand(item, value, retainMs)),
-    drop: (space, keys) => change(space, keys, (item) => `md ${item}`),
+    put: async (space, key, value, retainMs) =>
+      void (await change(space, [key], (item) => setCommand(item, value, retainMs))),
+    drop: async (space, keys) => void (await change(space, keys, (item) => `md ${item}`)),
+    take: async (entry) =>
+      parseValue(
+        await change(entry.space, [entry.key], (item) => `md ${item}`, [
+          `mg ${itemKey(entry)} v t`,
+        ]),
+      ),
   }
   const open = (): CacheStore => cacheStore(engine, runtime.timers, outages)
   return serverOf ? withReadsByServer(open, (key) => serverOf(itemKey(key))) : open()

@@ -17,6 +17,7 @@ import { noClientError } from '../shared/connection/url.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { mysqlBranches } from './branches.ts'
+import { mysqlCache } from './cache/cache.ts'
 import { createMysqlConnection, type Mysql2Pool } from './client.ts'
 import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
 import { mysqlJobs } from './jobs/jobs.ts'
@@ -39,7 +40,7 @@ export interface Mysql2CallbackPool {
 }
 
 export type Mysql2Driver = Driver<
-  'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'jobs' | 'database'
+  'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'jobs' | 'cache' | 'database'
 > &
   BranchDatabase<Mysql2Transaction> &
   Database<Mysql2Transaction>
@@ -69,6 +70,7 @@ export function createMysql2Driver(
       logs: true,
       rates: true,
       jobs: true,
+      cache: true,
       database: true,
     },
     branches: (runtime) => mysqlBranches(promisePool, runtime, { migrate, product }),
@@ -137,6 +139,7 @@ export function createMysql2Driver(
         logs,
         rates: mysqlRates(connection, { timers, namespace }),
         jobs,
+        cache: mysqlCache(connection, database, context),
         database,
         moveMark,
         async close() {

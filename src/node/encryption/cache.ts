@@ -28,6 +28,7 @@ export function encryptedCache(
     }
   }
 
+  const readAll = inner.readAll?.bind(inner)
   return {
     capabilities: { ...inner.capabilities, valueMaxBytes },
     async read(space, key, claim) {
@@ -44,7 +45,22 @@ export function encryptedCache(
     put: async (space, key, value, retainMs) =>
       inner.put(space, key, encrypt(space, key, value), retainMs),
     release: (lease) => inner.release(lease),
-    drop: (space, keys) => inner.drop(space, keys),
+    drop: (space, keys, onDropped) =>
+      inner.drop(
+        space,
+        keys,
+        onDropped && ((key, old) => onDropped(key, decrypt(space, key, old))),
+      ),
+    ...(readAll && {
+      readAll: async (space, keys) =>
+        (await readAll(space, keys)).map((answer, index) =>
+          decrypt(space, keys[index] as string, answer),
+        ),
+    }),
+    ...(inner.changes && { changes: inner.changes.bind(inner) }),
+    ...(inner.clear && { clear: inner.clear.bind(inner) }),
+    ...(inner.trim && { trim: inner.trim.bind(inner) }),
+    ...(inner.sweep && { sweep: inner.sweep.bind(inner) }),
     watch: (space, onChange) => inner.watch(space, onChange),
   }
 }

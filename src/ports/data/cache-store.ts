@@ -32,8 +32,15 @@ export interface CacheStore {
   /** Stores the value unconditionally. */
   put(space: string, key: string, value: string, retainMs: number): Promise<void>
 
-  /** Deletes 1 to 100 keys, not necessarily atomically. Idempotent. */
-  drop(space: string, keys: readonly string[]): Promise<void>
+  /**
+   * Deletes 1 to 100 keys, not necessarily atomically. Idempotent.
+   * @param onDropped with the capability `reportsDrops`, is told what each key held.
+   */
+  drop(
+    space: string,
+    keys: readonly string[],
+    onDropped?: (key: string, old: CacheAnswer) => void,
+  ): Promise<void>
 
   /**
    * Reports the keys of every `drop` and `put`, including those of this process. It reports `all` when the watch starts, after
@@ -41,6 +48,39 @@ export interface CacheStore {
    * @returns a function that stops the watch.
    */
   watch(space: string, onChange: (keys: readonly string[] | 'all') => void): () => void
+
+  /** Reads 1 to 1_000 keys in one round trip, and answers in their order. */
+  readAll?(space: string, keys: readonly string[]): Promise<readonly CacheAnswer[]>
+
+  /**
+   * Returns the keys of every `drop` and `put` that began after a position was returned and has completed, or `all` if they
+   * are not known. Without `after`, it only returns the current position.
+   */
+  changes?(space: string, after: string | undefined): Promise<CacheChanges>
+
+  /** Deletes all keys of a space and revokes their leases, not atomically. Watchers hear `all`. */
+  clear?(space: string): Promise<void>
+
+  /** Evicts the values beyond the limits, those that expire soonest first. Absent if the engine limits its own size. */
+  trim?(space: string, limits: CacheLimits): Promise<void>
+
+  /**
+   * Deletes a batch of expired entries, of any space. Absent if the engine does that itself.
+   * @returns whether more may be left.
+   */
+  sweep?(): Promise<boolean>
+}
+
+export interface CacheChanges {
+  readonly position: string
+  readonly keys: readonly string[] | 'all'
+}
+
+export interface CacheLimits {
+  readonly entriesMax: number
+  /** Keys with this prefix count against `prefixedMax` instead. */
+  readonly prefix: string
+  readonly prefixedMax: number
 }
 
 /** Asks for the lease to fill a key. It is granted if it is free and no value has more than `staleMs` left. */
@@ -74,4 +114,6 @@ export interface CacheCapabilities {
   readonly watchEveryMs: number
   /** Which failures can bring a deleted value back before its expiry. */
   readonly revives: 'never' | 'on-failover-or-restart' | 'on-power-cut'
+  /** Whether `drop` calls `onDropped`. */
+  readonly reportsDrops?: boolean
 }

@@ -8,12 +8,26 @@ import { type CacheEngine, cacheStore } from '../../drivers/shared/cache/cache-s
 import type { CacheCapabilities, CacheStore } from '../../ports/data/cache-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-const methods = ['readMany', 'claim', 'fill', 'release', 'put', 'drop', 'changes'] as const
+const methods = [
+  'readMany',
+  'claim',
+  'fill',
+  'release',
+  'put',
+  'drop',
+  'changes',
+  'take',
+  'clear',
+  'trim',
+  'sweep',
+] as const
 
 /** These names are transmitted, so recorded simulations depend on them. */
 const wireName = (method: string): string => `cache.${method === 'readMany' ? 'look' : method}`
 
-export function cacheService(engine: CacheEngine): LinkService {
+export function cacheService(
+  engine: Required<Pick<CacheEngine, (typeof methods)[number]>>,
+): LinkService {
   const calls = Object.fromEntries(methods.map((method) => [wireName(method), engine[method]]))
   return { calls, sources: {} }
 }

@@ -5,6 +5,7 @@ import { createPool, type Pool } from 'mysql2/promise'
 import { mariadb } from '../../../src/drivers/mariadb/index.ts'
 import { mysql } from '../../../src/drivers/mysql/index.ts'
 import { tellAll } from '../../../src/observability/observer.ts'
+import { cacheStoreCases } from '../../../src/testing/conformance/cache/cache.conformance.ts'
 import { jobStoreCases } from '../../../src/testing/conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
 import { logStoreCases } from '../../../src/testing/conformance/logs/logs.conformance.ts'
@@ -25,10 +26,13 @@ const casesOf = {
   queues: queueStoreCases,
   logs: logStoreCases,
   rates: rateStoreCases,
+  cache: cacheStoreCases,
   jobs: jobStoreCases,
 }
 
 export interface MysqlSetUp {
+  /** Default: every port. */
+  readonly port?: keyof typeof casesOf
   readonly title?: string
   start?(): Promise<EngineServer>
   pool?(url: string): Pool
@@ -45,6 +49,7 @@ export function conformsOn(engine: MysqlEngine, setUp: MysqlSetUp = {}): void {
     return { client, end: () => client.end().catch(() => {}) } // a connection was cut
   }
   for (const [port, cases] of Object.entries(casesOf)) {
+    if (setUp.port !== undefined && port !== setUp.port) continue
     async function open(client, runtime, namespace) {
       if (isBusy) await client.getConnection()
       const opened = await driverOn(engine)(client).open({

@@ -92,7 +92,13 @@ function createStore({ runtime }: HoldfastNode, host: MesiHost<CacheLine>): Cach
   }
 
   return {
-    capabilities: { valueMaxBytes, stepMs: 1, watchEveryMs: 0, revives: 'never' },
+    capabilities: {
+      valueMaxBytes,
+      stepMs: 1,
+      watchEveryMs: 0,
+      revives: 'never',
+      reportsDrops: true,
+    },
     async read(space, key, claim) {
       const seen = await host.request(key)
       if (claim === undefined) return toResponse(seen)
@@ -114,8 +120,11 @@ function createStore({ runtime }: HoldfastNode, host: MesiHost<CacheLine>): Cach
     release: async (lease) => void (await updateIfLeased(lease, ({ copy }) => copy && { copy })),
     put: async (_, key, text, retainMs) =>
       void (await host.request(key, prepareLine(text, retainMs))),
-    drop: async (_, keys) =>
-      void (await Promise.all(keys.map((key) => host.request(key, () => undefined)))),
+    async drop(_, keys, onDropped) {
+      const dropOne = (key: string) =>
+        host.request(key, (line) => void onDropped?.(key, toResponse(line)))
+      await Promise.all(keys.map(dropOne))
+    },
     watch: (_, changed) => host.changes.add(changed),
   }
 }

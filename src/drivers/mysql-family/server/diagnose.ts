@@ -5,6 +5,7 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { unreported } from '../../shared/connection/outages.ts'
+import { mysqlCacheSchemas } from '../cache/schema.ts'
 import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
@@ -27,6 +28,7 @@ export async function diagnoseServer(
     for (const schema of [
       server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
       mysqlJobSchemas[server],
+      mysqlCacheSchemas[server],
     ]) {
       const names = await sqlTarget({ runtime }, database, schema).pending()
       pending.push(...names.map((name) => `${schema.name}/${name}`))

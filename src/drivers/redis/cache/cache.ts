@@ -19,6 +19,7 @@ import { scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
+import { deleteMatching } from './delete-matching.ts'
 
 const capabilities: CacheCapabilities = {
   valueMaxBytes,
@@ -50,6 +51,13 @@ const PUT = STORE + appendChange
 const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${appendChange}`
 const READ = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
 const DELETE = `redis.call('DEL', unpack(KEYS))`
+const takeEntry = `
+local old = { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }
+redis.call('DEL', KEYS[1], KEYS[2])`
+const TAKE = `${takeEntry} ${appendChange} return old`
+const TAKE_UNLOGGED = `${takeEntry} return old`
+/** Removes the position of every watcher, which then reports `all`. */
+const RESET_LOG = allowOom(`${appendChange} redis.call('XTRIM', KEYS[1], 'MAXLEN', 1)`)
 const APPEND = allowOom(appendChange)
 /** Returns the id of the last entry. An empty log gets an entry, whose later absence reveals a flush or a restart. */
 const LAST_POSITION = allowOom(`
@@ -172,6 +180,24 @@ export function redisCache(
         return changeInCluster(space, keys, (redisKeys) => connection.script(DELETE, redisKeys, []))
       const stored = keys.flatMap((key) => entryKeys({ space, key }))
       await connection.script(DROP, [...stored, changeLogKey(space)], changeArguments(space, keys))
+    },
+    async take({ space, key }) {
+      let old: unknown
+      if (isCluster) {
+        await changeInCluster(space, [key], async (redisKeys) => {
+          old = await connection.script(TAKE_UNLOGGED, redisKeys, [])
+        })
+      } else {
+        const keys = [...entryKeys({ space, key }), changeLogKey(space)]
+        old = await connection.script(TAKE, keys, changeArguments(space, [key]))
+      }
+      return toCacheResult(...(old as [string | null, number]))
+    },
+    async clear(space) {
+      // Leases go first. In a single scan, a fill could turn a lease ahead of the cursor into a value behind it.
+      for (const template of entryKeys({ space, key: '*' }).reverse())
+        await deleteMatching(connection, template)
+      await connection.script(RESET_LOG, [changeLogKey(space)], changeArguments(space, []))
     },
     async changes(space, after) {
       if (after !== undefined) {

@@ -22,7 +22,13 @@ export interface CacheKey {
   readonly key: string
 }
 
-export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeLog {
+export interface CacheEngine
+  extends Omit<CacheStore, 'read' | 'readAll' | 'watch' | 'changes'>,
+    ChangeLog {
+  /** Whether `changes` can omit a completed change until a later call. */
+  readonly hasLaggingLog?: boolean
+  /** Drops a key, and returns what it held. */
+  take?(key: CacheKey): Promise<CacheAnswer>
   /** Returns the results in the order of the keys. */
   readMany(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
   /** For an engine on which reading a single key is cheaper. It must reject, never throw. */
@@ -39,7 +45,7 @@ export function cacheStore(
   timers: Timers,
   outages: Outages = unreported,
 ): CacheStore {
-  const { capabilities } = engine
+  const { capabilities, take, clear, trim, sweep, changes } = engine
   const batchedRead = createBatcher({
     defer: timers.defer,
     sizeMax: 32,
@@ -48,7 +54,16 @@ export function cacheStore(
     ...(engine.readOne && { sendAlone: engine.readOne }),
   })
   return {
-    capabilities,
+    capabilities: { ...capabilities, reportsDrops: take !== undefined },
+    ...(clear && { clear }),
+    ...(trim && { trim }),
+    ...(sweep && { sweep }),
+    ...(!engine.hasLaggingLog && { changes }),
+    async readAll(space, keys) {
+      requireList('keys', keys, 1_000)
+      for (const key of keys) requireKey(space, key)
+      return engine.readMany(keys.map((key) => ({ space, key })))
+    },
     async read(space, key, claim) {
       requireKey(space, key)
       if (claim === undefined) return await batchedRead({ space, key })
@@ -66,10 +81,11 @@ export function cacheStore(
       requireValue(value, retainMs)
       return engine.put(space, key, value, retainMs)
     },
-    async drop(space, keys) {
+    async drop(space, keys, onDropped) {
       requireList('keys', keys, 100)
       for (const key of keys) requireKey(space, key)
-      return engine.drop(space, keys)
+      if (!onDropped || !take) return engine.drop(space, keys)
+      for (const key of keys) onDropped(key, await take({ space, key }))
     },
     watch(space, onChange) {
       requireName('space', space, 100)

@@ -4,16 +4,14 @@
  */
 
 import { isHoldfastError } from '../../../errors.ts'
+import type { CacheChanges } from '../../../ports/data/cache-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { awaitResponse } from '../response-timeout.ts'
 
-export interface Changes {
-  readonly position: string
-  readonly keys: readonly string[] | 'all'
-}
+export type Changes = CacheChanges
 
 export interface ChangeLog {
   /** Returns `all` and the end of the log if `after` is absent or no longer in the log. */

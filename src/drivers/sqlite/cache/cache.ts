@@ -15,6 +15,7 @@ import type {
   SqlStatement,
   SqlValue,
 } from '../../../runtime/sql.ts'
+import { bulkDeletes, deletesMax, surplusMax } from '../../shared/cache/bulk-deletes.ts'
 import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
 import { changesMax } from '../../shared/cache/change-log.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
@@ -40,14 +41,25 @@ const PUT = `
   INSERT OR REPLACE INTO holdfast_cache (space, key, value, ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)`
 const DROP = `
   DELETE FROM holdfast_cache WHERE space = ?1 AND key IN (SELECT value FROM json_each(?2))`
-/** Deletes more rows than a write adds, so that expired rows cannot pile up. */
-const DELETE_EXPIRED = `
+const deleteExpired = (limit: number): string => `
   DELETE FROM holdfast_cache WHERE rowid IN (
-    SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT 4)`
+    SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT ${limit})`
+/** Deletes more rows than a write adds, so that expired rows cannot pile up. */
+const DELETE_EXPIRED = deleteExpired(4)
+const ANY_EXPIRED = `
+  SELECT key FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${nowForReads} + 0 LIMIT 1`
+const TAKE = `
+  DELETE FROM holdfast_cache WHERE space = ?1 AND key = ?2 RETURNING value, ends_ms - ${now} AS left_ms`
+const KEYS_AFTER = `
+  SELECT key FROM holdfast_cache WHERE space = ?1 AND key > ?2 ORDER BY key LIMIT ${deletesMax}`
+const SURPLUS = `
+  SELECT key FROM holdfast_cache WHERE space = ?1 AND ends_ms > 0 AND (instr(key, ?2) = 1) = ?3
+  ORDER BY ends_ms DESC, rowid DESC LIMIT ${surplusMax} OFFSET ?4`
 
 const LAST_POSITION =
   'SELECT coalesce(max(position), 0) AS position FROM holdfast_cache_change WHERE space = ?1'
 const APPEND = `INSERT INTO holdfast_cache_change VALUES (?1, (${LAST_POSITION}) + 1, ?2)`
+const SKIP_POSITION = `INSERT INTO holdfast_cache_change VALUES (?1, (${LAST_POSITION}) + 2, '[]')`
 const TRIM = `
   DELETE FROM holdfast_cache_change WHERE space = ?1 AND position <= (${LAST_POSITION}) - ${changesMax}`
 const CHANGES = 'SELECT keys FROM holdfast_cache_change WHERE space = ?1 AND position > ?2'
@@ -76,7 +88,7 @@ const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, p
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<Omit<CacheEngine, 'readOne'>> {
+): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog'>> {
   const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 
@@ -100,14 +112,32 @@ export function sqliteCacheEngine(
       bind(APPEND, scope(space), JSON.stringify(keys)),
       bind(TRIM, scope(space)),
     ]
-    await write([statement, ...logStatements], {
-      durability,
-      hints: [hashTopic('cache', namespace, space)],
-    })
+    return write([...logStatements, statement], notifying(space))
+  }
+  const notifying = (space: string) => ({
+    durability,
+    hints: [hashTopic('cache', namespace, space)],
+  })
+  async function selectKeys(statement: SqlStatement): Promise<readonly string[]> {
+    const [result] = await run({ statements: [statement], mode: 'read' })
+    return result?.rows.map(({ key }) => String(key)) ?? []
   }
 
   return {
     capabilities: sqliteCacheCapabilities(durability),
+    ...bulkDeletes({
+      keysAfter: (space, after) => selectKeys(bind(KEYS_AFTER, scope(space), after)),
+      surplus: (space, prefix, hasPrefix, keep) =>
+        selectKeys(bind(SURPLUS, scope(space), prefix, Number(hasPrefix), keep)),
+      remove: (space, keys) => write([bind(DROP, scope(space), JSON.stringify(keys))]),
+      resetLog: (space) =>
+        write([bind(SKIP_POSITION, scope(space)), bind(TRIM, scope(space))], notifying(space)),
+    }),
+    async sweep() {
+      const expired = await selectKeys(bind(ANY_EXPIRED, ...clockParameters(readClock())))
+      if (expired.length === 0) return false
+      return (await write([bind(deleteExpired(deletesMax))]))?.changes === deletesMax
+    },
     async readMany(keys) {
       const keysJson = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
       const statements = [bind(READ, ...clockParameters(readClock()), keysJson)]
@@ -128,9 +158,14 @@ export function sqliteCacheEngine(
     async release({ space, key, token }) {
       await write([bind(RELEASE, scope(space), key, token)])
     },
-    put: (space, key, value, retainMs) =>
-      change(space, [key], bind(PUT, scope(space), key, value, retainMs)),
-    drop: (space, keys) => change(space, keys, bind(DROP, scope(space), JSON.stringify(keys))),
+    async put(space, key, value, retainMs) {
+      await change(space, [key], bind(PUT, scope(space), key, value, retainMs))
+    },
+    async drop(space, keys) {
+      await change(space, keys, bind(DROP, scope(space), JSON.stringify(keys)))
+    },
+    take: async ({ space, key }) =>
+      toCacheResult((await change(space, [key], bind(TAKE, scope(space), key)))?.rows[0]),
     async changes(space, after) {
       const from = Number(after ?? Number.MAX_SAFE_INTEGER)
       const statements = [bind(LAST_POSITION, scope(space)), bind(CHANGES, scope(space), from)]

@@ -173,6 +173,69 @@ export const cacheStoreCases: readonly CacheCase[] = [
     },
   },
   {
+    name: 'readAll answers in order, a drop reports the old value, and the log lists the change',
+    shows: ['CA-4', 'CO-5'],
+    async run({ store, unique }) {
+      const space = unique('space')
+      const start = await store.changes?.(space, undefined)
+      await store.put(space, 'a', 'one', hourMs)
+      const all = await store.readAll?.(space, ['a ', 'a', 'A', 'a'])
+      if (all)
+        checkEqual(
+          all.map(({ value }) => value ?? ''),
+          ['', 'one', '', 'one'],
+          'the values',
+        )
+      const lease = await acquireFill(store, space)
+      const old: string[] = []
+      for (const key of ['a', 'a', 'key'])
+        await store.drop(space, [key], (_, { value }) => old.push(value ?? ''))
+      if (store.capabilities.reportsDrops) checkEqual(old, ['one', '', ''], 'the old values')
+      check(!(await store.fill(lease, 'old', hourMs)), 'the lease is revoked')
+      const log = await store.changes?.(space, start?.position)
+      if (log) checkEqual([...new Set(log.keys)].sort(), ['a', 'key'], 'the changed keys')
+    },
+  },
+  {
+    name: 'clear removes the values and leases of one space, and watchers hear "all"',
+    shows: ['CI-1', 'CO-5'],
+    async run(fixture) {
+      const { store, unique } = fixture
+      if (!store.clear) return
+      const stem = unique('space')
+      const [space, neighbour] = [`${stem}*[%}`, `${stem}x[%}`]
+      for (const where of [space, neighbour]) await store.put(where, '{a}*é', 'one', hourMs)
+      const lease = await acquireFill(store, space)
+      const { hears, stop } = await startWatch(fixture, space)
+      await (await fixture.another()).clear?.(space)
+      await hears('all')
+      stop()
+      check(!(await store.fill(lease, 'old', hourMs)), 'the lease is revoked')
+      checkEqual((await store.read(space, '{a}*é')).value, undefined, 'the value is removed')
+      checkEqual((await store.read(neighbour, '{a}*é')).value, 'one', 'another space stays')
+    },
+  },
+  {
+    name: 'trim keeps the values that expire last, and neither it nor a sweep takes a lease',
+    shows: ['CI-5'],
+    async run({ store, unique }) {
+      if (!store.trim) return
+      const [space, keys] = [unique('space'), ['c', 'a', 'b', '%1', '%2']]
+      for (const [index, key] of keys.entries())
+        await store.put(space, key, key, (index + 1) * hourMs)
+      const lease = await acquireFill(store, space)
+      await store.trim(space, { entriesMax: 2, prefix: '%', prefixedMax: 1 })
+      await store.sweep?.()
+      const left = await Promise.all(keys.map((key) => store.read(space, key)))
+      checkEqual(
+        left.flatMap(({ value }) => value ?? []),
+        ['a', 'b', '%2'],
+        'the values left',
+      )
+      check(await store.fill(lease, 'value', hourMs), 'the lease stays')
+    },
+  },
+  {
     name: 'a lease from before a restart does not pass for one from after it',
     shows: ['CI-1'],
     async run(fixture) {

@@ -1,0 +1,127 @@
+/**
+ * Reads the keys that the near tier lacks: from the shared tier, and then through the loader.
+ */
+import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
+import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import type { CacheContext } from '../context.ts'
+import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
+import type { Loader, LoadResult } from '../loader.ts'
+import type { NearTier } from '../near-tier.ts'
+import type { SharedTier } from '../shared-tier.ts'
+import type { Tags } from './tags.ts'
+
+export interface Reader<Value> {
+  read(key: string, storedKey: string, signal: AbortSignal | undefined): Promise<Value | undefined>
+  readAll(
+    keys: readonly (readonly [key: string, storedKey: string])[],
+    signal: AbortSignal | undefined,
+  ): Promise<(Value | undefined)[]>
+  /** Whether a read would have been served from this answer. */
+  isLive(answer: CacheAnswer): Promise<boolean>
+}
+
+interface ReaderParts<Value> {
+  readonly shared: SharedTier
+  readonly entries: EntryCodec<Value>
+  readonly tags: Tags
+  readonly near: NearTier<Value> | undefined
+  readonly loads: Loader | undefined
+}
+
+/** The age of a value is sampled once in this many shared hits. */
+const ageSampling = 64
+
+export function createReader<Value>(
+  { node, name, counters, tick }: CacheContext,
+  concurrency: number,
+  { shared, entries, tags, near, loads }: ReaderParts<Value>,
+): Reader<Value> {
+  const { runtime, observer } = node
+
+  function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
+    const counts = counters.forUpdate()
+    if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
+      observer.measure('cacheAgeMs', retainMs - leftMs, { cache: name })
+    }
+    if (leftMs > staleMs) counts.sharedHits += 1
+    else counts.staleHits += 1
+  }
+
+  /** @param batched an answer that was requested in this tick, and whose tags are checked. */
+  async function read(
+    key: string,
+    storedKey: string,
+    signal: AbortSignal | undefined,
+    batched?: Promise<CacheAnswer>,
+    find = loads?.find,
+  ): Promise<Value | undefined> {
+    const requestedAt = tick()
+    const requestedMs = runtime.clock.monotonicMs()
+    try {
+      let response = await (batched ?? untilAborted(shared.read(storedKey), signal))
+      if (!batched && hasTags(response.value))
+        response = (await untilAborted(tags.filter([response]), signal))[0] as CacheAnswer
+      if (response.value !== undefined) {
+        const decoded = entries.decode(response.value)
+        const entry = decoded instanceof Promise ? await decoded : decoded
+        const leftMs = Math.min(response.leftMs, entry.retainMs)
+        if (leftMs >= entry.expiredMs) {
+          countHit(entry, leftMs)
+          if (leftMs <= entry.refreshMs) loads?.refresh(key, storedKey, entry.refreshMs)
+          near?.set(
+            storedKey,
+            entry.value,
+            response.value,
+            requestedMs + leftMs - entry.refreshMs,
+            requestedAt,
+          )
+          return entry.value
+        }
+      }
+    } catch (error) {
+      // The loader meets the same failure, and decides whether it can bypass the store.
+      if (!loads) throw error
+    }
+    counters.forUpdate().misses += 1
+    if (!find) return undefined
+    const { text, endsMs, currentAt } = await find(key, storedKey, requestedAt, signal)
+    const { value, refreshMs } = await entries.decode(text)
+    near?.set(storedKey, value, text, endsMs - refreshMs, currentAt)
+    return value
+  }
+
+  /** Loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
+  function findInTurns({ find }: Loader, signal: AbortSignal | undefined): Loader['find'] {
+    const chains: Promise<LoadResult>[] = []
+    let count = 0
+    return (...request) => {
+      const index = count++ % concurrency
+      const begin = () =>
+        signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
+      chains[index] = chains[index]?.then(begin) ?? begin()
+      return chains[index]
+    }
+  }
+
+  return {
+    read,
+    readAll(keys, signal) {
+      const hits = keys.map(([, storedKey]) => near?.get(storedKey))
+      const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
+      if (missing.length === 0) return Promise.all(hits)
+      const answers = shared.readAll(missing).then(tags.filter)
+      const find = loads && findInTurns(loads, signal)
+      const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
+      let next = 0
+      const values = keys.map(
+        ([key, storedKey], index) =>
+          hits[index] ?? read(key, storedKey, undefined, answerAt(next++), find),
+      )
+      return untilAborted(Promise.all(values), signal)
+    },
+    async isLive(answer) {
+      const [{ value, leftMs }] = (await tags.filter([answer])) as [CacheAnswer]
+      return value !== undefined && leftMs >= entries.expiredMsOf(value)
+    },
+  }
+}

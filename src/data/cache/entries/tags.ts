@@ -1,0 +1,107 @@
+/**
+ * Invalidation by tag. Each tag has a random version, stored as an entry of the cache. A tagged entry records the versions of
+ * its tags, and is valid while all of them are still stored. Deleting a tag drops its version, so an engine that evicts a
+ * version can only cause misses.
+ *
+ * A load knows its tags only when it ends, when a deleted tag may have a new version already. So a deletion is logged before it
+ * drops the version, and a load reads the log after it has read the versions: either it sees the deletion, or its version is dropped.
+ */
+import { StoreBusyError } from '../../../errors.ts'
+import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
+import { backoffMs } from '../../../runtime/backoff.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { CacheContext } from '../context.ts'
+import { type TagVersions, tagVersionsOf } from '../entry.ts'
+import { retainMaxMs } from '../options.ts'
+import type { SharedTier } from '../shared-tier.ts'
+import { reservedPrefix } from './keys.ts'
+
+export interface Tags {
+  /** Returns the current versions, and creates or extends them so that they outlive an entry. */
+  versions(keys: readonly string[], retainMs: number): Promise<TagVersions>
+  /** Replaces each answer that has a deleted tag by a miss. It reads nothing for entries without tags. */
+  filter(answers: readonly CacheAnswer[]): Promise<readonly CacheAnswer[]>
+  /** A past position in the log of deletions, or `undefined` if the store has failed. */
+  position(): Promise<string | undefined>
+  mayBeDeletedSince(position: string | undefined, keys: readonly string[]): Promise<boolean>
+  logDeletion(key: string): Promise<void>
+}
+
+/** In a store without a usable log, every deletion drops this version, which serves as the position. */
+const anyTagKey = `${reservedPrefix}any-tag`
+const hourMs = 3_600_000
+const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
+
+/** @param leaseMs the time limit of a call to the store. */
+export function createTags(
+  { node, name, stopped }: CacheContext,
+  shared: SharedTier,
+  leaseMs: number,
+): Tags {
+  const { clock, timers, random } = node.runtime
+  const logSpace = reservedPrefix + name
+  /** An old position is safe, so it is read again only after a use of tags. Loads without tags then pay nothing. */
+  let position: Promise<string | undefined> | undefined
+
+  async function versionOf(key: string, retainMs: number): Promise<string> {
+    const staleMs = Math.min(retainMs + leaseMs, retainMaxMs - hourMs)
+    const deadlineMs = clock.monotonicMs() + 3 * leaseMs + 2_000
+    for (let round = 0; clock.monotonicMs() < deadlineMs; round += 1) {
+      const claim = round === 0 ? undefined : { ttlMs: leaseMs, staleMs }
+      const { value, leftMs, right } = await shared.execute((store) => store.read(name, key, claim))
+      if (right) {
+        // A deletion revokes the lease, so this cannot restore a deleted version.
+        const version = value ?? random.id('cache-tag')
+        const keepMs = Math.min(2 * staleMs, retainMaxMs)
+        if (await shared.execute((store) => store.fill(right, version, keepMs))) return version
+      } else if (value !== undefined && leftMs > staleMs) return value
+      if (claim)
+        await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), {
+          signal: stopped,
+        })
+    }
+    throw new StoreBusyError(`other writers kept a tag of the cache "${name}" busy; retry the call`)
+  }
+
+  const readLog = (after?: string) =>
+    shared.execute(async (store) => store.changes?.(logSpace, after))
+
+  return {
+    versions: (keys, retainMs) =>
+      Promise.all(keys.map(async (key) => [key, await versionOf(key, retainMs)] as const)),
+    async filter(answers) {
+      const recorded = answers.map(({ value }) => tagVersionsOf(value) ?? [])
+      const keys = [...new Set(recorded.flat().map(([key]) => key))]
+      if (keys.length === 0) return answers
+      // The tags of a single entry share a batch with those of other callers.
+      const stored = await (answers.length === 1
+        ? Promise.all(keys.map((key) => shared.read(key)))
+        : shared.readAll(keys))
+      const current = new Map(keys.map((key, index) => [key, stored[index]?.value]))
+      return answers.map((answer, index) => {
+        if (recorded[index]?.every(([key, version]) => current.get(key) === version)) return answer
+        position = undefined
+        return { leftMs: 0 }
+      })
+    },
+    position() {
+      position ??= readLog()
+        .then((log) => log?.position ?? versionOf(anyTagKey, hourMs))
+        .catch(() => undefined) // the shared tier reports it
+      return position
+    },
+    async mayBeDeletedSince(since, keys) {
+      position = undefined
+      if (since === undefined) return true
+      const deleted = (await readLog(since))?.keys
+      if (deleted === undefined) return (await shared.read(anyTagKey)).value !== since
+      return deleted === 'all' || keys.some((key) => deleted.includes(key))
+    },
+    async logDeletion(key) {
+      await shared.execute((store) =>
+        store.changes ? store.drop(logSpace, [key]) : store.drop(name, [anyTagKey]),
+      )
+      position = undefined
+    },
+  }
+}

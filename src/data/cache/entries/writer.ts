@@ -1,0 +1,146 @@
+/**
+ * The changes of a cache. Each one reaches the shared tier first, and then the near tier and the loads of this process.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import {
+  CapabilityMissingError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../errors.ts'
+import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
+import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import type { CacheContext } from '../context.ts'
+import type { EntryCodec } from '../entry.ts'
+import { type CacheSetOptions, retainMaxMs, type Settings } from '../options.ts'
+import { rethrowInvalid, type SharedTier } from '../shared-tier.ts'
+import type { Source } from '../source.ts'
+import type { Cleanup } from './cleanup.ts'
+import { toTagKey, toTagKeys } from './keys.ts'
+import type { Tags } from './tags.ts'
+
+export interface Writer<Value> {
+  set(key: string, value: Value, options?: CacheSetOptions): Promise<void>
+  /** Deletes a key, and returns what it held. */
+  take(key: string): Promise<CacheAnswer>
+  deleteTag(tag: string): Promise<void>
+  clear(): Promise<void>
+}
+
+interface WriterParts<Value> {
+  readonly shared: SharedTier
+  readonly entries: EntryCodec<Value>
+  readonly tags: Tags
+  readonly cleanup: Cleanup
+  readonly source: Source<Value>
+  requireOpen(): void
+  /** @returns the stored key. */
+  requireKey(key: string): string
+  drop(storedKeys: readonly string[]): Promise<void>
+  invalidateLocally(storedKeys: readonly string[] | 'all'): void
+}
+
+const setNames = optionNames<CacheSetOptions>(
+  { freshMs: true, tags: true },
+  { ttl: 'freshMs', ttlMs: 'freshMs' },
+)
+
+export function createWriter<Value>(
+  { node, name }: CacheContext,
+  { staleMs }: Settings<Value>,
+  parts: WriterParts<Value>,
+): Writer<Value> {
+  const { shared, entries, tags, cleanup, requireOpen, requireKey, drop, invalidateLocally } = parts
+  const { write, discard } = parts.source
+  const setSubject = `set() of the cache "${name}"`
+
+  const retryLater =
+    (storedKey: string) =>
+    (error: unknown): never => {
+      if (outcomeOf(error) === 'invalid') throw error
+      shared.dropLater(storedKey)
+      const message = `the cache "${name}" may serve the old value until its store answers`
+      throw new OutcomeUnknownError(message, { cause: error })
+    }
+  const dropWithRetry = (storedKey: string) => drop([storedKey]).catch(retryLater(storedKey))
+  const afterFailedChange = (storedKey: string) => async (error: unknown) => {
+    if (outcomeOf(error) === 'unknown') await dropWithRetry(storedKey).catch(() => {}) // the shared tier reports it
+    throw error
+  }
+  function beforeWrite(cause: unknown): never {
+    if (outcomeOf(cause) !== 'unknown') throw cause
+    throw new UnavailableError(`${setSubject} stored no value: ${errorMessage(cause)}`, { cause })
+  }
+
+  return {
+    async set(key, value, options) {
+      const storedKey = requireKey(key)
+      requireOptions('options of set', options)
+      checkOptionNames(node, setSubject, options, setNames)
+      const freshMs = options?.freshMs
+      if (freshMs !== undefined)
+        requireInteger(`freshMs of ${setSubject}`, freshMs, 1, retainMaxMs - staleMs)
+      const tagKeys = options?.tags === undefined ? [] : toTagKeys(node.runtime, name, options.tags)
+      if (!write) {
+        let { text, retainMs, withTags } = await entries.encode(value, undefined, freshMs)
+        if (tagKeys.length > 0)
+          text = withTags(await tags.versions(tagKeys, retainMs).catch(beforeWrite))
+        try {
+          return await shared.execute((store) => store.put(name, storedKey, text, retainMs))
+        } finally {
+          invalidateLocally([storedKey])
+          cleanup.countWrite()
+        }
+      }
+      if (freshMs !== undefined || tagKeys.length > 0) {
+        throw new InvalidArgumentError(
+          `with save, ${setSubject} removes the entry, so it takes no freshMs or tags; set freshMs on the cache, and call addTags in load`,
+        )
+      }
+      const ready = () => shared.open().catch(rethrowInvalid)
+      await write(key, value, ready).catch(afterFailedChange(storedKey))
+      // Delete instead of overwriting, because two writers can reach the source and the cache in different orders.
+      await dropWithRetry(storedKey).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
+          cause,
+          details: { saved: true },
+        })
+      })
+    },
+    async take(key) {
+      const storedKey = requireKey(key)
+      await discard?.(storedKey).catch(afterFailedChange(storedKey))
+      return shared
+        .take(storedKey)
+        .finally(() => invalidateLocally([storedKey]))
+        .catch(retryLater(storedKey))
+    },
+    async deleteTag(tag) {
+      const tagKey = toTagKey(node.runtime, name, tag)
+      requireOpen()
+      await tags.logDeletion(tagKey)
+      await dropWithRetry(tagKey)
+    },
+    async clear() {
+      requireOpen()
+      const store = await shared.open()
+      if (!store.clear) {
+        throw new CapabilityMissingError(
+          `the store of the cache "${name}" cannot list its keys for clear(); give all entries one tag, and call deleteTag()`,
+        )
+      }
+      // Its duration grows with the cache, so only the driver's time limit for each statement applies.
+      try {
+        await store.clear(name)
+      } catch (cause) {
+        if (outcomeOf(cause) === 'invalid') throw cause
+        const message = `the cache "${name}" may be cleared only in part: ${errorMessage(cause)}; call clear() again`
+        throw new OutcomeUnknownError(message, { cause })
+      } finally {
+        invalidateLocally('all')
+      }
+    },
+  }
+}
