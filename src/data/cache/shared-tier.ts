@@ -42,6 +42,7 @@ export function createSharedTier(
 
   async function open(): Promise<CacheStore> {
     const opened = await openStore()
+    if (opened.prepare) await opened.prepare()
     stopped.throwIfAborted()
     if (!store) cleanup.start(opened)
     if (!store && onChange)

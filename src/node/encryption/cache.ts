@@ -57,6 +57,7 @@ export function encryptedCache(
           decrypt(space, keys[index] as string, answer),
         ),
     }),
+    ...(inner.prepare && { prepare: inner.prepare.bind(inner) }),
     ...(inner.changes && { changes: inner.changes.bind(inner) }),
     ...(inner.clear && { clear: inner.clear.bind(inner) }),
     ...(inner.trim && { trim: inner.trim.bind(inner) }),

@@ -49,6 +49,9 @@ export interface CacheStore {
    */
   watch(space: string, onChange: (keys: readonly string[] | 'all') => void): () => void
 
+  /** Creates tables, which can take longer than a cache allows for a call. The other methods do not require it. Idempotent. */
+  prepare?(): Promise<void>
+
   /** Reads 1 to 1_000 keys in one round trip, and answers in their order. */
   readAll?(space: string, keys: readonly string[]): Promise<readonly CacheAnswer[]>
 

@@ -166,7 +166,7 @@ export function mysqlCache(
       }
     },
   }
-  return cacheStore(engine, timers, connection.outages)
+  return { ...cacheStore(engine, timers, connection.outages), prepare: ensureTables }
 }
 
 function toCacheResult(row: Row | undefined): CacheAnswer {

@@ -23,7 +23,7 @@ export interface CacheKey {
 }
 
 export interface CacheEngine
-  extends Omit<CacheStore, 'read' | 'readAll' | 'watch' | 'changes'>,
+  extends Omit<CacheStore, 'read' | 'readAll' | 'prepare' | 'watch' | 'changes'>,
     ChangeLog {
   /** Whether `changes` can omit a completed change until a later call. */
   readonly hasLaggingLog?: boolean
