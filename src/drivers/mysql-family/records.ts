@@ -24,6 +24,7 @@ import {
   retainMsDefault,
 } from '../shared/record-arguments.ts'
 import type { MysqlConnection, MysqlStatements, MysqlValue } from './client.ts'
+import { mysqlEntries } from './entries.ts'
 import { getStatement, lastWakeStatement, listStatement } from './record-statements.ts'
 
 const capabilities: RecordCapabilities = {
@@ -84,6 +85,7 @@ export function mysqlRecords(
 
   return {
     capabilities,
+    entries: mysqlEntries(connection, timers, scope, scheduleSweep),
 
     async get(space, key) {
       requireRecordName(space, key)

@@ -27,6 +27,7 @@ import {
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { PostgresConnection, PostgresStatements } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
+import { postgresEntries } from './entries.ts'
 import {
   addStatement,
   getStatement,
@@ -68,6 +69,7 @@ export function postgresRecords(
 
   return {
     capabilities,
+    entries: postgresEntries(connection, timers, scope, scheduleSweep),
 
     async get(space, key) {
       requireRecordName(space, key)

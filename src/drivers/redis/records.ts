@@ -4,6 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import type { EntryStore } from '../../ports/data/entry-store.ts'
 import type { RecordCapabilities, RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
@@ -17,6 +18,7 @@ import {
 } from '../shared/record-arguments.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from './client.ts'
+import { redisEntries } from './entries/entries.ts'
 import {
   addScript,
   getScript,
@@ -44,6 +46,10 @@ export interface RedisRecordsOptions {
   readonly bucket?: number
 }
 
+export interface RedisRecords extends RecordStore {
+  readonly entries: Required<EntryStore>
+}
+
 export function recordTag(namespace: string, space: string, bucket?: number): string {
   return `{holdfast:records${bucket === undefined ? '' : `-${bucket}`}:${scopeOf(namespace, space)}}`
 }
@@ -54,13 +60,14 @@ export const recordKeys = (tag: string): string[] =>
 export function redisRecords(
   connection: RedisConnection,
   { namespace, timers, bucket }: RedisRecordsOptions,
-): RecordStore {
+): RedisRecords {
   const spaceTag = (space: string): string => recordTag(namespace, space, bucket)
   const spaceKeys = (space: string): string[] => recordKeys(spaceTag(space))
   const channelOf = (space: string): string => recordTag(namespace, space)
 
   return {
     capabilities,
+    entries: redisEntries(connection, timers, spaceKeys),
 
     async get(space, key) {
       requireRecordName(space, key)

@@ -2,7 +2,8 @@
  * Encryption of the values of a record store, and their re-encryption after a key rotation. The numbers of `add` stay
  * plain, because the engine calculates with them.
  */
-import { errorFields } from '../../errors/describe-error.ts'
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import {
   type Encryption,
@@ -11,6 +12,7 @@ import {
   requireEncryptable,
   type TolerantPage,
 } from '../../ports/data/encryption.ts'
+import type { EntryStore } from '../../ports/data/entry-store.ts'
 import type { StoredValue } from '../../ports/data/stored-values.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 
@@ -46,6 +48,7 @@ export function encryptedRecords(
 
   const store: EncryptedRecords = {
     capabilities: { ...inner.capabilities, valueMaxBytes },
+    ...(inner.entries && { entries: encryptedEntries(inner.entries, encryption, index) }),
     async get(space, key) {
       const record = await inner.get(space, key)
       return record && decrypt(space, record)
@@ -99,6 +102,34 @@ export function encryptedRecords(
     },
   }
   return store
+}
+
+function encryptedEntries(
+  inner: EntryStore,
+  encryption: Encryption,
+  index: (space: string) => Promise<unknown>,
+): EntryStore {
+  return {
+    ...(inner.sweep && { sweep: inner.sweep.bind(inner) }),
+    keys: (space, range) => inner.keys(space, range),
+    async get(space, key, needsVersion) {
+      const entry = await inner.get(space, key, needsVersion)
+      if (entry === undefined) return undefined
+      // As for other records, the next read tries again.
+      if (!encryption.isCurrent(entry.value)) index(space).catch(() => {})
+      return { ...entry, value: encryption.decrypt(entry.value, ['record', space, key]) }
+    },
+    async put(space, write) {
+      try {
+        await index(space)
+      } catch (cause) {
+        if (outcomeOf(cause) !== 'unknown') throw cause
+        throw new UnavailableError(`the entry was not written: ${errorMessage(cause)}`, { cause })
+      }
+      const value = write.value && encryption.encrypt(write.value, ['record', space, write.key])
+      return inner.put(space, { ...write, value })
+    },
+  }
 }
 
 /** @param inner the store without encryption. */

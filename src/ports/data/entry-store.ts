@@ -2,7 +2,7 @@
  * An optional fast path of `RecordStore` for `store`: writes that need no read first, key ranges, and prompt deletion.
  *
  * An entry is an ordinary record, so moves, backups and re-encryption include it. It always has an expiry and is never due.
- * It leaves no tombstone, so its versions need not grow across a deletion.
+ * It needs no tombstone, so its versions need not grow across a deletion.
  *
  * The caller validates the arguments against the limits of `RecordWrite`, and has at most one write of a key in flight.
  * A driver never repeats a write that may have been applied.

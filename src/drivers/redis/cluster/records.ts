@@ -3,7 +3,8 @@
  * own slot. A call for one record costs one round trip, while `list` and `take` query every bucket.
  */
 import { Buffer } from 'node:buffer'
-import type { RecordStore, StoredRecord, Taken, TakeOptions } from '../../../ports/record-store.ts'
+import type { EntryStore } from '../../../ports/data/entry-store.ts'
+import type { RecordStore, Taken, TakeOptions } from '../../../ports/record-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import {
   requireAddition,
@@ -15,7 +16,13 @@ import {
 import type { RedisConnection } from '../client.ts'
 import type { StoredSettings } from '../namespace/settings.ts'
 import { dueScript } from '../record-scripts.ts'
-import { type RedisRecordsOptions, recordKeys, recordTag, redisRecords } from '../records.ts'
+import {
+  type RedisRecords,
+  type RedisRecordsOptions,
+  recordKeys,
+  recordTag,
+  redisRecords,
+} from '../records.ts'
 import { crc16 } from './slots.ts'
 
 export interface ClusterRecordsOptions extends RedisRecordsOptions {
@@ -26,7 +33,7 @@ export interface ClusterRecordsOptions extends RedisRecordsOptions {
 
 interface Bucket {
   readonly number: number | undefined
-  readonly store: RecordStore
+  readonly store: RedisRecords
 }
 
 /** Part of the stored format. */
@@ -61,7 +68,7 @@ export function clusterRecords(
     return layout()
   }
 
-  async function getStore(space: string, key: string): Promise<RecordStore> {
+  async function getStore(space: string, key: string): Promise<RedisRecords> {
     const buckets = await getBuckets(space)
     return (buckets[crc16(key) % buckets.length] as Bucket).store
   }
@@ -99,8 +106,36 @@ export function clusterRecords(
     return Number.isFinite(nextInMs) ? { records, nextInMs: Math.max(0, nextInMs) } : { records }
   }
 
+  const entries: EntryStore = {
+    get: async (space, key, needsVersion) =>
+      (await getStore(space, key)).entries.get(space, key, needsVersion),
+    put: async (space, write) => (await getStore(space, write.key)).entries.put(space, write),
+    async keys(space, range) {
+      const found = await listAcrossBuckets(
+        await getBuckets(space),
+        range,
+        async (store, { after, limit }) => {
+          const from = after === undefined ? range.from : `${after}\x01`
+          return (await store.entries.keys(space, { ...range, from, limit })).map((key) => ({
+            key,
+          }))
+        },
+      )
+      return found.map(({ key }) => key)
+    },
+    async sweep(space, limit) {
+      const buckets = await getBuckets(space)
+      const share = Math.ceil(limit / buckets.length)
+      const delays = await Promise.all(
+        buckets.map(({ store }) => store.entries.sweep(space, share)),
+      )
+      return delays.filter((delayMs) => delayMs !== undefined).sort((a, b) => a - b)[0]
+    },
+  }
+
   return {
     capabilities,
+    entries,
     watch: unsharded.watch,
     async get(space, key) {
       requireRecordName(space, key)
@@ -121,20 +156,22 @@ export function clusterRecords(
     },
     async list(space, page) {
       requirePage(space, page)
-      return listAcrossBuckets(await getBuckets(space), space, page)
+      return listAcrossBuckets(await getBuckets(space), page, (store, chunk) =>
+        store.list(space, chunk),
+      )
     },
   }
 }
 
 /** Merges the buckets in key order. Each is read in chunks slightly larger than its share of the page. */
-async function listAcrossBuckets(
+async function listAcrossBuckets<Item extends { readonly key: string }>(
   buckets: readonly Bucket[],
-  space: string,
   page: Parameters<RecordStore['list']>[1],
-): Promise<readonly StoredRecord[]> {
+  list: (store: RedisRecords, chunk: typeof page) => Promise<readonly Item[]>,
+): Promise<readonly Item[]> {
   const limit = Math.min(page.limit, Math.ceil((1.5 * page.limit) / buckets.length) + 2)
-  async function readChunk(store: RecordStore, after: string | undefined) {
-    const chunk = await store.list(space, after === undefined ? { limit } : { after, limit })
+  async function readChunk(store: RedisRecords, after: string | undefined) {
+    const chunk = await list(store, after === undefined ? { limit } : { after, limit })
     return chunk.map((record, index) => {
       return { store, record, order: Buffer.from(record.key), mayContinue: index === limit - 1 }
     })
@@ -143,7 +180,7 @@ async function listAcrossBuckets(
     await Promise.all(buckets.map(({ store }) => readChunk(store, page.after)))
   ).flat()
   const sort = () => fetched.sort((a, b) => Buffer.compare(b.order, a.order))
-  const records: StoredRecord[] = []
+  const records: Item[] = []
   for (let next = sort().pop(); next !== undefined; next = fetched.pop()) {
     if (records.push(next.record) === page.limit) break
     if (!next.mayContinue) continue

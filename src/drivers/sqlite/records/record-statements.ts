@@ -2,6 +2,7 @@
  * The statements for records in SQLite. Each write is a few statements. The first makes the conditional change, and the others
  * apply only if they find the version that it assigned.
  */
+import { type EntryWrite, mayCreate } from '../../../ports/data/entry-store.ts'
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -17,12 +18,15 @@ export const inlineLengthMax = 2_000
 
 const isLive = `(expires_ms IS NULL OR expires_ms > ${now})`
 
-/** An expired record counts as absent and is replaced. ?6 is the value, or null if it is long. */
-const CREATE = `
+/** ?6 is the value, or null if it is long. */
+const UPSERT = `
   INSERT INTO holdfast_document (space, key, version, due_ms, expires_ms, value)
   VALUES (?1, ?2, ${version('?3')}, ${fromNow('?4')}, ${fromNow('?5')}, ?6)
   ON CONFLICT (space, key) DO UPDATE SET version = excluded.version, due_ms = excluded.due_ms,
-    expires_ms = excluded.expires_ms, value = excluded.value
+    expires_ms = excluded.expires_ms, value = excluded.value`
+
+/** An expired record counts as absent and is replaced. */
+const CREATE = `${UPSERT}
   WHERE NOT ${isLive}`
 
 const IF_VERSION_MATCHES = ` WHERE space = ?1 AND key = ?2 AND version = ?4 AND ${isLive}`
@@ -75,6 +79,30 @@ export function putStatements(
   }
   if (expiresInMs === 0) return [statement(DELETE, space, key, expected)]
   return [updateStatement(space, write, offset, inline), ...longValue]
+}
+
+/** ?3 is a version, or 0 for any. */
+const IF_EXPECTED = `WHERE space = ?1 AND key = ?2 AND ?3 IN (0, version) AND ${isLive}`
+const DELETE_ENTRY = `DELETE FROM holdfast_document ${IF_EXPECTED}`
+const UPDATE_ENTRY = `
+  UPDATE holdfast_document SET version = ${version('1')}, expires_ms = coalesce(${fromNow('?4')}, expires_ms),
+    value = CASE WHEN ?5 = '' THEN value ELSE ?5 END ${IF_EXPECTED}`
+
+/** Must follow `advanceCounter(reading, 1)`. The first statement changes a row if the entry was as expected. */
+export function entryStatements(
+  space: string,
+  write: EntryWrite,
+): readonly [SqlStatement, ...SqlStatement[]] {
+  const { key, expected, value = '', expiresInMs = null } = write
+  const inline = value.length > inlineLengthMax ? null : value
+  const longValue = inline === null ? [statement(WRITE_LONG_VALUE, space, key, 1, value)] : []
+  if (mayCreate(write)) {
+    const sql = expected === 'any' ? UPSERT : CREATE
+    return [statement(sql, space, key, 1, null, expiresInMs, inline), ...longValue]
+  }
+  const target = [space, key, expected === 'present' ? 0 : BigInt(expected)]
+  if (expiresInMs === 0) return [statement(DELETE_ENTRY, ...target)]
+  return [statement(UPDATE_ENTRY, ...target, expiresInMs, inline), ...longValue]
 }
 
 const storedValue = 'coalesce(d.value, v.value)'

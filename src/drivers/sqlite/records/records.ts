@@ -25,6 +25,7 @@ import {
 } from '../../shared/record-arguments.ts'
 import { advanceAndReadCounter, createDueClock } from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
+import { sqliteEntries } from './entries.ts'
 import {
   addStatements,
   getStatement,
@@ -112,6 +113,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
 
   return {
     capabilities,
+    entries: sqliteEntries(file, { timers: runtime.timers, durability, scope, readClock }),
     async get(space, key) {
       requireRecordName(space, key)
       const statements = [getStatement(readClock(), scope(space), key)]

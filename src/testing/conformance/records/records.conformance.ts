@@ -3,6 +3,7 @@
  */
 import { additionCases } from './additions.conformance.ts'
 import { dueCases } from './due.conformance.ts'
+import { entryCases } from './entries.conformance.ts'
 import { faultCases } from './faults.conformance.ts'
 import { limitCases } from './limits.conformance.ts'
 import type { RecordCase } from './record-fixture.ts'
@@ -12,6 +13,7 @@ export const recordStoreCases: readonly RecordCase[] = [
   ...writeCases,
   ...dueCases,
   ...additionCases,
+  ...entryCases,
   ...limitCases,
   ...faultCases,
 ]

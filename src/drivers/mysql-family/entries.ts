@@ -1,0 +1,142 @@
+/**
+ * `EntryStore` on MySQL and MariaDB, in the table of records. Reads and unconditional writes share statements. A conditional
+ * write has its own, because the server reports only how many rows a statement has changed.
+ */
+import { type EntryStore, type EntryWrite, entrySpacePrefix } from '../../ports/data/entry-store.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { splitOnRefusal } from '../shared/batcher.ts'
+import { batchedEntries, inLockOrder } from '../shared/entries/batched-entries.ts'
+import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../shared/entries/live-keys.ts'
+import { type SweptPage, sweepWindow, sweepWithCursor } from '../shared/entries/sweep-cursor.ts'
+import type { MysqlStatements } from './client.ts'
+import { nowUs } from './sql.ts'
+
+const byKey = 'holdfast_record force index (primary)'
+const byExpiry = 'holdfast_record force index (holdfast_record_expires)'
+const isLive = `value is not null and expires > ${nowUs}`
+const integer = 'cast(? as signed)'
+const fromNow = `${nowUs} + ${integer} * 1000`
+/** Must agree with `holdfast_record_put`. */
+const clockVersion = `${nowUs} * 128 div 125`
+const nextVersion = `version = greatest(version + 1, ${clockVersion})`
+const ifExpected = `where space = ? and name = ? and ${integer} in (0, version) and ${isLive}`
+
+const updateStatement = `update ${byKey}
+  set ${nextVersion}, value = coalesce(?, value), expires = coalesce(${fromNow}, expires) ${ifExpected}`
+const deleteStatement = `delete from holdfast_record ${ifExpected}`
+
+const boundsStatement = `select ${nowUs} as now,
+  (select expires from ${byExpiry} where expires between ${integer} and ${nowUs}
+    order by expires limit 1 offset ${sweepWindow}) as edge,
+  (select expires from ${byExpiry} where expires > ${nowUs} order by expires limit 1) as next`
+const expiredStatement = `select space, name, expires from ${byExpiry}
+  where expires between ${integer} and ${integer} and left(space, ?) = ? order by expires limit ?`
+
+/** The server keeps a prepared statement for each length, so the last item is repeated up to a power of two. */
+const padded = <Item>(items: readonly Item[]): Item[] =>
+  Array.from(
+    { length: 2 ** Math.ceil(Math.log2(items.length)) },
+    (_, index) => (items[index] ?? items.at(-1)) as Item,
+  )
+
+export function mysqlEntries(
+  connection: MysqlStatements,
+  timers: Timers,
+  scope: (space: string) => string,
+  scheduleRecordSweep: () => void,
+): EntryStore {
+  const table: SqlEntryTable = {
+    byKey,
+    byExpiry,
+    key: 'name',
+    expires: 'expires',
+    now: nowUs,
+    count: '?',
+    query: (text, values) => connection.query(text, values.map(String)),
+  }
+  const batched = batchedEntries(timers, { sizeMax: 64, inFlightMax: 4 }, (space) => ({
+    async read(reads, bytesMax) {
+      const keys = padded(reads.map(({ key }) => key))
+      const rows = await connection.query<Record<'name' | 'value' | 'version', string>>(
+        `select name, if(length(value) > ?, '', value) as value, cast(version as char) as version
+          from ${byKey} where space = ? and name in (${keys.map(() => '?')}) and ${isLive}`,
+        [bytesMax, scope(space), ...keys],
+      )
+      const found = new Map(rows.map((row) => [row.name, row]))
+      return reads.map(({ key }) => found.get(key))
+    },
+    write: splitOnRefusal(async (writes: readonly EntryWrite[]) => {
+      const rows = padded(inLockOrder(writes))
+      await connection.query(
+        `insert into holdfast_record (space, name, version, value, expires)
+          values ${rows.map(() => `(?, ?, ${clockVersion}, ?, ${fromNow})`)}
+          on duplicate key update ${nextVersion}, value = values(value), expires = values(expires)`,
+        rows.flatMap(({ key, value = null, expiresInMs = null }) => [
+          scope(space),
+          key,
+          value,
+          expiresInMs,
+        ]),
+      )
+      return writes.map(() => true)
+    }),
+  }))
+
+  async function putIf(space: string, write: EntryWrite): Promise<boolean> {
+    const { key, expected, value = null, expiresInMs = null } = write
+    if (expected === 'absent') {
+      const [rows = []] = await connection.call('holdfast_record_put', [
+        space,
+        key,
+        null,
+        value,
+        null,
+        expiresInMs,
+        0,
+      ])
+      return (rows[0] as { readonly answer: unknown }).answer !== null
+    }
+    const target = [space, key, expected === 'present' ? '0' : expected]
+    const header: unknown = await (expiresInMs === 0
+      ? connection.query(deleteStatement, target)
+      : connection.query(updateStatement, [value, expiresInMs, ...target]))
+    return (header as { readonly affectedRows: number }).affectedRows > 0
+  }
+
+  return {
+    get: batched.get,
+    put: (space, write) =>
+      write.expected === 'any' ? batched.put(space, write) : putIf(scope(space), write),
+    keys: (space, range) => liveKeys(sqlKeyIndexes(table, scope(space)), range),
+    sweep: sweepWithCursor((fromUs, limit) => {
+      scheduleRecordSweep()
+      return sweepPage(connection, scope(entrySpacePrefix), fromUs, limit)
+    }),
+  }
+}
+
+/** Finds the rows without locks and deletes them by key, because a range deletion would lock gaps that writers need. */
+async function sweepPage(
+  connection: MysqlStatements,
+  prefix: string,
+  fromUs: number,
+  limit: number,
+): Promise<SweptPage> {
+  const bounds = (await connection.query(boundsStatement, [String(fromUs)]))[0] as SweptPage
+  const rows = await connection.query<{ space: string; name: string; expires: number }>(
+    expiredStatement,
+    [fromUs, bounds.edge ?? bounds.now, [...prefix].length, prefix, limit].map(String),
+  )
+  for (const space of new Set(rows.map((row) => row.space))) {
+    const names = rows.filter((row) => row.space === space).map(({ name }) => name)
+    // From 1,000 items on, MariaDB turns a list into a subquery.
+    while (names.length > 0) {
+      const part = padded(names.splice(0, 512))
+      await connection.query(
+        `delete holdfast_record from ${byKey} where space = ? and name in (${part.map(() => '?')}) and expires <= ${nowUs}`,
+        [space, ...part],
+      )
+    }
+  }
+  return { ...bounds, last: rows[limit - 1]?.expires ?? null }
+}

@@ -1,0 +1,83 @@
+/**
+ * Batches the reads and writes of an `EntryStore`, for each space. Long values travel alone, so that they neither delay nor
+ * fail other calls.
+ */
+import type { EntryStore, EntryWrite, VersionedEntry } from '../../../ports/data/entry-store.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
+
+export interface EntryRead {
+  readonly key: string
+  readonly needsVersion: boolean
+}
+
+export interface EntryBatches {
+  /** A value that is longer than `bytesMax` may be returned as the empty string. */
+  read(
+    reads: readonly EntryRead[],
+    bytesMax: number,
+  ): Promise<readonly (VersionedEntry | undefined)[]>
+  /** The keys are distinct. Either every write has a value, or none has. */
+  readonly write: SendBatch<EntryWrite, boolean>
+}
+
+const writtenLengthMax = 16_384
+const readBytesMax = 131_072
+export const unlimited: number = 2 ** 31 - 1
+
+export function batchedEntries(
+  { defer }: Timers,
+  limits: { readonly sizeMax: number; readonly inFlightMax: number },
+  batchesOf: (space: string) => EntryBatches,
+): Pick<EntryStore, 'get' | 'put'> {
+  const spaces = new Map<string, ReturnType<typeof createBatchers>>()
+
+  function batcher<Request, Response>(
+    send: SendBatch<Request, Response>,
+    sizeMax = limits.sizeMax,
+  ) {
+    const sendAlone = async (request: Request) => (await send([request]))[0] as Response
+    return createBatcher({ ...limits, sizeMax, defer, send, sendAlone })
+  }
+
+  function createBatchers({ read, write }: EntryBatches) {
+    const readLong = batcher((reads: readonly EntryRead[]) => read(reads, unlimited), 1)
+    const readBatch = splitOnRefusal(async (reads: readonly EntryRead[]) =>
+      (await read(reads, reads.length === 1 ? unlimited : readBytesMax)).map((entry, index) => {
+        if (entry?.value !== '') return entry
+        const long = readLong(reads[index] as EntryRead)
+        long.catch(() => {}) // its caller gets it when a split batch has ended
+        return long
+      }),
+    )
+    return {
+      read: batcher<EntryRead, VersionedEntry | undefined>(readBatch),
+      write: batcher(write),
+      writeLong: batcher(write, 1),
+      // Apart from the others, because a full engine still accepts these.
+      expire: batcher(write),
+    }
+  }
+
+  function batchersOf(space: string) {
+    let batchers = spaces.get(space)
+    if (batchers === undefined) {
+      batchers = createBatchers(batchesOf(space))
+      spaces.set(space, batchers)
+    }
+    return batchers
+  }
+
+  return {
+    get: (space, key, needsVersion) => batchersOf(space).read({ key, needsVersion }),
+    put(space, request) {
+      const { write, writeLong, expire } = batchersOf(space)
+      if (request.value === undefined) return expire(request)
+      return request.value.length > writtenLengthMax ? writeLong(request) : write(request)
+    },
+  }
+}
+
+/** Every process locks rows in this order, so batches cannot deadlock. */
+export const inLockOrder = (writes: readonly EntryWrite[]): EntryWrite[] =>
+  writes.toSorted((one, other) => (one.key < other.key ? -1 : 1))

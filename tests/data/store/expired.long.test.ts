@@ -1,0 +1,122 @@
+/** A store with a million expired entries that nothing has swept yet. `HOLDFAST_EXPIRED` sets another number. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import Database from 'better-sqlite3'
+import { Redis } from 'ioredis'
+import { test } from 'vitest'
+import { store } from '../../../src/data/index.ts'
+import { runSql } from '../../golden/stores.mjs'
+import { kinds, storeFactory, suiteOn, withNode } from '../../move/stores.ts'
+import { nodeOnRecords } from '../../scenarios/saga/node-on-records.sim.ts'
+import { listed, times } from './fixture.ts'
+
+const total = Number(process.env.HOLDFAST_EXPIRED ?? 1_000_000)
+const newStore = storeFactory()
+const keyOf = (index: number) => `k${String(index).padStart(7, '0')}`
+
+async function countInRedis(url: string, isCluster: boolean): Promise<number> {
+  const address = url.replace(/\?.*/, '')
+  const client = isCluster ? new Redis.Cluster([address]) : new Redis(address)
+  await client.ping()
+  let count = 0
+  for (const server of isCluster ? client.nodes('master') : [client])
+    for (const key of await server.keys('*store-entries*:values')) count += await server.hlen(key)
+  client.disconnect()
+  return count
+}
+
+async function countStored(kind, engine): Promise<number> {
+  if (engine.engine === 'redis') return countInRedis(engine.store, kind === 'redis-cluster')
+  const text = (table) => `select count(*) as n from ${table} where space like '%store-entries%'`
+  if (kind !== 'sqlite') return Number((await runSql(engine, text('holdfast_record')))[0].n)
+  const file = new Database(engine.store)
+  const { n } = file.prepare(text('holdfast_document')).get()
+  file.close()
+  return n
+}
+
+/** SQL engines generate the rows themselves, which is several times faster. They expired a minute ago. */
+async function fill(engine, { entries }): Promise<void> {
+  const [space, value, expiredMs] = ['store-entries:codes', '[1,0,1]', Date.now() - 60_000]
+  if (engine.engine === 'redis') {
+    for (let start = 0; start < total; start += 1_000)
+      await times(1_000, (index) =>
+        entries.put(space, {
+          key: `:${keyOf(start + index)}`,
+          expected: 'any',
+          value,
+          expiresInMs: 1,
+        }),
+      )
+    return
+  }
+  const [table, expires] = {
+    sqlite: ['holdfast_document (space, version, value, key, expires_ms)', expiredMs],
+    postgres: [
+      'holdfast_record (space, version, value, key, expires)',
+      `to_timestamp((${expiredMs} + a.i) / 1000.0)`,
+    ],
+  }[engine.engine] ?? [
+    'holdfast_record (space, version, value, name, expires)',
+    `(${expiredMs} + a.i) * 1000`,
+  ]
+  const text = `insert into ${table} with recursive n (i) as (select 0 union all select i + 1 from n where i < 999)
+    select '4:shop:${space}', 1, '${value}', concat(':k', substr(concat(10000000 + a.i * 1000 + b.i), 2)), ${expires}
+    from n a, n b where a.i < ${total / 1_000} order by a.i, b.i`
+  if (engine.engine === 'sqlite') new Database(engine.store).exec(text).close()
+  else await runSql(engine, text)
+}
+
+/** The fastest of several calls, which a busy machine affects least. */
+async function measure(calls): Promise<Record<string, number>> {
+  const fastest = {}
+  for (const [name, call] of Object.entries(calls)) {
+    for (let round = 0; round < 12; round += 1) {
+      const startMs = performance.now()
+      await call()
+      fastest[name] = Math.min(fastest[name] ?? 1e9, +(performance.now() - startMs).toFixed(1))
+    }
+  }
+  return fastest
+}
+
+for (const kind of kinds) {
+  suiteOn([kind], `expired entries on ${kind}`, () => {
+    test('KV-3: do not slow reads, and are deleted', { timeout: 1_800_000 }, async ({ expect }) => {
+      const engine = await newStore(kind)
+      await withNode(engine, async (node) => {
+        const records = await node.port('records')
+        await using unswept = nodeOnRecords(node.runtime, {
+          ...records,
+          entries: { ...records.entries, sweep: undefined },
+        })
+        const codes = store(unswept, 'codes')
+        await times(100, (index) => codes.set(`${keyOf((index * total) / 100)}-live`, index))
+        await records.put({ space: 'other', key: 'a', expected: 'absent', value: '1' })
+        const calls = {
+          get: () => codes.get(keyOf(7)),
+          list: async () => expect(await listed(codes)).toHaveLength(100),
+          prefix: async () => expect(await listed(codes, { prefix: 'k00000' })).toHaveLength(1),
+          other: () => records.list('other', { limit: 10 }),
+        }
+        const before = await measure(calls)
+        await fill(engine, records)
+        const after = await measure(calls)
+        process.stdout.write(`${kind}: ${JSON.stringify({ before, after })}\n`)
+        for (const name in calls) expect(after[name], name).toBeLessThan(5 * before[name] + 25)
+      })
+      expect(await countStored(kind, engine)).toBe(total + 100)
+      await withNode(engine, (node) => store(node, 'codes').set('short-lived process', 1))
+      expect(await countStored(kind, engine)).toBeLessThan(total - 800)
+      await withNode(engine, async (node) => {
+        const startMs = performance.now()
+        store(node, 'codes')
+        await node.start()
+        while ((await countStored(kind, engine)) > 101) await sleep(20_000)
+        process.stdout.write(
+          `${kind}: swept within ${Math.round(performance.now() - startMs)} ms\n`,
+        )
+        expect(await listed(store(node, 'codes'))).toHaveLength(101)
+      })
+    })
+  })
+}
