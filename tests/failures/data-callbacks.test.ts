@@ -22,6 +22,7 @@ import {
   searchIndex,
   sessions,
   shards,
+  store,
 } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { topic } from '../../src/messaging/index.ts'
@@ -172,6 +173,8 @@ oddValueTests({
     const visits = sessions(node, 's', { idleMs })
     await visits.update((await visits.create(1)).id, async () => fail())
   },
+  'change of a store': ({ node, fail }) => store(node, 's').update('k', fail),
+  'schema of a store': ({ node, fail }) => store(node, 's', { schema: schemaOf(fail) }).set('k', 1),
   'change of a keyspace': ({ node, fail }) => localKeyspace(node).update('k', fail),
   'schema of a hash table': ({ node, fail }) =>
     dht(node, 'd', { copies: 1, schema: schemaOf(fail) }).set('k', 1),

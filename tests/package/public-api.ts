@@ -43,6 +43,7 @@ import { ofIds } from './public-ids.ts'
 import { ofIsolation } from './public-isolation.ts'
 import { ofJobs } from './public-jobs.ts'
 import { type Connection, ofJoined } from './public-joined.ts'
+import { ofKeyValueStores } from './public-key-value-stores.ts'
 import { ofKeyspaces } from './public-keyspaces.ts'
 import { ofLimits } from './public-limits.ts'
 import { ofLogs } from './public-logs.ts'
@@ -301,6 +302,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       ofGossip,
       ofWindows,
       ofHashTables,
+      ofKeyValueStores,
       ofSessions,
       ofSearch,
       ofShards,
