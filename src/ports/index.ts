@@ -153,9 +153,13 @@ export type {
   Support,
 } from './queue-store.ts'
 export type {
+  HitCount,
+  HitPenalty,
+  HitRequest,
   RateAnswer,
   RateAsk,
   RateCapabilities,
+  RateChange,
   RateLeft,
   RateRule,
   RateStore,

@@ -21,10 +21,59 @@ export interface RateStore {
    * @param requests 1 to 20, with different keys.
    */
   take(requests: readonly RateAsk[]): Promise<RateAnswer>
+
+  /** Changes one limit atomically. A later `take` of the same process sees the change, even if it was not awaited. */
+  change?(change: RateChange): Promise<void>
+
+  /** Changes or reads a hit counter atomically. Counters are separate from limits, and also count rejected calls. */
+  count?(request: HitRequest): Promise<HitCount>
 }
 
+/**
+ * - `refund` lowers the usage by `cost`, but not below zero.
+ * - `block` denies every request for `forMs`, 1 to 100 years. It never shortens a block.
+ * - `reset` deletes the usage and the block.
+ */
+export type RateChange =
+  | ({ readonly kind: 'refund' } & RateAsk)
+  | { readonly kind: 'block'; readonly key: string; readonly forMs: number }
+  | { readonly kind: 'reset'; readonly key: string }
+
+/** A counter expires `windowMs` after its first hit, 0 to 100 years. `undo` subtracts a hit, but not below zero. */
+export type HitRequest =
+  | {
+      readonly kind: 'hit'
+      readonly key: string
+      readonly windowMs: number
+      readonly penalty?: HitPenalty | undefined
+    }
+  | { readonly kind: 'undo' | 'read' | 'clear'; readonly key: string }
+
+/**
+ * A hit above `limit` makes the counter expire after `forMs`.
+ * - `restart`: each such hit does.
+ * - `double`: each such hit does, and the time doubles with each, up to 100 years.
+ * - `freeze`: the first does, and later hits change nothing.
+ */
+export interface HitPenalty {
+  readonly kind: 'restart' | 'double' | 'freeze'
+  readonly limit: number
+  readonly forMs: number
+}
+
+/** A counter after a request. Both numbers are 0 if there is none. */
+export interface HitCount {
+  readonly hits: number
+  readonly ttlMs: number
+  /** Only for a frozen counter: what is left of its original window. */
+  readonly windowLeftMs?: number
+}
+
+/** 100 years. The SQL of the engines has the same value. */
+export const rateDurationMaxMs = 3_153_600_000_000
+
 export interface RateAsk extends RateRule {
-  /** Identifies the limit and its subject, such as `checkout/user-7`. 1 to 400 characters. */
+  /** Identifies the limit and its subject, such as `checkout/user-7`. 1 to 400 characters. The prefixes `%b/` and `%h/` are reserved. */
   readonly key: string
   /** From 0 to the capacity of the limit. A cost of 0 only reads it. */
   readonly cost: number
@@ -58,6 +107,8 @@ export interface RateLeft {
   readonly remaining: number
   /** How long until this limit alone would allow the request, or 0 if it does now. */
   readonly retryAfterMs: number
+  /** What is left of the key's block, if it has one. */
+  readonly blockedMs?: number
 }
 
 export interface RateCapabilities {

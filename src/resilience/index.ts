@@ -25,6 +25,7 @@ export type { HedgeOptions } from './hedge.ts'
 export { hedge } from './hedge.ts'
 export type {
   Allowance,
+  BlockOptions,
   Limiter,
   LimiterOptions,
   TakeOptions,

@@ -1,6 +1,7 @@
 /**
  * The table of limiters, of the rules of policies, and of schedules, for `public-api.ts`.
  */
+import * as stores from '../../src/adapters/stores/index.ts'
 import { schedule } from '../../src/compute/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import * as resilience from '../../src/resilience/index.ts'
@@ -25,6 +26,18 @@ export function ofLimits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
       text(),
       options({ cost, signal, waitMs: optional(only(5)) }),
     ]),
+    'limiter().refund': row(limit.refund, () => [
+      text(),
+      options({ cost, rate: optional(only(rate)) }),
+    ]),
+    'limiter().reset': row(limit.reset, () => [text()]),
+    'limiter().block': row(limiter(node, 'blocks', { rate, outage: 'allow' }).block, () => [
+      text(),
+      only({ forMs: 5 }),
+    ]),
+    expressRateLimitStore: row(stores.expressRateLimitStore, () => [only(node), name()]),
+    fastifyRateLimitStore: row(stores.fastifyRateLimitStore, () => [only(node), name()]),
+    throttlerStorage: row(stores.throttlerStorage, () => [only(node), name()]),
     takeAll: row(takeAll, () => [only([[limit, 'a']]), options({ cost })]),
     rateLimitHeaders: row(resilience.rateLimitHeaders, () => [
       only(limit),

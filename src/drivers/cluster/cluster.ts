@@ -25,7 +25,8 @@ import { clientRuntime, requireMembers } from './client-network.ts'
 import { clusterLink, isTransient } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
 import { remoteLeases } from './connection/remote-leases.ts'
-import { takeWithConversion } from './connection/remote-rates.ts'
+import { applyWithRecords } from './connection/remote-rate-steps.ts'
+import { type Take, takeWithConversion } from './connection/remote-rates.ts'
 import { remoteRecords } from './connection/remote-records.ts'
 import { remoteRegistry } from './connection/remote-registry.ts'
 import type { ClusterCredentials } from './credentials.ts'
@@ -176,12 +177,14 @@ export function openStores(
 function createStores(runtime: Runtime, link: Link): ClusterStores {
   const close = async (): Promise<void> => link.close()
   const records = remoteRecords(runtime, link, recordCapabilities)
-  const take = takeWithConversion((requests) => link.call('rates.take', requests), records)
+  const takeRates: Take = (requests) => link.call('rates.take', requests)
+  const take = takeWithConversion(takeRates, records)
+  const apply = applyWithRecords(takeRates, records)
   return {
     leases: remoteLeases(runtime, link, leaseCapabilities),
     registry: remoteRegistry(runtime, link, registryCapabilities, registryPollMs),
     records,
-    rates: rateStore({ capabilities: rateCapabilities, take }, runtime.timers),
+    rates: rateStore({ capabilities: rateCapabilities, take, apply }, runtime.timers),
     close,
     [Symbol.asyncDispose]: close,
   }

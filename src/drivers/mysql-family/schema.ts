@@ -27,6 +27,8 @@ import { statements as mariadbByteLimits } from './migrations/006-byte-limits.ma
 import { statements as mysqlByteLimits } from './migrations/006-byte-limits.mysql.sql'
 import { statements as mariadbSavedRates } from './migrations/007-saved-rates.mariadb.sql'
 import { statements as mysqlSavedRates } from './migrations/007-saved-rates.mysql.sql'
+import { statements as mariadbRateSteps } from './migrations/008-rate-steps.mariadb.sql'
+import { statements as mysqlRateSteps } from './migrations/008-rate-steps.mysql.sql'
 
 export const mariadbStoreSchema: SqlSchema = {
   name: 'stores',
@@ -40,6 +42,7 @@ export const mariadbStoreSchema: SqlSchema = {
     { name: 'rate-changes', mysql: mariadbRateChanges },
     { name: 'byte-limits', mysql: mariadbByteLimits },
     { name: 'saved-rates', mysql: mariadbSavedRates },
+    { name: 'rate-steps', mysql: mariadbRateSteps },
   ],
 }
 
@@ -55,5 +58,6 @@ export const mysqlStoreSchema: SqlSchema = {
     { name: 'rate-changes', mysql: mysqlRateChanges },
     { name: 'byte-limits', mysql: mysqlByteLimits },
     { name: 'saved-rates', mysql: mysqlSavedRates },
+    { name: 'rate-steps', mysql: mysqlRateSteps },
   ],
 }

@@ -3,9 +3,21 @@
  * store must not delay them all.
  */
 
-import { isHoldfastError, outcomeOf } from '../../errors.ts'
+import {
+  CapabilityMissingError,
+  isHoldfastError,
+  outcomeOf,
+  UnavailableError,
+} from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
+import type {
+  HitCount,
+  HitRequest,
+  RateAnswer,
+  RateAsk,
+  RateChange,
+  RateStore,
+} from '../../ports/rate-store.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
@@ -14,10 +26,16 @@ import { outageRetryMs } from './outage.ts'
 export interface GuardedRates extends Part {
   /** @throws only `invalid` errors, or if the node has stopped. */
   take(requests: readonly RateAsk[]): Promise<RateAnswer | 'away' | 'overloaded'>
+  /** Fails as `take` does. */
+  refund(request: RateAsk): Promise<undefined | 'away' | 'overloaded'>
+  /** This and `count` have no fallback, so they wait longer, and throw every failure. */
+  change(change: RateChange): Promise<void>
+  count(request: HitRequest): Promise<HitCount>
 }
 
 /** A slower response counts as an outage. Opening gets longer, because it creates tables and loads code. */
 const takeTimeoutMs = 1_000
+const requiredTimeoutMs = 5_000
 const openTimeoutMs = 10_000
 const overloadCodes: ReadonlySet<string> = new Set(['busy', 'limit-exceeded'])
 
@@ -38,6 +56,9 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   })
   const takeTimeout = timeoutExecutor(runtime, { timeoutMs: takeTimeoutMs })
   const openTimeout = timeoutExecutor(runtime, { timeoutMs: openTimeoutMs })
+  const requiredTimeout = timeoutExecutor(runtime, { timeoutMs: requiredTimeoutMs })
+  /** Set after a timeout of `required`, so that calls do not pile up behind a store that hangs. */
+  let stall: { readonly cause: unknown; retryAtMs: number } | undefined
   let store: RateStore | undefined
   let failure: { readonly end: 'away' | 'overloaded'; retryAtMs: number } | undefined
 
@@ -55,6 +76,50 @@ function ratesPart(node: HoldfastNode): GuardedRates {
     return end
   }
 
+  async function optional<T>(
+    call: (store: RateStore) => Promise<T>,
+  ): Promise<T | 'away' | 'overloaded'> {
+    if (signal.aborted) throw signal.reason
+    if (failure !== undefined) {
+      const nowMs = clock.monotonicMs()
+      if (nowMs < failure.retryAtMs) return failure.end
+      // This call probes the store. Others keep failing fast meanwhile.
+      failure.retryAtMs = nowMs + outageRetryMs
+    }
+    try {
+      const opened = store ?? (await open())
+      const result = await takeTimeout.execute(() => call(opened))
+      health.recovered()
+      failure = undefined
+      return result
+    } catch (error) {
+      return onFailure(error)
+    }
+  }
+
+  async function required<T>(call: (store: RateStore) => Promise<T>): Promise<T> {
+    if (signal.aborted) throw signal.reason
+    if (stall !== undefined) {
+      const nowMs = clock.monotonicMs()
+      if (nowMs < stall.retryAtMs) throw notResponding(stall.cause)
+      stall.retryAtMs = nowMs + outageRetryMs
+    }
+    let opened = store
+    try {
+      opened ??= await open()
+      const result = await requiredTimeout.execute(call.bind(undefined, opened))
+      health.recovered()
+      stall = undefined
+      return result
+    } catch (cause) {
+      if (signal.aborted || outcomeOf(cause) === 'invalid') throw cause
+      health.failed(cause)
+      const isTimeout = isHoldfastError(cause) && cause.code === 'deadline-exceeded'
+      stall = isTimeout ? { cause, retryAtMs: clock.monotonicMs() + outageRetryMs } : undefined
+      throw isTimeout && opened === undefined ? notResponding(cause) : cause
+    }
+  }
+
   return {
     ...running,
     /** The node starts even if the engine is unreachable, but not if it has no rate store at all. */
@@ -65,23 +130,24 @@ function ratesPart(node: HoldfastNode): GuardedRates {
         onFailure(error)
       }
     },
-    async take(requests) {
-      if (signal.aborted) throw signal.reason
-      if (failure !== undefined) {
-        const nowMs = clock.monotonicMs()
-        if (nowMs < failure.retryAtMs) return failure.end
-        // This call probes the store. Others keep failing fast meanwhile.
-        failure.retryAtMs = nowMs + outageRetryMs
-      }
-      try {
-        const opened = store ?? (await open())
-        const result = await takeTimeout.execute(() => opened.take(requests))
-        health.recovered()
-        failure = undefined
-        return result
-      } catch (error) {
-        return onFailure(error)
-      }
-    },
+    take: (requests) => optional((opened) => opened.take(requests)),
+    refund: (request) =>
+      optional(async (opened) => void (await changeIn(opened, { kind: 'refund', ...request }))),
+    change: (change) => required((opened) => changeIn(opened, change)),
+    count: (request) =>
+      required((opened) => opened.count?.(request) ?? refuse('count', 'rate limit stores')),
   }
+}
+
+const notResponding = (cause: unknown): Error =>
+  new UnavailableError('the rate store does not respond, so the call was not sent', { cause })
+
+function changeIn(store: RateStore, change: RateChange): Promise<void> {
+  return store.change?.(change) ?? refuse('change', `${change.kind}s`)
+}
+
+function refuse(method: string, feature: string): never {
+  throw new CapabilityMissingError(
+    `the driver for rates has no ${method}(), which ${feature} need; expected one that does: holdfast({ rates: … })`,
+  )
 }

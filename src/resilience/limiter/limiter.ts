@@ -20,21 +20,31 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
-import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
+import { type RateAsk, type RateLeft, rateDurationMaxMs } from '../../ports/rate-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { type GuardedRates, getRates } from './guarded-rates.ts'
-import { createFallback, type Fallback, type Outage } from './outage.ts'
+import { Fallback, type Outage } from './outage.ts'
 import { capacityOf, type Rate, requireRate } from './rate.ts'
 import { createWaitQueues } from './wait-queues.ts'
 
 const names = optionNames<LimiterOptions>({ rate: true, outage: true })
 
-const takeNames = optionNames<TakeOptions>({ cost: true }, { points: 'cost', weight: 'cost' })
+const takeNames = optionNames<TakeOptions>(
+  { cost: true, rate: true },
+  { points: 'cost', weight: 'cost' },
+)
 
 const waitNames = optionNames<WaitOptions>(
-  { cost: true, waitMs: true, signal: true },
+  { cost: true, rate: true, waitMs: true, signal: true },
   { timeoutMs: 'waitMs', points: 'cost', weight: 'cost' },
 )
+
+const blockNames = optionNames<BlockOptions>(
+  { forMs: true },
+  { blockDuration: 'forMs', durationMs: 'forMs', ttlMs: 'forMs' },
+)
+
+const limitNames = optionNames<LimitOptions>({ rate: true })
 
 export interface LimiterOptions {
   /** The algorithm and its limit: `tokenBucket`, `leakyBucket`, `slidingWindow` or `fixedWindow`. */
@@ -54,6 +64,8 @@ export interface Allowance {
   readonly retryAfterMs: number
   /** `false` if the engine was unavailable and `outage` decided. */
   readonly counted: boolean
+  /** The `rate` that was passed to `take`, for `rateLimitHeaders`. */
+  readonly rate?: Rate
 }
 
 export interface TakeOptions {
@@ -62,6 +74,18 @@ export interface TakeOptions {
    * @defaultValue 1
    */
   readonly cost?: number
+  /**
+   * The rate for this call, such as that of the user's plan. A key has one count, which carries over when its rate changes.
+   * @defaultValue the limiter's rate
+   */
+  readonly rate?: Rate | undefined
+}
+
+type LimitOptions = Pick<TakeOptions, 'rate'>
+
+export interface BlockOptions {
+  /** How long the block lasts, from 1 ms to 100 years. */
+  readonly forMs: number
 }
 
 export interface WaitOptions extends TakeOptions, Waiting {
@@ -85,6 +109,21 @@ export interface Limiter {
    * @throws `limit-exceeded`: `waitMs` would not be enough, or 10_000 calls are already waiting.
    */
   wait(key: string, options?: WaitOptions): Promise<void>
+  /**
+   * Gives back what an allowed call consumed, up to the capacity. Pass that call's `cost` and `rate`. It does not end a block.
+   * @returns `counted` is `false` if the engine was unavailable. It may still have applied the refund, so do not repeat it.
+   */
+  refund(key: string, options?: TakeOptions): Promise<{ readonly counted: boolean }>
+  /**
+   * Restores the full capacity of a key, and ends its block.
+   * @throws if the engine is unavailable, whatever `outage` says.
+   */
+  reset(key: string): Promise<void>
+  /**
+   * Rejects every call of a key for `forMs`, or until `reset`. It never shortens an earlier block.
+   * @throws if the engine is unavailable, whatever `outage` says.
+   */
+  block(key: string, options: BlockOptions): Promise<void>
 }
 
 /**
@@ -119,11 +158,11 @@ interface LimiterInternals {
   readonly clock: { monotonicMs(): number }
   /** The decisions in this process. A refusal of `takeAll` counts for each of its limits. */
   readonly counts: { allowed: number; refused: number }
-  toRequest(key: string, cost: number): RateAsk
-  fallback(isOverloaded: boolean): Fallback
+  toRequest(key: string, cost: number, rate: Rate | undefined): RateAsk
+  readonly fallback: Fallback
 }
 const internalsByLimiter = processWide(
-  'limiter.insides',
+  'limiter.internals',
   () => new WeakMap<object, LimiterInternals>(),
 )
 
@@ -136,6 +175,7 @@ function limiterPart(
   const rates = getRates(node)
   const keyPrefix = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
   const waitQueues = createWaitQueues(node.runtime, rates.signal)
+  const fallback = new Fallback(outage)
   const counts = { allowed: 0, refused: 0 }
   const withdraw = node.observer.snapshot(`limits/${name}`, () => ({
     name,
@@ -143,14 +183,17 @@ function limiterPart(
     ...counts,
   }))
 
-  function toRequest(key: string, cost: number): RateAsk {
+  function toRequest(key: string, cost: number, callRate = rate): RateAsk {
+    if (callRate !== rate) requireRate(`rate of a call of "${name}"`, callRate)
     requireText(`key of "${name}"`, key, 200)
-    requireInteger(`cost of "${name}"`, cost, 0, capacityOf(rate))
-    return { key: keyPrefix + key, cost, ...rate.rule }
+    requireInteger(`cost of "${name}"`, cost, 0, capacityOf(callRate))
+    return { key: keyPrefix + key, cost, ...callRate.rule }
   }
 
   const subjects = {
     take: `take() of the limiter "${name}"`,
+    refund: `refund() of the limiter "${name}"`,
+    block: `block() of the limiter "${name}"`,
     wait: `wait() of the limiter "${name}"`,
   }
   const part: Limiter & Part = {
@@ -159,14 +202,44 @@ function limiterPart(
     signal: rates.signal,
     async take(key, options) {
       checkOptionNames(node, subjects.take, options, takeNames)
-      return takeFrom([[part, key]], options)
+      const callRate = options?.rate
+      const allowance = await takeFrom([[part, key, options]], options)
+      return callRate === undefined ? allowance : { ...allowance, rate: callRate }
     },
     async wait(key, options) {
-      toRequest(key, costOf(options))
+      const request = toRequest(key, costOf(options), options?.rate)
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
-      await waitQueues.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
+      await waitQueues.run(key, { waitMs, signal }, async () => ({
+        ...(await takeFrom([[part, key, options]], options)),
+        isBlocked: fallback.blockedMs(request.key, clock.monotonicMs()) > 0,
+      }))
+    },
+    async refund(key, options) {
+      const request = toRequest(key, costOf(options), options?.rate)
+      checkOptionNames(node, subjects.refund, options, takeNames)
+      const counted = (await rates.refund(request)) === undefined
+      if (!counted) fallback.take({ ...request, cost: -request.cost }, clock.monotonicMs())
+      waitQueues.wake(key)
+      return { counted }
+    },
+    async reset(key) {
+      const storedKey = toRequest(key, 0).key
+      await rates.change({ kind: 'reset', key: storedKey })
+      fallback.reset(storedKey)
+      waitQueues.wake(key)
+    },
+    async block(key, options) {
+      const storedKey = toRequest(key, 0).key
+      requireObject(`options of ${subjects.block}`, options)
+      checkOptionNames(node, subjects.block, options, blockNames)
+      const { forMs } = options
+      requireInteger('forMs', forMs, 1, rateDurationMaxMs)
+      await rates.change({ kind: 'block', key: storedKey, forMs })
+      const nowMs = clock.monotonicMs()
+      fallback.setBlock(storedKey, nowMs + Math.max(forMs, fallback.blockedMs(storedKey, nowMs)))
+      waitQueues.wake(key)
     },
     // The shared rate store is a separate part, which the node stops.
     stop: async () => withdraw(),
@@ -178,28 +251,39 @@ function limiterPart(
     clock,
     counts,
     toRequest,
-    fallback: createFallback(outage, rate),
+    fallback,
   })
   return part
 }
 
 /**
  * Consumes from several rate limits atomically, such as a user's and a tenant's: from all of them, or from none.
- * @param requests 1 to 20 limiters of one node, each with its key.
+ * @param requests 1 to 20 limiters of one node, each with its key, and optionally `{ rate }` for this call.
  * @param options `cost` is taken from each.
  */
 export async function takeAll(
-  requests: readonly (readonly [Limiter, key: string])[],
-  options?: TakeOptions,
+  requests: readonly (readonly [Limiter, key: string, options?: LimitOptions])[],
+  options?: Pick<TakeOptions, 'cost'>,
 ): Promise<Allowance> {
   requireList('limits', requests, 20)
   const node = internalsByLimiter.get(requests[0]?.[0] as object)?.node
-  if (node !== undefined) checkOptionNames(node, 'takeAll()', options, takeNames)
+  if ((options as TakeOptions | undefined)?.rate !== undefined) {
+    throw new InvalidArgumentError(
+      'takeAll() has one rate for all limits; expected it at its limit: [limiter, key, { rate }]',
+    )
+  }
+  if (node !== undefined) {
+    checkOptionNames(node, 'takeAll()', options, takeNames)
+    for (const request of requests) {
+      requireOptions('options of a limit', request?.[2])
+      checkOptionNames(node, 'a limit of takeAll()', request?.[2], limitNames)
+    }
+  }
   return takeFrom(requests, options)
 }
 
 async function takeFrom(
-  pairs: readonly (readonly [Limiter, key: string])[],
+  pairs: readonly (readonly [Limiter, key: string, options?: LimitOptions | undefined])[],
   options: TakeOptions | undefined,
 ): Promise<Allowance> {
   const cost = costOf(options)
@@ -209,7 +293,7 @@ async function takeFrom(
     if (internals === undefined) {
       throw new InvalidArgumentError(`a limit is ${shownValue(pair)}; expected [limiter, key]`)
     }
-    return { ...internals, request: internals.toRequest(key, cost) }
+    return { ...internals, request: internals.toRequest(key, cost, pair[2]?.rate) }
   })
   const rates = limits[0]?.rates
   if (rates === undefined || limits.some((limit) => limit.rates !== rates)) {
@@ -217,20 +301,20 @@ async function takeFrom(
   }
   const result = await rates.take(limits.map(({ request }) => request))
   if (typeof result === 'object') {
+    limits.forEach(({ request, fallback, clock }, index) => {
+      const blockedMs = result.limits[index]?.blockedMs
+      fallback.setBlock(request.key, blockedMs && clock.monotonicMs() + blockedMs)
+    })
     tally(limits, result.allowed)
     return toAllowance(result.limits, result.allowed, true)
   }
 
-  const shares = limits.map(({ request, fallback, clock }) => {
-    return { request, fallback: fallback(result === 'overloaded'), nowMs: clock.monotonicMs() }
-  })
-  const left = shares.map(({ request, fallback, nowMs }) =>
-    fallback.peek(request.key, request.cost, nowMs),
+  const left = limits.map(({ request, fallback, clock }) =>
+    fallback.peek(request, result === 'overloaded', clock.monotonicMs()),
   )
   const allowed = left.every(({ retryAfterMs }) => retryAfterMs === 0)
   if (allowed) {
-    for (const { request, fallback, nowMs } of shares)
-      fallback.take(request.key, request.cost, nowMs)
+    for (const { request, fallback, clock } of limits) fallback.take(request, clock.monotonicMs())
   }
   tally(limits, allowed)
   return toAllowance(left, allowed, false)

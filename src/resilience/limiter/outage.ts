@@ -5,8 +5,7 @@
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import type { RateLeft } from '../../ports/rate-store.ts'
-import { capacityOf, type Rate } from './rate.ts'
+import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 
 const names = optionNames<Pick<LocalShare, 'processes'>>({ processes: true })
 
@@ -36,61 +35,79 @@ export function localShare(options: { readonly processes: number }): LocalShare 
 /** The retry delay during an outage, both for callers and for probing the store. */
 export const outageRetryMs = 1_000
 
-export interface Fallback {
-  /** What could be taken now, without taking it. */
-  peek(key: string, cost: number, nowMs: number): RateLeft
-  take(key: string, cost: number, nowMs: number): void
-}
-
-/** If the store reports overload, `allow` also refuses calls, because more load would make it worse. */
-export function createFallback(outage: Outage, rate: Rate): (isOverloaded: boolean) => Fallback {
-  if (typeof outage === 'object') {
-    const shares = new LocalBuckets(rate, outage.processes)
-    return () => shares
-  }
-  return (isOverloaded) => (outage === 'allow' && !isOverloaded ? allowAll : refuseAll)
-}
-
-const allowAll: Fallback = { peek: () => ({ remaining: 0, retryAfterMs: 0 }), take() {} }
-const refuseAll: Fallback = {
-  peek: (_key, cost) => ({ remaining: 0, retryAfterMs: cost === 0 ? 0 : outageRetryMs }),
-  take() {},
-}
-
-/** The size of the LRU cache of local buckets. */
+/** The size of each LRU cache. */
 const keysMax = 10_000
 
-/** In-memory token buckets. They also stand in for windows, because an outage does not begin at a window's boundary. */
-class LocalBuckets implements Fallback {
-  readonly #perMs: number
-  readonly #capacity: number
-  readonly #buckets = new Map<string, { readonly left: number; readonly atMs: number }>()
+/**
+ * Decides during an outage. Its token buckets also stand in for windows, because an outage does not begin at a window's boundary.
+ * The blocks that this process knows hold under every policy.
+ */
+export class Fallback {
+  readonly #outage: Outage
+  readonly #buckets = new Map<string, { readonly used: number; readonly atMs: number }>()
+  readonly #blockEndsMs = new Map<string, number>()
 
-  constructor(rate: Rate, processes: number) {
-    this.#perMs = rate.rule.count / rate.rule.everyMs / processes
-    this.#capacity = Math.max(1, capacityOf(rate) / processes)
+  constructor(outage: Outage) {
+    this.#outage = outage
   }
 
-  peek(key: string, cost: number, nowMs: number): RateLeft {
-    const left = this.#left(key, nowMs)
+  /**
+   * What could be taken now, without taking it. If the store reports overload, `allow` also refuses calls, because more load would
+   * make it worse.
+   */
+  peek(request: RateAsk, isOverloaded: boolean, nowMs: number): RateLeft {
+    const { key, cost } = request
+    const blockedMs = this.blockedMs(key, nowMs)
+    if (blockedMs > 0) return { remaining: 0, retryAfterMs: blockedMs }
+    if (typeof this.#outage === 'string') {
+      const allowed = cost === 0 || (this.#outage === 'allow' && !isOverloaded)
+      return { remaining: 0, retryAfterMs: allowed ? 0 : outageRetryMs }
+    }
+    const { capacity, perMs, used } = this.#share(request, this.#outage, nowMs)
+    const left = capacity - used
     const remaining = Math.floor(left)
     if (cost <= left) return { remaining, retryAfterMs: 0 }
     // The local share can never allow this cost, so the caller should retry when the store may be back.
-    if (cost > this.#capacity) return { remaining, retryAfterMs: outageRetryMs }
-    return { remaining, retryAfterMs: Math.ceil((cost - left) / this.#perMs) }
+    if (cost > capacity) return { remaining, retryAfterMs: outageRetryMs }
+    return { remaining, retryAfterMs: Math.ceil((cost - left) / perMs) }
   }
 
-  take(key: string, cost: number, nowMs: number): void {
-    const left = this.#left(key, nowMs) - cost
+  /** A negative cost is a refund. */
+  take(request: RateAsk, nowMs: number): void {
+    if (typeof this.#outage === 'string' || request.cost === 0) return
+    const used = this.#share(request, this.#outage, nowMs).used + request.cost
+    setRecent(this.#buckets, request.key, { used, atMs: nowMs })
+  }
+
+  blockedMs(key: string, nowMs: number): number {
+    return Math.max(0, Math.ceil((this.#blockEndsMs.get(key) ?? nowMs) - nowMs))
+  }
+
+  /** Records what the store has said of a key's block. */
+  setBlock(key: string, endsMs: number | undefined): void {
+    if (endsMs !== undefined) setRecent(this.#blockEndsMs, key, endsMs)
+    else if (this.#blockEndsMs.size > 0) this.#blockEndsMs.delete(key)
+  }
+
+  reset(key: string): void {
     this.#buckets.delete(key)
-    this.#buckets.set(key, { left, atMs: nowMs })
-    const [oldest] = this.#buckets.keys()
-    if (this.#buckets.size > keysMax && oldest !== undefined) this.#buckets.delete(oldest)
+    this.#blockEndsMs.delete(key)
   }
 
-  #left(key: string, nowMs: number): number {
-    const bucket = this.#buckets.get(key)
-    if (bucket === undefined) return this.#capacity
-    return Math.min(this.#capacity, bucket.left + (nowMs - bucket.atMs) * this.#perMs)
+  #share(
+    { key, count, everyMs, burst = count }: RateAsk,
+    { processes }: LocalShare,
+    nowMs: number,
+  ) {
+    const perMs = count / everyMs / processes
+    const capacity = Math.max(1, burst / processes)
+    const { used = 0, atMs = nowMs } = this.#buckets.get(key) ?? {}
+    return { capacity, perMs, used: Math.max(0, Math.min(capacity, used) - (nowMs - atMs) * perMs) }
   }
+}
+
+function setRecent<Value>(cache: Map<string, Value>, key: string, value: Value): void {
+  cache.delete(key)
+  cache.set(key, value)
+  if (cache.size > keysMax) cache.delete(cache.keys().next().value as string)
 }

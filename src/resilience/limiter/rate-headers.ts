@@ -16,8 +16,8 @@ export function rateLimitHeaders(
 ): Readonly<Record<string, string>> {
   requireObject('limiter', limiter)
   requireObject('allowance', allowance)
-  const { name, rate } = limiter
-  const { allowed, counted, remaining, retryAfterMs } = allowance
+  const { name } = limiter
+  const { allowed, counted, remaining, retryAfterMs, rate = limiter.rate } = allowance
   requireText('name of the limiter', name, 60)
   requireRate('rate of the limiter', rate)
   requireBoolean('allowed', allowed)

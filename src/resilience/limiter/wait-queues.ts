@@ -11,12 +11,21 @@ export interface WaitQueues {
   run(
     key: string,
     limits: { readonly waitMs: number | undefined; readonly signal: AbortSignal | undefined },
-    attempt: () => Promise<{ readonly allowed: boolean; readonly retryAfterMs: number }>,
+    attempt: () => Promise<{
+      readonly allowed: boolean
+      readonly retryAfterMs: number
+      readonly isBlocked: boolean
+    }>,
   ): Promise<void>
+  /** Makes the first waiter of the key try again now. */
+  wake(key: string): void
 }
 
 /** The limit for one limiter, across all keys. */
 const waitersMax = 10_000
+
+/** A block can be long, and another process can end it. */
+const blockPollMs = 1_000
 
 /** @param stopped ends all waits. */
 export function createWaitQueues(
@@ -47,15 +56,16 @@ export function createWaitQueues(
   }
 
   return {
+    wake: (key) => queues.get(key)?.values().next().value?.notify(),
     async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: callerSignal }, attempt) {
       const signal = callerSignal === undefined ? stopped : AbortSignal.any([callerSignal, stopped])
       const endMs = clock.monotonicMs() + waitMs
       const { line, turn } = join(key)
-      const pause = async (pauseMs: number): Promise<void> => {
+      const pause = async (pauseMs: number, pollMs = pauseMs): Promise<void> => {
         const leftMs = endMs - clock.monotonicMs()
         if (pauseMs > leftMs && pauseMs < Number.POSITIVE_INFINITY)
           throw waitExceededError(key, pauseMs)
-        const timeoutMs = Math.min(pauseMs, leftMs)
+        const timeoutMs = Math.min(pauseMs, pollMs, leftMs)
         await turn.wait(timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs })
         if (stopped.aborted) throw stopped.reason
         if (signal.aborted) {
@@ -68,9 +78,9 @@ export function createWaitQueues(
           await pause(Number.POSITIVE_INFINITY)
         }
         for (;;) {
-          const { allowed, retryAfterMs } = await attempt()
+          const { allowed, retryAfterMs, isBlocked } = await attempt()
           if (allowed) return
-          await pause(Math.max(1, retryAfterMs))
+          await pause(Math.max(1, retryAfterMs), isBlocked ? blockPollMs : undefined)
         }
       } finally {
         leave(key, line, turn)

@@ -32,7 +32,7 @@ import { sqliteRates } from '../../drivers/sqlite/rates/rates.ts'
 import { sqliteRecords } from '../../drivers/sqlite/records/records.ts'
 import { sqliteRegistryEngine } from '../../drivers/sqlite/registry/registry.ts'
 import type { Driver, DriverStores } from '../../ports/driver.ts'
-import type { RateAnswer } from '../../ports/rate-store.ts'
+import type { HitCount, RateAnswer } from '../../ports/rate-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
 import type { Process, World } from '../simulator/world.ts'
@@ -119,6 +119,8 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       rates: {
         capabilities: { forgets: 'what the store forgets' },
         take: (requests: unknown) => connection.call<RateAnswer>('rates.take', requests),
+        change: (change: unknown) => connection.call<void>('rates.change', change),
+        count: (request: unknown) => connection.call<HitCount>('rates.count', request),
       },
       async close() {
         await Promise.all([queues.close(), logs.close()])
@@ -206,6 +208,7 @@ async function storeService(
   const { clock } = runtime
   const options = { runtime, namespace, durability }
   const queues = sqliteQueues(file, options)
+  const { take, change, count } = sqliteRates(file, options)
   const parts = [
     leaseService(servedLeases(await sqliteLeases(file, options), clock)),
     registryService(sqliteRegistryEngine(file, options)),
@@ -214,7 +217,7 @@ async function storeService(
     cacheService(sqliteCacheEngine(file, options)),
     jobService(sqliteJobs(file, databaseFromFile(file), { ...options, path })),
     logService(sqliteLogEngine(file, options)),
-    { calls: { 'rates.take': sqliteRates(file, options).take }, sources: {} },
+    { calls: { 'rates.take': take, 'rates.change': change, 'rates.count': count }, sources: {} },
   ]
   return {
     calls: Object.assign({}, ...parts.map(({ calls }) => calls)),

@@ -268,6 +268,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
       'the migration stores/topic-search-path',
       'the migration stores/saved-rates',
       'the migration stores/queue-byte-limit',
+      'the migration stores/rate-steps',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

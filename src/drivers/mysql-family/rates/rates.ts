@@ -8,9 +8,12 @@ import { splitOnRefusal } from '../../shared/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf } from '../../shared/rates/remaining.ts'
+import { blockKeyOf, lastResults, type StepResult } from '../../shared/rates/steps.ts'
 import type { MysqlConnection } from '../client.ts'
 
 type TakeRow = [allowed: boolean, ...states: [used: number, previous: number][]]
+
+const costPath = (request: number, limit: number): string => `$[${request}][${limit}][5]`
 
 /** The database must have the tables and procedures of rate limits: see `schema.ts`. */
 export function mysqlRates(
@@ -26,14 +29,36 @@ export function mysqlRates(
     take: splitOnRefusal(async (requests) => {
       const encoded = requests.map((limits) => limits.map(encodeLimit))
       const keys = new Set(encoded.flat().map(([key]) => key))
-      const values = [JSON.stringify([...keys]), JSON.stringify(encoded)]
-      const resultSets = await connection.call('holdfast_rate_take_v3', values)
-      const [[row]] = resultSets as [[{ now_ms: number | string; answers: string }]]
+      const blockKeys = requests.flatMap((limits, index) =>
+        limits.map(({ key }, place) => [
+          scopeOf(namespace, blockKeyOf(key)),
+          costPath(index, place),
+        ]),
+      )
+      const values = [[...keys], encoded, blockKeys].map((value) => JSON.stringify(value))
+      const resultSets = await connection.call('holdfast_rate_take_v4', values)
+      const [[row], blocked] = resultSets as [
+        [{ now_ms: number | string; answers: string }],
+        { blocks: string }[]?,
+      ]
+      const blocks = JSON.parse(blocked?.[0]?.blocks ?? '{}') as Record<string, number>
       const nowMs = Number(row.now_ms)
       const results = JSON.parse(`[${row.answers.slice(0, -1)}]`) as readonly TakeRow[]
-      return results.map(([allowed, ...states]) => {
-        return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
+      return results.map(([allowed, ...usage], index) => {
+        const states = usage.map(([used, previous], place) => {
+          return { nowMs, used, previous, blockedMs: blocks[costPath(index, place)] }
+        })
+        return { allowed, states }
       })
+    }),
+    apply: splitOnRefusal(async (requests) => {
+      const steps = requests
+        .flat()
+        .map(([kind, key, ...numbers]) => [kind, scopeOf(namespace, key), ...numbers])
+      const resultSets = await connection.call('holdfast_rate_apply', [JSON.stringify(steps)])
+      const [[row]] = resultSets as [[{ results: string }]]
+      const results = JSON.parse(row.results) as Record<number, StepResult>
+      return lastResults(requests, (index) => results[index])
     }),
   }
   return rateStore(engine, timers)

@@ -2,12 +2,20 @@
  * `RateStore` on Postgres, with one row for each limit that has not fully refilled. The requests of one event loop tick are
  * one statement, which is committed asynchronously.
  */
+
+import { ConfigurationError } from '../../../errors.ts'
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf } from '../../shared/rates/remaining.ts'
+import {
+  blockKeyOf,
+  lastResults,
+  type RateStep,
+  type StepResult,
+} from '../../shared/rates/steps.ts'
 import type { PostgresConnection } from '../client.ts'
 import { isLockTimeout, withLockTimeout } from '../connection/local-settings.ts'
 
@@ -17,6 +25,8 @@ const capabilities: RateCapabilities = {
 }
 
 const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
+
+const applyStatement = `select holdfast_rate_apply(${withLockTimeout('$1::text::jsonb', '$2')})::text as answer`
 
 interface RateOptions {
   readonly namespace: string
@@ -32,7 +42,11 @@ export function postgresRates(
 ): RateStore {
   const earlier = pending.includes('rate-changes') ? 'holdfast_rate_take' : 'holdfast_rate_take_v2'
   const take = pending.includes('saved-rates') ? earlier : 'holdfast_rate_take_v3'
-  const takeStatement = `select ${take}(${withLockTimeout('$1::text::json', '$2')})::text as answer`
+  const hasSteps = !pending.includes('rate-steps')
+  const questions = withLockTimeout('$1::text::json', '$2')
+  const takeStatement = hasSteps
+    ? `select holdfast_rate_take_v4(${questions}, $3::text::json)::text as answer`
+    : `select json_build_array(${take}(${questions}))::text as answer`
   const encodeLimit = (limit: RateAsk, index: number): object => {
     const { key, algorithm, count, everyMs, cost } = limit
     const identity = { n: index, k: scopeOf(namespace, key), a: algorithmCodes[algorithm] }
@@ -40,16 +54,50 @@ export function postgresRates(
   }
   async function send(requests: readonly (readonly RateAsk[])[], lockTimeoutMs: number) {
     const json = JSON.stringify(requests.map((limits) => limits.map(encodeLimit)))
-    const [row] = await connection.query<{ answer: string }>(takeStatement, [json, lockTimeoutMs])
-    const [nowMs, results] = JSON.parse(row?.answer ?? '[0,[]]') as Reply
-    return results.map(([allowed, ...states]): RateTakeResult => {
-      return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
+    const blockKeys = requests
+      .flat()
+      .map(({ key }) => [scopeOf(namespace, key), scopeOf(namespace, blockKeyOf(key))])
+    const values = [json, lockTimeoutMs]
+    if (hasSteps) values.push(JSON.stringify(Object.fromEntries(blockKeys)))
+    const [row] = await connection.query<{ answer: string }>(takeStatement, values)
+    const [[nowMs, results], blocks] = JSON.parse(row?.answer ?? '[[0,[]]]') as [
+      Reply,
+      Record<string, number> | null,
+    ]
+    return results.map(([allowed, ...usage], index): RateTakeResult => {
+      const states = usage.map(([used, previous], place) => {
+        const blockedMs = blocks?.[scopeOf(namespace, requests[index]?.[place]?.key ?? '')]
+        return { nowMs, used, previous, blockedMs }
+      })
+      return { allowed, states }
     })
+  }
+  async function apply(requests: readonly (readonly RateStep[])[], lockTimeoutMs: number) {
+    if (!hasSteps) {
+      throw new ConfigurationError(
+        'refunds, resets, blocks and rate limit stores need the migration stores/rate-steps. Run "holdfast migrate" as the owner of the tables, and restart this process',
+      )
+    }
+    const steps = requests
+      .flat()
+      .map(([kind, key, ...numbers]) => [kind, scopeOf(namespace, key), ...numbers])
+    const [row] = await connection.query<{ answer: string }>(applyStatement, [
+      JSON.stringify(steps),
+      lockTimeoutMs,
+    ])
+    const results = JSON.parse(row?.answer ?? '[]') as StepResult[]
+    return lastResults(requests, (index) => results[index])
   }
   const keyOf = (limits: readonly RateAsk[]): string => limits.map(({ key }) => key).join(' ')
   const engine: RateEngine = {
     capabilities,
     take: isolateBlocked({ timers, send, isLockTimeout, keyOf }),
+    apply: isolateBlocked({
+      timers,
+      send: apply,
+      isLockTimeout,
+      keyOf: ([step]) => step?.[1] ?? '',
+    }),
   }
   return rateStore(engine, timers)
 }

@@ -29,6 +29,7 @@ import { statements as queueArrivals } from '../migrations/009-queue-arrivals.sq
 import { statements as topicSearchPath } from '../migrations/010-topic-search-path.sql'
 import { statements as savedRates } from '../migrations/011-saved-rates.sql'
 import { statements as queueByteLimit } from '../migrations/012-queue-byte-limit.sql'
+import { statements as rateSteps } from '../migrations/013-rate-steps.sql'
 import { script as searchTables } from '../search/migrations/001-baseline.sql'
 
 /** Must agree with `001-baseline-format-row.sql`. */
@@ -83,6 +84,8 @@ export const byteLimitMigration: SqlMigration = {
   postgres: queueByteLimit,
 }
 
+export const rateStepsMigration: SqlMigration = { name: 'rate-steps', postgres: rateSteps }
+
 export const postgresStoreSchema: SqlSchema = {
   name: 'stores',
   check: requireFormat,
@@ -99,6 +102,7 @@ export const postgresStoreSchema: SqlSchema = {
     searchPathMigration,
     savedRatesMigration,
     byteLimitMigration,
+    rateStepsMigration,
   ],
 }
 

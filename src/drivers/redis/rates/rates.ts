@@ -6,15 +6,17 @@
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
+import { blockKeyOf, lastResults } from '../../shared/rates/steps.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
+import { stepsScript } from './steps-script.ts'
 
 const capabilities: RateCapabilities = {
   forgets: 'a failover to a replica that missed the last writes, or a restart without persistence',
 }
 
 /**
- * KEYS: for each limit of each request, its key and that of its saved value.
+ * KEYS: for each limit of each request, its key and those of its saved value and its block.
  * ARGV: for each request the number of its limits, then the algorithm, count,
  * everyMs, capacity and cost of each. A stored value is `time:used:previous:everyMs`, interpreted as in `stored-rate.ts`.
  * Leading zeros, which earlier releases ignore, name its algorithm: one for a window, two for a bucket.
@@ -49,25 +51,26 @@ end
 while at <= #ARGV do
   local limits, allowed = {}, 1
   for index = 1, number() do
-    place = place + 2
+    place = place + 3
     local algorithm = ARGV[at]
     at = at + 1
     local count, every, capacity, cost = number(), number(), number(), number()
-    local key, savedKey = KEYS[place - 1], KEYS[place]
-    local stored = call('GET', key)
+    local key, savedKey = KEYS[place - 2], KEYS[place - 1]
+    local stored, saved, block = unpack(call('MGET', key, savedKey, KEYS[place]))
+    local blocked = block and block - now or 0
     local used, previous, hasPeriod, isLossy = present(stored, algorithm, count, every, capacity)
-    local savedUsed, savedPrevious, savedHasPeriod = present(call('GET', savedKey), algorithm, count, every, capacity)
+    local savedUsed, savedPrevious, savedHasPeriod = present(saved, algorithm, count, every, capacity)
     if savedHasPeriod and not hasPeriod then previous = 0 end
     if hasPeriod and not savedHasPeriod then savedPrevious = 0 end
     used, previous = math.max(used, savedUsed), math.max(previous, savedPrevious)
     local taken = algorithm == 'b' and used or used * every
     if algorithm == 's' then taken = taken + previous * (every - now % every) end
-    if taken + cost * every > capacity * every then allowed = 0 end
-    limits[index] = { key, algorithm, count, every, cost, used, previous, savedKey, isLossy and stored or false }
+    if blocked > 0 or taken + cost * every > capacity * every then allowed = 0 end
+    limits[index] = { key, algorithm, count, every, cost, used, previous, savedKey, isLossy and stored or false, blocked }
   end
   answers[#answers + 1] = allowed
   for _, limit in ipairs(limits) do
-    local key, algorithm, count, every, cost, used, previous, savedKey, toSave = unpack(limit)
+    local key, algorithm, count, every, cost, used, previous, savedKey, toSave, blocked = unpack(limit)
     if allowed == 1 and cost > 0 then
       if toSave then call('SET', savedKey, toSave, 'PX', string.format('%.0f', math.max(1, call('PTTL', key)))) end
       used = used + (algorithm == 'b' and cost * every or cost)
@@ -75,7 +78,7 @@ while at <= #ARGV do
       local value = (algorithm == 'b' and '00' or '0') .. string.format('%.0f:%.0f:%.0f:%.0f', now, used, previous, every)
       call('SET', key, value, 'PX', string.format('%.0f', keep))
     end
-    answers[#answers + 1] = string.format('%.0f:%.0f', used, previous)
+    answers[#answers + 1] = string.format('%d:%d:%d', used, previous, blocked)
   end
 end
 return { string.format('%.0f', now), answers }`)
@@ -86,12 +89,28 @@ export function redisRates(
   connection: RedisConnection,
   { namespace, timers }: { readonly namespace: string; readonly timers: Timers },
 ): RateStore {
+  const keyOf = (key: string): string => `{${namespace}:rates}:${key}`
+  const savedKeyOf = (key: string): string => `{${namespace}:rates}saved:${key}`
   const keysOf = ({ key }: RateAsk): string[] => [
-    `{${namespace}:rates}:${key}`,
-    `{${namespace}:rates}saved:${key}`,
+    keyOf(key),
+    savedKeyOf(key),
+    keyOf(blockKeyOf(key)),
   ]
   const engine: RateEngine = {
     capabilities,
+    isPipelined: true,
+    async apply(requests) {
+      const keys: string[] = []
+      const values: (string | number)[] = []
+      for (const [kind, key, durationMs, limit, amount] of requests.flat()) {
+        keys.push(keyOf(key))
+        if (kind === 'clear' || kind.startsWith('refund')) keys.push(savedKeyOf(key))
+        values.push(kind, durationMs, limit, amount)
+      }
+      const reply = await connection.script(stepsScript, keys, [JSON.stringify(values)])
+      const at = (index: number): number => Number((reply as readonly unknown[])[index])
+      return lastResults(requests, (step) => [at(3 * step), at(3 * step + 1), at(3 * step + 2)])
+    },
     async take(requests) {
       const keys = requests.flatMap((limits) => limits.flatMap(keysOf))
       const values = requests.flatMap((limits) => [limits.length, ...limits.flatMap(encodeLimit)])
@@ -103,8 +122,8 @@ export function redisRates(
         const texts = results.slice(offset + 1, offset + 1 + limits.length)
         offset += 1 + limits.length
         const states = texts.map((text) => {
-          const [used = 0, previous = 0] = String(text).split(':').map(Number)
-          return { nowMs, used, previous }
+          const [used = 0, previous = 0, blockedMs] = String(text).split(':').map(Number)
+          return { nowMs, used, previous, blockedMs }
         })
         return { allowed, states }
       })

@@ -5,9 +5,10 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger, requireList, requireOneOf } from '../../../ports/arguments.ts'
 import type { RateAnswer, RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher } from '../batcher.ts'
+import { createBatcher, type SendBatch } from '../batcher.ts'
 import { requireName } from '../names.ts'
 import { capacityOf, computeRemaining, type RateState } from './remaining.ts'
+import { changeSteps, counterStep, type RateStep, type StepResult, toHitCount } from './steps.ts'
 
 export interface RateEngine {
   readonly capabilities: RateCapabilities
@@ -15,6 +16,10 @@ export interface RateEngine {
   take(
     requests: readonly (readonly RateAsk[])[],
   ): Promise<readonly (RateTakeResult | Promise<RateTakeResult>)[]>
+  /** Applies each request atomically, and those of one key in order. Returns the result of each request's last step. */
+  readonly apply: SendBatch<readonly RateStep[], StepResult>
+  /** Batches run in the order sent, so several may be in flight. */
+  readonly isPipelined?: boolean
 }
 
 export interface RateTakeResult {
@@ -25,7 +30,7 @@ export interface RateTakeResult {
 
 const batchMax = 100
 
-export function rateStore(engine: RateEngine, timers: Timers): RateStore {
+export function rateStore(engine: RateEngine, timers: Timers): Required<RateStore> {
   const take = createBatcher<readonly RateAsk[], RateAnswer>({
     defer: timers.defer,
     sizeMax: batchMax,
@@ -40,12 +45,32 @@ export function rateStore(engine: RateEngine, timers: Timers): RateStore {
       })
     },
   })
+  const apply = createBatcher({
+    defer: timers.defer,
+    sizeMax: engine.isPipelined ? 32 : 2 * batchMax,
+    inFlightMax: engine.isPipelined ? 16 : 1,
+    send: engine.apply,
+  })
+  /** The latest unfinished change of each key. */
+  const changing = new Map<string, Promise<unknown>>()
   return {
     capabilities: engine.capabilities,
     async take(rules) {
       requireRateRules(rules)
+      if (changing.size > 0) await Promise.allSettled(rules.map(({ key }) => changing.get(key)))
       return take(rules)
     },
+    async change(change) {
+      if (change.kind === 'refund') requireRateRule(change)
+      const applied = apply(changeSteps(change))
+      changing.set(change.key, applied)
+      try {
+        await applied
+      } finally {
+        if (changing.get(change.key) === applied) changing.delete(change.key)
+      }
+    },
+    count: async (request) => toHitCount(await apply([counterStep(request)])),
   }
 }
 

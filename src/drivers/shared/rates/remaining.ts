@@ -15,6 +15,8 @@ export interface RateState {
   readonly used: number
   /** For a sliding window, the count in the previous window. */
   readonly previous: number
+  /** What is left of the key's block. */
+  readonly blockedMs?: number | undefined
 }
 
 export function capacityOf({ algorithm, count, burst = count }: RateAsk): number {
@@ -25,8 +27,10 @@ export function computeRemaining(rule: RateAsk, state: RateState, wasTaken: bool
   const { everyMs, cost } = rule
   const available = availableShares(rule, state)
   const remaining = Math.max(0, Math.floor(available / everyMs))
-  if (wasTaken || cost * everyMs <= available) return { remaining, retryAfterMs: 0 }
-  return { remaining, retryAfterMs: computeWaitMs(rule, state) }
+  const retryAfterMs = wasTaken || cost * everyMs <= available ? 0 : computeWaitMs(rule, state)
+  const { blockedMs = 0 } = state
+  if (blockedMs <= 0) return { remaining, retryAfterMs }
+  return { remaining: 0, retryAfterMs: Math.max(retryAfterMs, blockedMs), blockedMs }
 }
 
 export function availableShares(rule: RateAsk, { nowMs, used, previous }: RateState): number {

@@ -49,3 +49,24 @@ export function stateAt(
   if (windowsPassed === 0) return { nowMs, used, previous }
   return { nowMs, used: 0, previous: windowsPassed === 1 ? used : 0 }
 }
+
+/**
+ * Subtracts a refund in the value's own units. A window passes the rest on to the previous window. A bucket with less than one
+ * token in use would be read as a window, so it is stored as one token that was taken earlier.
+ *
+ * Engines refund a saved limit only if it has the rule's period. Otherwise calls that it never counted would drain it.
+ */
+export function refundRate(rule: RateAsk, stored: StoredRate): StoredRate {
+  const [atMs, used, previous, unitMs] = stored
+  const { cost, count, everyMs } = rule
+  if (!isFromBucket(rule, stored))
+    return [
+      atMs,
+      Math.max(0, used - cost),
+      Math.max(0, previous - Math.max(0, cost - used)),
+      unitMs,
+    ]
+  const left = Math.max(0, used - cost * unitMs)
+  const padding = left > 0 ? Math.max(0, unitMs - left) : 0
+  return [atMs - Math.floor((padding * (everyMs / unitMs)) / count), left + padding, 0, unitMs]
+}

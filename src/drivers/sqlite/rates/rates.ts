@@ -7,8 +7,10 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf, type RateState } from '../../shared/rates/remaining.ts'
+import { blockKeyOf, noCounter, type StepResult } from '../../shared/rates/steps.ts'
 import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { advanceCounter, createDueClock, now } from '../due-clock.ts'
+import { stepStatements } from './steps.ts'
 
 /** A call that consumes nothing leaves the count as it is, because processes with another rule may rely on it. */
 const updateIfConsumed = ['at_ms', 'used', 'previous', 'every_ms', 'ends_ms']
@@ -17,6 +19,9 @@ const updateIfConsumed = ['at_ms', 'used', 'previous', 'every_ms', 'ends_ms']
 
 const previousWindow =
   "CASE WHEN kind = 'b' THEN 0 WHEN stretch = 0 THEN previous WHEN stretch = -1 THEN used ELSE 0 END"
+
+const blockEndOf = (table: string): string =>
+  `coalesce((SELECT b.ends_ms FROM holdfast_rate b WHERE b.namespace = ?1 AND b.key = '${blockKeyOf('')}' || ${table}.key), 0)`
 
 /** Reads a row as `toRateState` does. The saved rows of `stored-rate.ts` have an empty namespace. */
 const TAKE = `
@@ -49,7 +54,8 @@ const TAKE = `
     FROM old GROUP BY key),
   answer AS MATERIALIZED (
     SELECT min(cost * every <= capacity * every - CASE WHEN kind = 'b' THEN used ELSE used * every END
-      - CASE WHEN kind = 's' THEN previous * (every - now % every) ELSE 0 END) AS allowed FROM present),
+      - CASE WHEN kind = 's' THEN previous * (every - now % every) ELSE 0 END
+      AND ${blockEndOf('present')} <= now) AS allowed FROM present),
   taken AS MATERIALIZED (
     SELECT p.*, a.allowed,
       p.cost * a.allowed AS consumed
@@ -64,6 +70,7 @@ const TAKE = `
     OR used > capacity * per_call OR previous > count)
   ON CONFLICT (namespace, key) DO UPDATE SET allowed = excluded.allowed, ${updateIfConsumed}
   RETURNING namespace, key, at_ms, used, previous, every_ms, ends_ms, allowed, ${now} AS now_ms,
+    ${blockEndOf('holdfast_rate')} AS block_ends_ms,
     (SELECT json_object('at_ms', s.at_ms, 'used', s.used, 'previous', s.previous, 'every_ms', s.every_ms, 'ends_ms', s.ends_ms)
       FROM holdfast_rate s WHERE s.namespace = '' AND s.key = json_array(?1, holdfast_rate.key)) AS saved`
 
@@ -79,10 +86,25 @@ const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's'
 export function sqliteRates(
   file: SqlFile,
   { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
-): RateStore {
+): Required<RateStore> {
   const readClock = createDueClock(runtime.clock)
   const engine: RateEngine = {
     capabilities,
+    async apply(requests) {
+      const groups = requests.map((steps) =>
+        steps.flatMap((step) => stepStatements(namespace, step)),
+      )
+      const cleanup = { sql: DELETE_EXPIRED, parameters: [2 * requests.length] }
+      const statements = [advanceCounter(readClock()), cleanup, ...groups.flat()]
+      const results = (await file.run({ statements, durability: 'relaxed' })).results.slice(2)
+      return groups.map(({ length }): StepResult => {
+        const row = results
+          .splice(0, length)
+          .flatMap(({ rows }) => rows)
+          .at(-1)
+        return row ? [Number(row.used), Number(row.ttl_ms), Number(row.window_left_ms)] : noCounter
+      })
+    },
     async take(requests) {
       const takes = requests.map((limits) => {
         return { sql: TAKE, parameters: [namespace, JSON.stringify(limits.map(encodeLimit))] }
@@ -105,7 +127,11 @@ function encodeLimit(limit: RateAsk): readonly (string | number)[] {
 function toTakeResult(limits: readonly RateAsk[], result: SqlResult | undefined): RateTakeResult {
   const own = (result?.rows ?? []).filter(({ namespace }) => namespace !== '')
   const rows = new Map(own.map((row) => [row.key, row]))
-  const states = limits.map((limit) => withSavedRow(limit, rows.get(limit.key) ?? {}))
+  const states = limits.map((limit) => {
+    const row = rows.get(limit.key) ?? {}
+    const { nowMs, used, previous } = withSavedRow(limit, row)
+    return { nowMs, used, previous, blockedMs: Number(row.block_ends_ms) - nowMs }
+  })
   return { allowed: result?.rows[0]?.allowed === 1, states }
 }
 
@@ -116,7 +142,7 @@ function withSavedRow(limit: RateAsk, row: SqlResult['rows'][number]): RateState
   const inPeriod = both.filter(
     (one) => Number(one.ends_ms) > nowMs && Number(one.every_ms) === limit.everyMs,
   )
-  const largest = (rows: typeof both, field: keyof RateState): number =>
+  const largest = (rows: typeof both, field: 'used' | 'previous'): number =>
     Math.max(...rows.map((one) => toRateState(limit, one)[field]))
   return {
     nowMs,

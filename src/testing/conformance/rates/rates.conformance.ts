@@ -5,6 +5,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import type { RateAsk, RateStore } from '../../../ports/rate-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
+import { rateChangeCases } from './changes.conformance.ts'
 
 export type RateCase = ConformanceCase<RateStore>
 
@@ -209,4 +210,5 @@ export const rateStoreCases: readonly RateCase[] = [
       await checkRejects(twice, InvalidArgumentError, 'a key twice')
     },
   },
+  ...rateChangeCases,
 ]

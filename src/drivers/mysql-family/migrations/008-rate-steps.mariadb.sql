@@ -1,0 +1,117 @@
+-- | Refunds, resets, blocks and hit counters: see `shared/rates/steps.ts`. A counter has its hits in `used`, and while it is frozen
+-- | the end of its window in `earlier`.
+
+-- | Gives each blocked limit a cost above every capacity, so that its request consumes nothing. `in_blocks` has for each limit the
+-- | name of its block and the path of its cost. A second result, if there are blocks, maps those paths to the time left.
+create or replace procedure holdfast_rate_take_v4(in_keys longtext character set utf8mb4 collate utf8mb4_nopad_bin, in_questions longtext character set utf8mb4 collate utf8mb4_nopad_bin, in_blocks longtext character set utf8mb4 collate utf8mb4_nopad_bin) modifies sql data sql security invoker
+begin
+  declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000;
+  declare left_ms bigint;
+  declare one_path, blocks text character set ascii default '';
+  begin
+    declare blocked cursor for select b.cost_path, r.ends_ms - t
+      from json_table(in_blocks, '$[*]' columns (wanted varchar(512) character set utf8mb4 collate utf8mb4_nopad_bin path '$[0]', cost_path varchar(20) path '$[1]')) as b
+      straight_join holdfast_rate r force index (primary) on r.name = b.wanted where r.ends_ms > t;
+    declare exit handler for not found begin end;
+    open blocked;
+    loop
+      fetch blocked into one_path, left_ms;
+      set in_questions = json_set(in_questions, one_path, 1000001), blocks = concat(blocks, ',"', one_path, '":', left_ms);
+    end loop;
+  end;
+  -- | Without autocommit, the read has begun a transaction.
+  commit;
+  call holdfast_rate_take_v3(in_keys, in_questions);
+  if blocks <> '' then select concat('{', substring(blocks, 2), '}') as blocks; end if;
+end
+;
+
+-- | Locks rows in key order, so that no two callers deadlock. A refund follows `refundRate` in `shared/rates/stored-rate.ts`.
+-- | Returns an object from the index of each step to its counter.
+create or replace procedure holdfast_rate_apply(in_steps longtext character set utf8mb4 collate utf8mb4_nopad_bin) modifies sql data sql security invoker
+begin
+  declare t, place, duration, most, amount, row_at_ms, row_used, row_earlier, row_every_ms, row_ends_ms bigint;
+  declare swept_max int default 2 * json_length(in_steps);
+  declare is_done, is_saved boolean;
+  declare one_name varchar(512) character set utf8mb4 collate utf8mb4_nopad_bin;
+  declare kind, results text character set ascii default '';
+  declare steps cursor for select s.n - 1, s.a, s.b, s.c, s.d, s.e from json_table(in_steps, '$[*]' columns (n for ordinality,
+    a varchar(20) path '$[0]', b varchar(512) character set utf8mb4 collate utf8mb4_nopad_bin path '$[1]',
+    c bigint path '$[2]', d bigint path '$[3]', e bigint path '$[4]')) as s order by s.b, s.n;
+  declare continue handler for not found set is_done = true;
+  declare exit handler for sqlexception begin rollback; resignal; end;
+  set transaction isolation level read committed;
+  start transaction;
+  open steps;
+  each_step: loop
+    set is_done = false, is_saved = false;
+    fetch steps into place, kind, one_name, duration, most, amount;
+    if is_done then leave each_step; end if;
+    if kind = 'clear' then
+      delete from holdfast_rate where name = one_name;
+      delete from holdfast_rate where name = concat('!', one_name);
+      iterate each_step;
+    elseif kind in ('block', 'hit', 'restart', 'double', 'freeze') then
+      insert into holdfast_rate (name) values (one_name) on duplicate key update used = used;
+    end if;
+    -- | A refund repeats this for the saved row.
+    repeat
+      set row_ends_ms = 0;
+      select at_ms, used, earlier, every_ms, ends_ms into row_at_ms, row_used, row_earlier, row_every_ms, row_ends_ms
+        from holdfast_rate where name = one_name for update;
+      set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000;
+      one_row: begin
+        if kind like 'refund%' then
+          if row_ends_ms <= t or is_saved and row_every_ms <> duration then leave one_row; end if;
+          if row_ends_ms - row_at_ms <> 2 * row_every_ms
+            or kind = 'refund-bucket' and row_every_ms = duration and row_ends_ms - row_at_ms = row_used div most + 1 then
+            set row_used = greatest(0, row_used - amount * row_every_ms);
+            if row_used between 1 and row_every_ms - 1 then
+              set row_at_ms = row_at_ms - (row_every_ms - row_used) * duration div (row_every_ms * most), row_used = row_every_ms;
+            end if;
+            set row_ends_ms = row_ends_ms + (row_ends_ms - row_at_ms = 2 * row_every_ms);
+          else
+            set row_earlier = greatest(0, row_earlier - greatest(0, amount - row_used)), row_used = greatest(0, row_used - amount);
+            -- | Release 0.4 skips a row without usage, so it becomes the row of the previous window.
+            if row_used = 0 then
+              set row_used = row_earlier, row_at_ms = row_at_ms - row_at_ms % row_every_ms - 1;
+              set row_earlier = 0, row_ends_ms = row_at_ms + 2 * row_every_ms;
+            end if;
+          end if;
+        elseif kind = 'block' then
+          set row_ends_ms = greatest(row_ends_ms, t + duration);
+        else
+          if row_ends_ms <= t then
+            if kind in ('read', 'undo') then leave one_row; end if;
+            set row_used = 0, row_earlier = 0, row_ends_ms = t + duration;
+          end if;
+          if kind <> 'read' and row_earlier = 0 then
+            set row_used = greatest(0, row_used + if(kind = 'undo', -1, 1));
+            if kind not in ('hit', 'undo') and row_used > most then
+              set row_earlier = if(kind = 'freeze', row_ends_ms, 0);
+              set row_ends_ms = t + least(3153600000000, amount * if(kind = 'double', pow(2, least(42, row_used - most - 1)), 1));
+            end if;
+          end if;
+          set results = concat(results, ',"', place, '":[', row_used, ',', row_ends_ms - t, ',',
+            if(row_earlier = 0, -1, greatest(0, row_earlier - t)), ']');
+        end if;
+        update holdfast_rate set at_ms = row_at_ms, used = row_used, earlier = row_earlier, ends_ms = row_ends_ms where name = one_name;
+      end;
+      set is_saved = kind like 'refund%' and not is_saved;
+      if is_saved then set one_name = concat('!', one_name); end if;
+    until not is_saved end repeat;
+  end loop;
+  begin
+    declare ended cursor for select name from holdfast_rate force index (holdfast_rate_ends)
+      where ends_ms <= t order by ends_ms limit swept_max for update skip locked;
+    declare exit handler for not found begin end;
+    open ended;
+    loop
+      fetch ended into one_name;
+      delete from holdfast_rate where name = one_name and ends_ms <= t;
+    end loop;
+  end;
+  commit;
+  select concat('{', substring(results, 2), '}') as results;
+end
+;

@@ -1,0 +1,4 @@
+import { places } from '../../../orms/places.ts'
+import { libraryCases } from './library-cases.ts'
+
+libraryCases('sqlite', places.sqlite)
