@@ -15,6 +15,7 @@ import { requireText } from '../ports/arguments.ts'
 import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
 import { reportMisuse } from '../ports/options/misuse.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
+import { isLoopback } from '../runtime/tls/credentials.ts'
 import type { WrapStore } from './encryption/stores.ts'
 import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
 
@@ -36,6 +37,7 @@ export interface PortOpener {
 export interface PortOpenerOptions extends PortDrivers {
   readonly otherwise?: Driver<never>
   readonly production: boolean
+  readonly listen?: string
   readonly wrap: WrapStore | undefined
 }
 
@@ -193,7 +195,10 @@ function checkFallback(context: DriverContext, options: PortOpenerOptions, port:
     (name) => options[name] !== undefined && options[name].name !== 'sqlite',
   )
   if (shared === undefined) {
-    if (!options.production) return
+    if (!options.production) {
+      warnIfReachable(context, options, port)
+      return
+    }
     throw new ConfigurationError(
       "NODE_ENV is production, and no engine is named. SQLite serves the processes of one machine only, so name an engine or the file explicitly: holdfast({ otherwise: sqlite('data/shop.db') })",
     )
@@ -202,6 +207,17 @@ function checkFallback(context: DriverContext, options: PortOpenerOptions, port:
   const message = `${shared} are on ${engine}, but no engine is named for ${port} (${usedFor[port]}), and a local SQLite file is not shared between machines. Set the option ${port} or otherwise; otherwise: sqlite(path) chooses a local file on purpose`
   if (options.production) throw new ConfigurationError(`NODE_ENV is production: ${message}`)
   reportMisuse(context, { event: 'portFellBack', key: port, message, fields: { port, engine } })
+}
+
+/** A node that listens beyond loopback has peers on other machines, which may have found it without a registry. */
+function warnIfReachable(
+  { observer }: DriverContext,
+  { listen }: PortOpenerOptions,
+  port: Port,
+): void {
+  if (listen === undefined || isLoopback(listen) || port === 'registry') return
+  const message = `services listen at "${listen}", but no engine is named for ${port} (${usedFor[port]}), and a local SQLite file is not shared between machines. Set the option ${port} or otherwise; otherwise: sqlite(path) chooses a local file on purpose`
+  reportMisuse({ observer }, { event: 'portFellBack', key: port, message, fields: { port } })
 }
 
 const defaultPath = (namespace: string): string => `.holdfast/${encodeURIComponent(namespace)}.db`

@@ -63,6 +63,13 @@ export interface UpstreamOptions {
 export interface HttpUpstream {
   /** Sends a GET. @returns its status. */
   probe(address: string, path: string, signal: AbortSignal): Promise<number>
+  /** Sends a gRPC request over HTTP/2. @returns the headers with the trailers, and the start of the body. */
+  probeGrpc?(
+    address: string,
+    path: string,
+    body: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<{ readonly headers: ResponseHeaders; readonly body: Uint8Array }>
   /** Closes each connection when its requests have ended. */
   close(): void
 }
@@ -89,6 +96,8 @@ export interface HttpExchange {
   header(name: string): string | undefined
   /** Calls `listener` once when the exchange ends. It is not called if the exchange has already ended. */
   onOver(listener: () => void): void
+  /** Lifts the idle timeout for as long as the client is reachable. */
+  keepOpen?(): void
   /** Changes the headers of the response, whether it is forwarded or not. */
   filterResponse(filter: ResponseFilter): void
   /** Reads the body of a request that is not forwarded. It throws if the client disconnects before the end. */
@@ -105,6 +114,15 @@ export interface HttpExchange {
   forward(request: ForwardRequest): Forwarded
 }
 
+/** Sees a response as it passes. It must not throw. */
+export interface ResponseReader {
+  read(chunk: Uint8Array): void
+  end(trailers: Readonly<ResponseHeaders> | undefined): void
+}
+
+/** For short messages. @returns `undefined` if the encoding is unknown, or the result invalid or too long. */
+export type Decompress = (encoding: string, bytes: Uint8Array) => Uint8Array | undefined
+
 export interface ForwardRequest {
   readonly address: string
   /** `undefined`: plain HTTP/1.1. */
@@ -120,6 +138,10 @@ export interface ForwardRequest {
    * @returns `true` if it has cancelled this request.
    */
   readonly declines?: ((status: number, hasRetryAfter: boolean) => boolean) | undefined
+  /** Called with the headers of a response that was not declined. */
+  readonly inspect?:
+    | ((status: number, headers: ResponseHeaders, decompress: Decompress) => ResponseReader)
+    | undefined
   /** Called when this response is chosen for the client. Cancel all other attempts then. */
   responded(status: number): void
   /** Called once, never before `forward` has returned, and not after `cancel`. */

@@ -2,21 +2,26 @@
  * The gRPC and Connect endpoints. The protocols come from `@connectrpc/connect`, which the user installs. This file is loaded
  * only if a route needs one of them.
  */
-import type { DescMethod, Message } from '@bufbuild/protobuf'
+import type { DescFile, DescMethod, Message } from '@bufbuild/protobuf'
 import type { ContextKey, HandlerContext } from '@connectrpc/connect'
 import type { UniversalHandler } from '@connectrpc/connect/protocol'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { grpcStatusOf } from '../http/rpc-problem.ts'
 import type { ConnectPackages } from './connect-packages.ts'
 import { type ExposedProcedure, toEndpointProblem } from './exposed-procedure.ts'
+import { gunzip, type InputLimits } from './gzip.ts'
 import { jsonText } from './json-schema.ts'
 import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'
 import { plainValue } from './proto-messages.ts'
+import type { EndpointProtocol } from './service-route.ts'
 
-export interface ConnectMethod {
+export interface MethodHandler {
   readonly path: string
-  readonly procedure: ExposedProcedure
-  handle(exchange: HttpExchange, signal: AbortSignal): Promise<void>
+  handle(
+    exchange: HttpExchange,
+    signal: AbortSignal,
+    body?: AsyncIterable<Uint8Array>,
+  ): Promise<void>
 }
 
 const protocolHeaders = [
@@ -30,38 +35,67 @@ const protocolHeaders = [
   'connect-timeout-ms',
 ]
 
-interface ConnectContext extends ConnectPackages {
+/** Responses are not compressed. Without these headers, Connect would answer in the encoding of the request. */
+const plainResponse = {
+  'accept-encoding': 'identity',
+  'grpc-accept-encoding': 'identity',
+  'connect-accept-encoding': 'identity',
+}
+
+export interface ConnectContext extends ConnectPackages, InputLimits {
   readonly exchangeKey: ContextKey<HttpExchange | undefined>
 }
 
+export function connectContext(packages: ConnectPackages, limits: InputLimits): ConnectContext {
+  const exchangeKey = packages.connect.createContextKey<HttpExchange | undefined>(undefined)
+  return { ...packages, ...limits, exchangeKey }
+}
+
+/** @param json a `FileDescriptorProto`. */
+export function describeFile({ protobuf, wellKnown }: ConnectPackages, json: string): DescFile {
+  const proto = protobuf.fromJsonString(wellKnown.FileDescriptorProtoSchema, json)
+  const registry = protobuf.createFileRegistry(proto, () => wellKnown.file_google_protobuf_struct)
+  return registry.getFile(proto.name) as DescFile
+}
+
 export function connectMethods(
-  packages: ConnectPackages,
+  context: ConnectContext,
   file: ProtoFile,
-  readMaxBytes: number,
-): readonly ConnectMethod[] {
-  const { createFileRegistry, fromJsonString } = packages.protobuf
-  const { FileDescriptorProtoSchema, file_google_protobuf_struct } = packages.wellKnown
-  const { createConnectRouter, createContextKey } = packages.connect
-  const tools = { ...packages, exchangeKey: createContextKey<HttpExchange | undefined>(undefined) }
-  const descriptor = fromJsonString(FileDescriptorProtoSchema, protoDescriptor(file))
-  const registry = createFileRegistry(descriptor, () => file_google_protobuf_struct)
-  const service = registry.getService(`${file.package}.${file.service}`)
-  return file.methods.flatMap((method, index) => {
+): readonly (MethodHandler & { readonly procedure: ExposedProcedure })[] {
+  const [service] = describeFile(context, protoDescriptor(file, 'proto2')).services
+  return file.methods.map((method, index) => {
     const { procedure } = method
-    const methodDescriptor = service?.methods[index] as DescMethod
-    const grpc = procedure.doors.includes('grpc')
-    const connect = procedure.doors.includes('connect')
-    const router = createConnectRouter({ grpc, connect, grpcWeb: false, readMaxBytes })
-    // The kind of the method is known only now, which the compiler cannot follow.
-    router.rpc(methodDescriptor, implementation(tools, method, methodDescriptor) as never)
-    return router.handlers.map(
-      (handler): ConnectMethod => ({
-        path: handler.requestPath,
-        procedure,
-        handle: (exchange, signal) => handleRequest(tools, handler, exchange, signal),
-      }),
-    )
+    const described = service?.methods[index] as DescMethod
+    const run = implementation(context, method, described)
+    return { procedure, ...methodHandler(context, described, run, procedure.doors) }
   })
+}
+
+export function methodHandler(
+  context: ConnectContext,
+  method: DescMethod,
+  run: unknown,
+  protocols: readonly EndpointProtocol[],
+): MethodHandler {
+  const gzip = {
+    name: 'gzip',
+    compress: () => Promise.reject(new Error('responses are not compressed')),
+    decompress: (bytes: Uint8Array) =>
+      gunzip(bytes, context).catch((error: unknown) => fail(context.connect, error)),
+  }
+  const router = context.connect.createConnectRouter({
+    grpc: protocols.includes('grpc'),
+    connect: protocols.includes('connect'),
+    grpcWeb: false,
+    readMaxBytes: context.bytesMax,
+    acceptCompression: [gzip],
+  })
+  // The kind of the method is known only now, which the compiler cannot follow.
+  const handler = router.rpc(method, run as never).handlers[0] as UniversalHandler
+  return {
+    path: handler.requestPath,
+    handle: (...request) => handleRequest(context, handler, ...request),
+  }
 }
 
 function implementation(
@@ -97,11 +131,11 @@ function implementation(
 function fail(
   { Code, ConnectError }: ConnectContext['connect'],
   error: unknown,
-  { signal }: HandlerContext,
+  context?: HandlerContext,
 ): never {
   const { body } = toEndpointProblem(error)
   const { detail, code, outcome } = body
-  const isLate = signal.reason?.code === Code.DeadlineExceeded
+  const isLate = context?.signal.reason?.code === Code.DeadlineExceeded
   const metadata = { 'holdfast-code': code, 'holdfast-outcome': outcome }
   const statusCode = isLate ? Code.DeadlineExceeded : grpcStatusOf(body).number
   throw new ConnectError(detail.toWellFormed(), statusCode, metadata)
@@ -112,8 +146,9 @@ async function handleRequest(
   handler: UniversalHandler,
   exchange: HttpExchange,
   signal: AbortSignal,
+  requestBody = exchange.body(),
 ): Promise<void> {
-  const header = new Headers()
+  const header = new Headers(plainResponse)
   for (const name of protocolHeaders) {
     const value = exchange.header(name)
     if (value !== undefined) header.set(name, value)
@@ -123,10 +158,11 @@ async function handleRequest(
     method: exchange.method,
     url: `http://gateway${handler.requestPath}`,
     header,
-    body: exchange.body(),
+    body: requestBody,
     signal,
     contextValues: connect.createContextValues().set(exchangeKey, exchange),
   })
+  if (header.has('grpc-encoding')) response.header?.set('grpc-accept-encoding', 'identity,gzip')
   const { status, body = [] } = response
   await exchange.respondStream(status, toHeaderObject(response.header), body, () =>
     toHeaderObject(response.trailer),

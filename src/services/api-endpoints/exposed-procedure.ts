@@ -5,12 +5,19 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { errorFields } from '../../errors/describe-error.ts'
-import { ConfigurationError, isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  ConfigurationError,
+  isHoldfastError,
+  isRefusal,
+  OutcomeUnknownError,
+} from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
+import { notifier } from '../../runtime/notifier.ts'
 import { accessControl } from '../access/access-control.ts'
 import { forbiddenOrigin } from '../access/cross-site.ts'
+import type { EndpointSource } from '../endpoint.ts'
 import { originOf } from '../gateway/forwarding.ts'
 import { identifyCaller } from '../http/caller.ts'
 import { networkOf } from '../http/client-address.ts'
@@ -32,6 +39,8 @@ export interface ExposedProcedure {
   /** For a stream, the schema of each item. */
   readonly output: JsonSchema
   readonly isStream: boolean
+  /** Whether the service has a process. */
+  isServed(): Promise<boolean>
   /** @param read gives the input, once the caller is admitted. */
   call(exchange: HttpExchange, read: () => unknown, limits: CallLimits): Promise<unknown>
 }
@@ -101,6 +110,32 @@ export function createAuthorizer(
   }
 }
 
+interface ClientPart {
+  readonly methods?: Client<Procedures>
+  readonly source?: EndpointSource & { isFollowed(): boolean; follow(): Promise<void> }
+}
+
+/** The first lists of clients whose watch a health check has started. */
+const firstLists = new WeakMap<object, Promise<unknown>>()
+
+async function hasEndpoint(node: HoldfastNode, { source }: ClientPart = {}): Promise<boolean> {
+  if (source === undefined) return false
+  const isListed = (): boolean => source.endpoints().some(({ weight }) => weight > 0)
+  if (!source.isFollowed()) {
+    const listed = notifier(node.runtime.timers)
+    const unsubscribe = source.subscribe(() => isListed() && listed.notify())
+    firstLists.set(
+      source,
+      source
+        .follow()
+        .then(() => listed.wait({ timeoutMs: 500 }))
+        .finally(unsubscribe),
+    )
+  }
+  if (!isListed()) await firstLists.get(source)
+  return isListed()
+}
+
 export function exposedProcedure(
   node: HoldfastNode,
   route: ServiceRoute & { readonly timeoutMs: number; readonly proxyHops: number },
@@ -112,10 +147,9 @@ export function exposedProcedure(
   const { input, output } = service.procedures[name] ?? {}
   const origins = new Set([...(route.origins ?? []), ...(route.cors ? route.cors.origins : [])])
   // A process has one client of a service. If the program has defined it, its balancer and endpoints count.
-  const defined = node.findPart('client', registeredName(service)) as
-    | { readonly methods?: Client<Procedures> }
-    | undefined
-  const method = (defined?.methods ?? client(node, service, { timeoutMs }))[name]
+  const findClient = () =>
+    node.findPart('client', registeredName(service)) as ClientPart | undefined
+  const method = (findClient()?.methods ?? client(node, service, { timeoutMs }))[name]
   if (method === undefined) {
     throw new ConfigurationError(`the client of "${service.name}" in this process lacks "${name}"`)
   }
@@ -124,6 +158,37 @@ export function exposedProcedure(
     const { scope } = identifyCaller((name) => exchange.header(name), key, address)
     // A list, so that it cannot equal the name of a verified caller.
     return scope === undefined ? undefined : [scope]
+  }
+  const listed = route.headers?.map((header) => header.toLowerCase()) ?? []
+  function reportBug(error: unknown): void {
+    node.observer.event('callFailed', {
+      service: service.name,
+      procedure: name,
+      ...errorFields(error),
+    })
+  }
+  async function keyOf(value: unknown, headers: Readonly<Record<string, string>>) {
+    try {
+      return await route.key?.(value, { procedure: name, headers })
+    } catch (error) {
+      if (isRefusal(error)) throw error
+      reportBug(error)
+      throw new Rejected(problem(500, 'internal', 'not-applied'))
+    }
+  }
+  function fail(exchange: HttpExchange, error: unknown): never {
+    // The caller gets only a 500 for these, and no service has reported them.
+    if (!isRejected(error) && !isHoldfastError(error)) reportBug(error)
+    const { status } = toEndpointProblem(error)
+    if (status >= 500 && !exchange.isOver) onFailure(exchange, error, status)
+    throw error
+  }
+  async function* reported(exchange: HttpExchange, items: unknown): AsyncIterable<unknown> {
+    try {
+      yield* items as AsyncIterable<unknown>
+    } catch (error) {
+      fail(exchange, error)
+    }
   }
   const call: ExposedProcedure['call'] = async (
     exchange,
@@ -141,13 +206,21 @@ export function exposedProcedure(
     const value = await parseJsonInput(input, sent, `input of ${name}`).catch((error: unknown) => {
       throw new Rejected(problemOf(error))
     })
+    const headers: Record<string, string> = {}
+    for (const header of listed) {
+      const text = exchange.header(header)
+      if (text !== undefined) headers[header] = text
+    }
+    if (admitted) headers.authorization = admitted.authorization
+    const callKey = route.key && (await keyOf(value, headers))
     return method(value, {
       signal,
       timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(requestedMs))),
       ...(key !== undefined && {
         id: deriveCallId([key, admitted?.caller ?? publicScope(exchange, key)]),
       }),
-      ...(admitted && { headers: { authorization: admitted.authorization } }),
+      ...((admitted || listed.length > 0) && { headers }),
+      ...(callKey !== undefined && { key: callKey }),
     })
   }
   return {
@@ -158,20 +231,16 @@ export function exposedProcedure(
     input: input && jsonSchemaOf(input, 'input'),
     output: jsonSchemaOf(messageSchema(output), 'output'),
     isStream: isStream(output),
-    call: (exchange, read, limits) =>
-      call(exchange, read, limits).catch((error: unknown) => {
-        // The caller gets only a 500 for these, and no service has reported them.
-        if (!isRejected(error) && !isHoldfastError(error)) {
-          node.observer.event('callFailed', {
-            service: service.name,
-            procedure: name,
-            ...errorFields(error),
-          })
-        }
-        const { status } = toEndpointProblem(error)
-        if (status >= 500 && !exchange.isOver) onFailure(exchange, error, status)
-        throw error
+    isServed: () =>
+      hasEndpoint(node, findClient()).catch((error: unknown) => {
+        node.observer.event('endpointsLost', { service: service.name, ...errorFields(error) })
+        return false
       }),
+    call: (exchange, read, limits) =>
+      call(exchange, read, limits).then(
+        (result) => (isStream(output) ? reported(exchange, result) : result),
+        (error: unknown) => fail(exchange, error),
+      ),
   }
 }
 

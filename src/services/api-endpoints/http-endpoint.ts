@@ -4,6 +4,7 @@
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { problem } from '../http/problem.ts'
 import { type ExposedProcedure, Rejected, toEndpointProblem } from './exposed-procedure.ts'
+import { gunzip, type InputLimits, readBytes } from './gzip.ts'
 import { jsonText } from './json-schema.ts'
 
 const notJson = problem(400, 'invalid-argument', 'invalid', 'The body is not JSON in UTF-8.')
@@ -17,9 +18,10 @@ export function httpPath({ route: { service }, name }: ExposedProcedure): string
 export async function handleHttpCall(
   procedure: ExposedProcedure,
   exchange: HttpExchange,
-  { signal, bytesMax }: { readonly signal: AbortSignal; readonly bytesMax: number },
+  signal: AbortSignal,
+  limits: InputLimits,
 ): Promise<void> {
-  const output = await procedure.call(exchange, () => readJson(exchange, bytesMax), { signal })
+  const output = await procedure.call(exchange, () => readJson(exchange, limits), { signal })
   if (procedure.isStream) {
     const lines = toJsonLines(output as AsyncIterable<unknown>)
     await exchange.respondStream(200, { 'content-type': 'application/x-ndjson' }, lines)
@@ -34,23 +36,17 @@ async function* toJsonLines(items: AsyncIterable<unknown>): AsyncIterable<string
   }
 }
 
-async function readJson(exchange: HttpExchange, bytesMax: number): Promise<unknown> {
+async function readJson(exchange: HttpExchange, limits: InputLimits): Promise<unknown> {
   // No form of a web page can send this type.
   const type = exchange.header('content-type') ?? ''
   if (!/^application\/json\s*(;|$)/i.test(type)) throw new Rejected(wrongType)
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  let text = ''
-  let sizeBytes = 0
   try {
-    for await (const chunk of exchange.body()) {
-      sizeBytes += chunk.length
-      if (sizeBytes > bytesMax) break
-      text += decoder.decode(chunk, { stream: true })
-    }
-    if (sizeBytes === 0) return undefined
-    if (sizeBytes <= bytesMax) return JSON.parse(text + decoder.decode())
-  } catch {
-    throw new Rejected(notJson)
+    const sent = await readBytes(exchange.body(), limits.bytesMax)
+    const isGzip = exchange.header('content-encoding')?.toLowerCase() === 'gzip'
+    const bytes = isGzip ? await gunzip(sent, limits) : sent
+    if (bytes.length === 0) return undefined
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  } catch (error) {
+    throw error instanceof Rejected ? error : new Rejected(notJson)
   }
-  throw new Rejected(problem(413, 'too-large', 'invalid', `The body is over ${bytesMax} bytes.`))
 }

@@ -78,8 +78,11 @@ function fieldText({ name, number, type, isRepeated, absent }: ProtoField): stri
   return `${isRepeated ? 'repeated ' : single}${typeName} ${name} = ${number}${jsonName}`
 }
 
-/** A `FileDescriptorProto` in JSON. It is proto2, in which every field knows whether it was sent; the wire is the same. */
-export function protoDescriptor(file: ProtoFile): string {
+/**
+ * A `FileDescriptorProto` in JSON. Reflection shows proto3, as the text does. The gateway reads with proto2, in which every
+ * field knows whether it was sent; the wire is the same.
+ */
+export function protoDescriptor(file: ProtoFile, syntax: 'proto2' | 'proto3'): string {
   const full = ({ name }: ProtoMessage): string => `.${file.package}.${name}`
   const typed = (type: ProtoField['type']): object => {
     if (typeof type !== 'string') return { type: 'TYPE_MESSAGE', typeName: full(type) }
@@ -89,6 +92,20 @@ export function protoDescriptor(file: ProtoFile): string {
   const field = ({ name, number, type, isRepeated }: ProtoField): object => {
     const label = isRepeated ? 'LABEL_REPEATED' : 'LABEL_OPTIONAL'
     return { name, jsonName: name, number, label, ...typed(type) }
+  }
+  const message = ({ name, fields }: ProtoMessage): object => {
+    // proto3 describes an `optional` field as the only member of a oneof.
+    const optional = fields.filter(
+      ({ absent, isRepeated }) => syntax === 'proto3' && absent !== 'zero' && !isRepeated,
+    )
+    return {
+      name,
+      oneofDecl: optional.map(({ number }) => ({ name: `_optional_${number}` })),
+      field: fields.map((one) => ({
+        ...field(one),
+        ...(optional.includes(one) && { proto3Optional: true, oneofIndex: optional.indexOf(one) }),
+      })),
+    }
   }
   const method = file.methods.map(({ name, procedure, request, response }) => ({
     name,
@@ -100,7 +117,8 @@ export function protoDescriptor(file: ProtoFile): string {
     name: `${file.package}.proto`,
     package: file.package,
     dependency: [structFile],
-    messageType: file.messages.map(({ name, fields }) => ({ name, field: fields.map(field) })),
+    messageType: file.messages.map(message),
+    syntax,
     service: [{ name: file.service, method }],
   })
 }

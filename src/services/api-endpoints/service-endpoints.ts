@@ -6,6 +6,7 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type Problem, problem } from '../http/problem.ts'
+import { isRpc } from '../http/rpc-response.ts'
 import { registeredName } from '../rpc/service.ts'
 import { loadConnectPackages } from './connect-packages.ts'
 import {
@@ -14,6 +15,7 @@ import {
   exposedProcedure,
   toEndpointProblem,
 } from './exposed-procedure.ts'
+import type { HealthState } from './grpc/health-state.ts'
 import { handleHttpCall, httpPath } from './http-endpoint.ts'
 import { openApiDocument, openApiPage } from './openapi.ts'
 import { protoFile, protoText } from './proto-file.ts'
@@ -26,6 +28,7 @@ export interface EndpointOptions {
   readonly proxyHops: number
   /** For routes that name none. */
   readonly timeoutMs: number
+  readonly health: HealthState
   fail(exchange: HttpExchange, problem: Problem): void
   /** A call has failed through no fault of its caller. */
   report(
@@ -38,8 +41,11 @@ export interface EndpointOptions {
 
 export interface EndpointHandler {
   readonly path: string
-  /** `undefined` for a description. */
-  readonly route?: ServiceRoute
+  /** `undefined` for a description or a standard service. */
+  readonly route?: ServiceRoute | undefined
+  readonly isServed?: ExposedProcedure['isServed'] | undefined
+  /** gRPC health checks and reflection. A proxy route may take their paths. */
+  readonly isStandard?: boolean
   handle(exchange: HttpExchange): void | Promise<void>
 }
 
@@ -48,15 +54,18 @@ type Responder = (exchange: HttpExchange, signal: AbortSignal) => Promise<void>
 const inputBytesMax = 1_048_576
 /** A request has this much time to arrive, besides the time of its call. */
 const arrivalMs = 10_000
+/** A disconnect is the only form that a timeout has in plain HTTP, and rollouts count timeouts. */
+const gaveUp = { name: 'TimeoutError', message: 'the client disconnected' }
 const policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
 
 /** @throws {ConfigurationError} a package is missing, or a service has no form in Protocol Buffers. */
 export async function createServiceEndpoints(
   node: HoldfastNode,
   routes: readonly ServiceRoute[],
-  { name, bodyBytesMax, proxyHops, timeoutMs, fail, report }: EndpointOptions,
+  { name, bodyBytesMax, proxyHops, timeoutMs, health, fail, report }: EndpointOptions,
 ): Promise<readonly EndpointHandler[]> {
-  const bytesMax = Math.min(bodyBytesMax, inputBytesMax)
+  const { disk, timers } = node.runtime
+  const limits = { disk, bytesMax: Math.min(bodyBytesMax, inputBytesMax) }
   const handlers: EndpointHandler[] = []
   const exposed = routes.flatMap((route) => {
     const timed = { ...route, proxyHops, timeoutMs: route.timeoutMs ?? timeoutMs }
@@ -69,22 +78,28 @@ export async function createServiceEndpoints(
     )
   })
 
-  function addEndpoint(path: string, procedure: ExposedProcedure, respond: Responder): void {
+  function addEndpoint(
+    path: string,
+    procedure: ExposedProcedure | undefined,
+    respond: Responder,
+  ): void {
     async function handle(exchange: HttpExchange): Promise<void> {
       if (exchange.method !== 'POST') return fail(exchange, wrongMethod('POST'))
       const gone = new AbortController()
-      const timer = node.runtime.timers.schedule(procedure.timeoutMs + arrivalMs, () =>
-        fail(exchange, problem(408, 'deadline-exceeded', 'unknown')),
-      )
+      const timer = timers.schedule((procedure?.timeoutMs ?? timeoutMs) + arrivalMs, () => {
+        if (exchange.status === undefined)
+          fail(exchange, problem(408, 'deadline-exceeded', 'unknown'))
+      })
       exchange.onOver(() => {
         timer.cancel()
-        gone.abort('the client disconnected')
+        gone.abort(isRpc(exchange) ? gaveUp.message : gaveUp)
       })
       await respond(exchange, gone.signal).catch((error) =>
         fail(exchange, toEndpointProblem(error)),
       )
     }
-    handlers.push({ path, route: procedure.route, handle })
+    const { route, isServed } = procedure ?? {}
+    handlers.push({ path, route, isServed, isStandard: procedure === undefined, handle })
   }
 
   function addFile(path: string, type: string, text: string): void {
@@ -99,7 +114,7 @@ export async function createServiceEndpoints(
   const overHttp = exposed.filter(({ doors: protocols }) => protocols.includes('http'))
   for (const method of overHttp) {
     addEndpoint(httpPath(method), method, (exchange, signal) =>
-      handleHttpCall(method, exchange, { signal, bytesMax }),
+      handleHttpCall(method, exchange, signal, limits),
     )
   }
   if (overHttp.length > 0) {
@@ -112,17 +127,23 @@ export async function createServiceEndpoints(
   const services = new Map(
     overProto.map(({ route: { service } }) => [registeredName(service), service]),
   )
-  for (const [key, service] of services) {
-    const { connectMethods } = await import('./connect-endpoint.ts')
-    const packages = await loadConnectPackages()
-    const file = protoFile(
+  if (services.size === 0) return handlers
+  const { connectContext, connectMethods } = await import('./connect-endpoint.ts')
+  const { standardMethods } = await import('./grpc/standard-services.ts')
+  const context = connectContext(await loadConnectPackages(), limits)
+  const files = [...services].map(([key, service]) =>
+    protoFile(
       service,
       overProto.filter(({ route }) => registeredName(route.service) === key),
-    )
+    ),
+  )
+  for (const file of files) {
     addFile(`/${file.package}.proto`, 'text/plain', protoText(file))
-    for (const method of connectMethods(packages, file, bytesMax))
+    for (const method of connectMethods(context, file))
       addEndpoint(method.path, method.procedure, method.handle)
   }
+  for (const method of standardMethods(context, files, health, timers))
+    addEndpoint(method.path, undefined, method.handle)
   return handlers
 }
 

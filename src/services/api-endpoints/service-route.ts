@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireList, requireOneOf, requireText } from '../../ports/arguments.ts'
+import { requireFunction, requireList, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { type AccessOptions, requireAccess } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
@@ -29,6 +29,21 @@ export interface ServiceRoute {
    * @defaultValue `['http']`
    */
   readonly doors?: readonly EndpointProtocol[]
+  /**
+   * Up to 100 names of request headers or gRPC metadata. The handler gets them in `call.headers`, with names in lower case.
+   * Together they may have 8 KiB.
+   * @defaultValue none
+   */
+  readonly headers?: readonly string[]
+  /**
+   * Returns the `key` of a call, from its validated input or the listed `headers`. Ordered procedures need one, and
+   * balancers and rollouts use it. 1 to 200 characters.
+   * @defaultValue none
+   */
+  key?(
+    input: unknown,
+    call: { readonly procedure: string; readonly headers: Readonly<Record<string, string>> },
+  ): string | undefined
   /**
    * Requires a bearer token, and forwards it to the service.
    * @defaultValue none: the route is public, and calls have the permissions of the gateway
@@ -77,6 +92,17 @@ export function requireServiceRoute(subject: string, route: ServiceRoute): void 
     throw new InvalidArgumentError(`"${name}" of ${subject} takes a stream; expected one input`)
   }
   requireAccess(accessOf(route))
+  if (route.key !== undefined) requireFunction(`key of ${subject}`, route.key)
+  const { headers = [] } = route
+  if (!Array.isArray(headers) || headers.length > 0)
+    requireList(`headers of ${subject}`, headers, 100)
+  for (const header of headers) {
+    requireText(`one of the headers of ${subject}`, header, 200)
+    if (/^[a-z\d][\w.-]*$/i.test(header)) continue
+    throw new InvalidArgumentError(
+      `one of the headers of ${subject} is "${header}"; expected a name such as x-tenant`,
+    )
+  }
   requireList(`\`doors\` of ${subject}`, protocols, 3)
   for (const protocol of protocols)
     requireOneOf(`a protocol in \`doors\` of ${subject}`, protocol, ['http', 'connect', 'grpc'])

@@ -41,6 +41,8 @@ export interface Choice {
   /** Only during a rollout. */
   readonly release?: {
     readonly isCanary: boolean
+    /** Counts the call before `finish`, such as a stream that has opened and may never end. */
+    count?(tookMs: number): void
     /** Counts a call that has `succeeded` as an error of its release after all, such as a stream that broke. */
     blame(): void
   }

@@ -11,7 +11,7 @@ import { isReachable } from '../../primitives/registration/advertised-address.ts
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
 import { requireEndpoint, requireSegment } from './service-entry.ts'
@@ -45,7 +45,8 @@ export interface RegistrationOptions {
 /**
  * Registers an address for service discovery, such as that of an HTTP server. `serve` registers itself.
  *
- * The address is listed from `node.start()` until the registration stops, or until `ttlMs` after a crash.
+ * The address is listed from `node.start()` until the registration stops, or until `ttlMs` after a crash. Stopping
+ * leaves callers 200 ms to notice, so close the server after that.
  *
  * @example
  * registration(node, 'resizer', { address: '10.0.0.5:7000', metadata: { zone: 'b' } })
@@ -74,6 +75,9 @@ export function registration(
   return node.part('registration', name, options, () => registrationPart(node, entry))
 }
 
+/** How long callers may take to notice a deregistration. */
+export const propagationMs: number = 200
+
 export interface RegisteredEntry extends Pick<Endpoint, 'server'> {
   readonly service: string
   readonly address: string
@@ -90,8 +94,13 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
     async close(_, drainMs) {
       // A failure has gone to the caller of `start`.
       const instance = await registered?.catch(() => undefined)
-      if (instance !== undefined)
-        await settledWithin(node.runtime.timers, drainMs, instance.leave())
+      if (instance === undefined) return
+      const { clock, timers } = node.runtime
+      const endMs = clock.monotonicMs() + drainMs
+      await settledWithin(timers, drainMs, instance.leave())
+      // The server closes next, and a request that meets its closing connection has an unknown outcome.
+      const leftMs = Math.round(endMs - clock.monotonicMs())
+      if (leftMs > 0) await sleep(timers, Math.min(propagationMs, leftMs))
     },
   })
 

@@ -1,5 +1,5 @@
 /**
- * Discovered pools: endpoint pools that follow discovery. Routes with the same service, balancer and protocol share one, and with it
+ * Discovered pools: endpoint pools that follow discovery. Routes with the same service, balancer, protocol and `health` share one, and with it
  * the health checks and the count of requests in flight.
  */
 import { CapabilityMissingError } from '../../errors.ts'
@@ -7,8 +7,8 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { HttpUpstream } from '../../runtime/http/exchange.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
-import type { ActiveChecks } from '../health/active-checks.ts'
 import type { GatewayOptions } from './gateway-options.ts'
+import { healthChecks } from './health-checks.ts'
 import { type Route, tlsOf } from './route-options.ts'
 import type { Backend, Backends } from './route-set.ts'
 import { stickyPool } from './sticky-pool.ts'
@@ -34,7 +34,7 @@ export function discoveredPools(
       discovery(node, service)) as Endpoints & Part
     await discovered.start?.()
     signal.throwIfAborted()
-    const checks = health && httpChecks(node, health, upstream)
+    const checks = healthChecks(runtime, route, health, upstream)
     const pool = stickyPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
     pool.update(discovered.current())
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
@@ -71,7 +71,7 @@ export function discoveredPools(
 
 function keyOf(route: Route): string {
   const { to, balancer = powerOfTwo(), protocol = 'http/1.1' } = route
-  return JSON.stringify([to, balancer, protocol, tlsOf(route)])
+  return JSON.stringify([to, balancer, protocol, tlsOf(route), route.health])
 }
 
 async function openUpstream(
@@ -82,30 +82,4 @@ async function openUpstream(
   if (!options.isHttp2 && options.tls === undefined) return undefined
   if (network.httpUpstream !== undefined) return network.httpUpstream(options)
   throw new CapabilityMissingError(`the route "${route.path}" needs a runtime with TLS and HTTP/2`)
-}
-
-function httpChecks(
-  { runtime: { network } }: HoldfastNode,
-  { path, everyMs }: NonNullable<GatewayOptions['health']>,
-  upstream: HttpUpstream | undefined,
-): ActiveChecks {
-  const timeoutMs = Math.min(Math.max(everyMs, 1_000), 10_000)
-  return {
-    everyMs,
-    timeoutMs,
-    async probe({ address }, signal) {
-      const host = address.replace(/^\[|\]?:\d+$/g, '').toLowerCase()
-      const request = {
-        url: `http://${address}${path}`,
-        address: host,
-        headers: {},
-        timeoutMs,
-        signal,
-      }
-      const status =
-        (await upstream?.probe(address, path, signal)) ??
-        (await network.request({ method: 'GET', ...request })).status
-      return status >= 200 && status < 300
-    },
-  }
 }

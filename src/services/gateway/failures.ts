@@ -15,6 +15,8 @@ export interface Failures {
     where: { readonly route: string; readonly service: string },
     failure: UpstreamFailure,
   ): void
+  /** The endpoint's response is a server error, whatever its HTTP status. */
+  markFailed(exchange: HttpExchange): void
   /** It got a server error in any protocol, or half a response. */
   hasFailed(exchange: HttpExchange): boolean
 }
@@ -28,6 +30,7 @@ export function gatewayFailures(
 ): Failures {
   const failed = new WeakSet<HttpExchange>()
   return {
+    markFailed: (exchange) => void failed.add(exchange),
     hasFailed: (exchange) => (exchange.status ?? 0) >= 500 || failed.has(exchange),
     fail(exchange, problem) {
       if (problem.status >= 500) failed.add(exchange)

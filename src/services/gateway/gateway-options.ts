@@ -8,7 +8,13 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { ServiceRoute } from '../api-endpoints/service-route.ts'
 import { type CorsOptions, corsNames, requireCors } from '../http/cors.ts'
-import { checkRouteNames, invalidValueError, type Route, requireRoutes } from './route-options.ts'
+import {
+  checkRouteNames,
+  invalidValueError,
+  type Route,
+  requireHealthCheck,
+  requireRoutes,
+} from './route-options.ts'
 
 const names = optionNames<GatewayOptions>(
   {
@@ -41,7 +47,8 @@ export interface GatewayOptions {
   /** 1 to 1_000 routes. Any other path gets 404. */
   readonly routes: readonly (Route | ServiceRoute)[]
   /**
-   * Active health checks: requests `path` from each HTTP endpoint every `everyMs` (10 to 3_600_000), and expects 2xx.
+   * The health check of every proxy route that has no `health` of its own. A gRPC server, which answers 415 to `path`, gets a
+   * gRPC health check instead.
    * @defaultValue none
    */
   readonly health?: { readonly path: string; readonly everyMs: number }
@@ -106,13 +113,7 @@ export function requireGateway(name: string, options: GatewayOptions): void {
   }
   requireRoutes(name, routes)
   requireCors(subject, options.cors)
-  if (health !== undefined) {
-    requireObject(`health ${subject}`, health)
-    if (typeof health.path !== 'string' || !/^\/[!-~]{0,999}$/.test(health.path)) {
-      throw invalidValueError(`health.path ${subject}`, health.path, '/health')
-    }
-    requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
-  }
+  if (health !== undefined) requireHealthCheck(subject, health, false)
   if (tls !== undefined && ![tls?.cert, tls?.key].every((pem) => typeof pem === 'string' && pem)) {
     throw new InvalidArgumentError(`tls ${subject} is incomplete; expected { cert, key } in PEM`)
   }

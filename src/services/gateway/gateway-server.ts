@@ -10,6 +10,8 @@ import { trackInFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import type { HttpExchange, HttpServer, HttpServerOptions } from '../../runtime/http/exchange.ts'
+import { subscribers } from '../../runtime/notifier.ts'
+import type { HealthState } from '../api-endpoints/grpc/health-state.ts'
 import { networkOf } from '../http/client-address.ts'
 import { corsPolicy, isPreflight } from '../http/cors.ts'
 import { type Problem, type ProblemDocument, problem, problemOf } from '../http/problem.ts'
@@ -60,29 +62,39 @@ export async function gatewayServer(
     options.idleMs ?? Math.max(60_000, ...routes.map(({ timeoutMs = 0 }) => timeoutMs + 5_000))
   let current = noRoutes
   let reloading: Promise<unknown> = Promise.resolve()
-  let isStopping = false
+  const health: HealthState = {
+    isStopping: false,
+    changes: subscribers(),
+    callsMax: requestsMax / 4,
+    isServed: (service) =>
+      current.handlers
+        .find(({ path, isServed }) => isServed && path.slice(1, path.lastIndexOf('/')) === service)
+        ?.isServed?.(),
+  }
 
   function accept(exchange: HttpExchange): void {
     requests.begin()
     const path = pathOf(exchange.target)
     const match = path === undefined ? undefined : current.find(path)
     if (match !== undefined) match.counts.requests += 1
-    exchange.onOver(() => {
-      requests.end()
-      if (match !== undefined && failures.hasFailed(exchange)) match.counts.failures += 1
-    })
-    void httpServerSpan(
-      observer,
-      exchange,
-      (span) =>
-        new Promise((resolve) => {
-          exchange.onOver(() => resolve({ status: exchange.status, route: match?.path }))
-          void handleRequest(
-            exchange,
-            match ?? (path === undefined ? ambiguous : notFound),
-            traceHeaders(span),
-          )
-        }),
+    exchange.onOver(() => requests.end())
+    void httpServerSpan(observer, exchange, (span) =>
+      new Promise<void>((resolve) => {
+        exchange.onOver(resolve)
+        void handleRequest(
+          exchange,
+          match ?? (path === undefined ? ambiguous : notFound),
+          traceHeaders(span),
+        )
+      }).then(() => {
+        // The route has judged the response by now.
+        if (match !== undefined && failures.hasFailed(exchange)) {
+          match.counts.failures += 1
+          observer.count('gatewayFailures', { gateway: name, route: match.path })
+          span.set('error.type', '_OTHER')
+        }
+        return { status: exchange.status, route: match?.path }
+      }),
     )
   }
 
@@ -129,16 +141,17 @@ export async function gatewayServer(
   }
 
   function requireRunning(): void {
-    if (isStopping) throw new ClosedError(`the gateway "${name}" was stopped`)
+    if (health.isStopping) throw new ClosedError(`the gateway "${name}" was stopped`)
   }
 
   async function switchTo(routes: Routes): Promise<void> {
     requireRunning()
     try {
-      const shared = { name, bodyBytesMax, proxyHops, cors: options.cors, failures }
+      const shared = { name, bodyBytesMax, proxyHops, cors: options.cors, failures, health }
       const next = await openRouteSet(context, routes, shared, current)
       requireRunning()
       current = next
+      health.changes.notify()
     } finally {
       backends.keepOnly(current.proxied)
     }
@@ -168,7 +181,8 @@ export async function gatewayServer(
       return done
     },
     async stop(drainMs) {
-      isStopping = true
+      health.isStopping = true
+      health.changes.notify()
       server.drain()
       await requests.drained(drainMs)
       if (requests.count > 0) {

@@ -5,6 +5,7 @@
  * silent endpoint may only be slow, so such a retry is hedged: both attempts run, and the first response wins.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
 import type {
@@ -19,9 +20,16 @@ import {
   type Deadlines,
 } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { CallResult, Choice } from '../balancing/picker.ts'
+import type { Choice } from '../balancing/picker.ts'
 import type { Preference } from '../health/preference.ts'
 import { type Problem, problem } from '../http/problem.ts'
+import {
+  failedBy,
+  hasTimedOut,
+  type ResponseResult,
+  resultOfHttpStatus,
+} from '../http/response-result.ts'
+import { isRpc, RpcResponse, rpcTimeoutMs } from '../http/rpc-response.ts'
 import { forwardingHeaders, type Origin } from './forwarding.ts'
 import type { StickyPool } from './sticky-pool.ts'
 
@@ -43,6 +51,8 @@ export interface ReverseProxyOptions {
   /** Statuses after which an idempotent request is sent again. */
   readonly retryStatuses?: ReadonlySet<number> | undefined
   fail(exchange: HttpExchange, problem: Problem): void
+  /** The client got a server error from the endpoint, or its deadline passed. */
+  markFailed(exchange: HttpExchange): void
   /** Is called once for each failure. */
   report(exchange: HttpExchange, failure: UpstreamFailure): void
 }
@@ -66,6 +76,8 @@ interface Attempt {
   readonly beganMs: number
   /** It has used up its slice of the timeout. */
   isLate: boolean
+  /** For gRPC and Connect, once the headers have arrived. */
+  response?: RpcResponse
 }
 
 /** Not PUT and DELETE: a first attempt that lands late would undo what the client has written since. */
@@ -76,6 +88,14 @@ const idempotentMethods: ReadonlySet<string> = new Set([...safeMethods, 'PUT', '
 const misdirected = 421
 /** Endpoints that one request tries, whether it reaches them or not. */
 const triedMax = 20
+/** After so many refused HTTP/2 streams, a request avoids each further endpoint that refuses it. */
+const refusalsMax = 10
+
+const late = failedBy('no response in time')
+/** The client has stopped waiting. Plain HTTP has no other form of a timeout, so a rollout counts it. */
+const abandoned: ResponseResult = { result: 'cancelled', isError: false }
+/** It says nothing about the endpoint or its release. */
+const ignored: ResponseResult = { ...abandoned }
 
 export function reverseProxy(
   options: ReverseProxyOptions,
@@ -101,7 +121,10 @@ class ProxiedRequest implements Deadline {
   #abandoned = 0
   /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
+  #refusals = 0
   #slicesUsed = 0
+  #beganMs = 0
+  readonly #isRpc: boolean
   /** 0 until a response has begun. */
   #status = 0
   #respondedMs: number | undefined
@@ -113,13 +136,15 @@ class ProxiedRequest implements Deadline {
     this.#shared = shared
     this.#exchange = exchange
     this.#origin = origin
+    this.#isRpc = isRpc(exchange)
   }
 
   begin(): void {
     const { budget, pool, isSticky, runtime } = this.#shared
     const nowMs = runtime.clock.monotonicMs()
     budget.requested()
-    this.#exchange.onOver(() => this.#stop())
+    this.#beganMs = nowMs
+    this.#exchange.onOver(() => this.#onOver())
     this.#armDeadline(nowMs)
     const stickyEndpoint = isSticky
       ? pool.stickyEndpoint(this.#exchange.header('cookie'), this.#origin.address)
@@ -183,6 +208,12 @@ class ProxiedRequest implements Deadline {
       cookie: setsAffinity
         ? this.#shared.pool.cookieFor(endpoint, this.#origin.isSecure)
         : undefined,
+      inspect: this.#isRpc
+        ? (...head) => {
+            attempt.response = new RpcResponse(...head)
+            return attempt.response
+          }
+        : undefined,
       responded: (status) => this.#onResponse(attempt, status),
       declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
       ended: (end, cause) => this.#onEnd(attempt, end, cause),
@@ -196,7 +227,7 @@ class ProxiedRequest implements Deadline {
   }
 
   /** @returns whether another attempt has begun. */
-  #tryAnother(wasRefused = false): boolean {
+  #tryAnother(): boolean {
     const { idempotent, isSticky } = this.#shared
     const { method } = this.#exchange
     const sent = this.#sentCount()
@@ -205,7 +236,7 @@ class ProxiedRequest implements Deadline {
     if (isSticky && sent > this.#abandoned) return false
     // Retry the same endpoint only after a broken connection, which may have been a stale one from the pool.
     const isFirst = this.#tried.length === 1 && this.#attempts.length === 0
-    const choice = this.#nextChoice((sent > 0 || wasRefused) && isFirst)
+    const choice = this.#nextChoice(sent > 0 && isFirst)
     if (choice !== undefined) this.#retry(choice)
     return choice !== undefined
   }
@@ -242,7 +273,7 @@ class ProxiedRequest implements Deadline {
     const choice = this.#nextChoice(status !== misdirected && !hasRetryAfter)
     if (choice === undefined && this.#attempts.length === 1) return false
     this.#declined += 1
-    this.#drop(attempt, resultOfStatus(status), status)
+    this.#drop(attempt, resultOfHttpStatus(status))
     this.#report([attempt], `it answered ${status}`, 'retried')
     if (choice !== undefined) this.#retry(choice)
     return true
@@ -257,14 +288,46 @@ class ProxiedRequest implements Deadline {
   }
 
   #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
-    this.#drop(attempt, end === 'failed' ? end : undefined)
-    if (end === 'completed') return
+    if (end === 'failed') this.#drop(attempt, failedBy(errorMessage(cause)))
+    else this.#drop(attempt, end === 'refused' ? ignored : undefined)
+    if (end === 'completed' || (end === 'refused' && this.#resend(attempt))) return
     const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
     if (this.#status !== 0) this.#report([attempt], reason, 'cut-off')
     else if (end === 'too-large') this.#fail(413, 'too-large', reason, [attempt])
-    else if (this.#tryAnother(end === 'refused') || this.#attempts.length > 0) {
+    else if (this.#tryAnother() || this.#attempts.length > 0) {
       this.#report([attempt], reason, 'retried')
     } else this.#fail(502, 'outcome-unknown', reason, [attempt])
+  }
+
+  /** A healthy endpoint refuses streams whenever it renews a connection, so the request starts over. */
+  #resend({ choice: { endpoint } }: Attempt): boolean {
+    if (++this.#refusals > refusalsMax || !this.#exchange.isReplayable) return false
+    const { pool, isSticky } = this.#shared
+    this.#tried.splice(this.#tried.lastIndexOf(endpoint.id), 1)
+    const sticky =
+      isSticky && this.#tried.length === 0
+        ? pool.stickyEndpoint(this.#exchange.header('cookie'), this.#origin.address)
+        : undefined
+    const choice = sticky ?? this.#nextChoice(true)
+    if (choice !== undefined) this.#retry(choice)
+    return choice !== undefined
+  }
+
+  /** gRPC and Connect send their deadline, which tells a timeout from a cancellation. */
+  #onOver(): void {
+    const { runtime, markFailed } = this.#shared
+    const exchange = this.#exchange
+    for (const attempt of this.#isRpc ? this.#attempts : []) {
+      const { response, forwarded } = attempt
+      // Leaving is the ordinary end of an endless stream.
+      if (response?.result !== undefined || response?.hasBody) continue
+      const isLate =
+        (exchange.isComplete || !forwarded.isSent) &&
+        hasTimedOut(runtime.clock.monotonicMs() - this.#beganMs, rpcTimeoutMs(exchange))
+      if (isLate) markFailed(exchange)
+      this.#drop(attempt, isLate ? late : ignored)
+    }
+    this.#stop()
   }
 
   #report(attempts: readonly Attempt[], cause: unknown, next: UpstreamFailure['next']): void {
@@ -272,17 +335,24 @@ class ProxiedRequest implements Deadline {
     this.#shared.report(this.#exchange, { endpoint, cause, next })
   }
 
-  #resultOf({ isLate }: Attempt): CallResult {
-    if (this.#status === 0) return isLate ? 'failed' : 'cancelled'
-    return resultOfStatus(this.#status)
+  #resultOf({ isLate, response }: Attempt): ResponseResult {
+    if (this.#status === 0) return isLate ? late : abandoned
+    return response?.result ?? resultOfHttpStatus(this.#status)
   }
 
-  #drop(attempt: Attempt, result = this.#resultOf(attempt), status = this.#status): void {
+  #drop(attempt: Attempt, judged = this.#resultOf(attempt)): void {
     this.#attempts = this.#attempts.filter((other) => other !== attempt)
     attempt.forwarded.cancel()
     if (attempt.forwarded.isSent) this.#abandoned += 1
     const endedMs = this.#respondedMs ?? this.#shared.runtime.clock.monotonicMs()
-    attempt.choice.finish(result, endedMs - attempt.beganMs, status >= 500)
+    const { result, isError, cause } = judged
+    attempt.choice.finish(
+      result,
+      judged === ignored ? 0 : endedMs - attempt.beganMs,
+      isError,
+      cause,
+    )
+    if (isError && this.#status !== 0) this.#shared.markFailed(this.#exchange)
   }
 
   #stop(except?: Attempt): void {
@@ -300,8 +370,4 @@ class ProxiedRequest implements Deadline {
     this.#report(attempts, cause, failure.status)
     this.#shared.fail(this.#exchange, failure)
   }
-}
-
-function resultOfStatus(status: number): CallResult {
-  return status === misdirected || (status >= 502 && status <= 504) ? 'failed' : 'succeeded'
 }

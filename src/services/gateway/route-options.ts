@@ -34,6 +34,7 @@ const routeNames = optionNames<Route>(
     balancer: true,
     prefer: true,
     sticky: true,
+    health: true,
     timeoutMs: true,
     attemptsMax: true,
     idempotent: true,
@@ -59,6 +60,8 @@ const serviceRouteNames = optionNames<ServiceRoute>(
     service: true,
     procedures: true,
     doors: true,
+    headers: true,
+    key: true,
     tokens: true,
     allow: true,
     cors: true,
@@ -66,11 +69,20 @@ const serviceRouteNames = optionNames<ServiceRoute>(
     timeoutMs: true,
     limiter: true,
   },
-  { rateLimit: 'limiter' },
+  { rateLimit: 'limiter', metadata: 'headers' },
 )
 
+const healthNames = optionNames<HealthCheck>(
+  { path: true, grpc: true, everyMs: true },
+  { interval: 'everyMs', service: 'grpc' },
+)
 const retryNames = optionNames<NonNullable<Route['retry']>>({ statuses: true })
 const tlsNames = optionNames<UpstreamTls>({ ca: true, cert: true, key: true, servername: true })
+
+/** An active health check of each endpoint, every `everyMs` (10 to 3_600_000). */
+export type HealthCheck =
+  | { readonly path: string; readonly grpc?: undefined; readonly everyMs: number }
+  | { readonly grpc: true | string; readonly path?: undefined; readonly everyMs: number }
 
 /** A gateway route that proxies HTTP and WebSocket requests. */
 export interface Route {
@@ -98,6 +110,12 @@ export interface Route {
    * @defaultValue none
    */
   readonly prefer?: Prefer
+  /**
+   * Active health checks. `path` is requested with GET, and must answer 2xx. `grpc` calls `grpc.health.v1.Health/Check` for the
+   * whole server (`true`) or the named service, which must be `SERVING`. `false` turns the gateway's check off.
+   * @defaultValue the gateway's `health`
+   */
+  readonly health?: HealthCheck | false
   /**
    * Sticky sessions: a cookie keeps a browser on one endpoint while that endpoint is healthy.
    * @defaultValue none
@@ -162,6 +180,7 @@ export function checkRouteNames(node: MisuseContext, gateway: string, routes: Ro
       reportServiceOptions(node, route.service)
     } else {
       checkOptionNames(node, subject, route, routeNames)
+      checkOptionNames(node, `health of ${subject}`, route.health || undefined, healthNames)
       checkOptionNames(node, `retry of ${subject}`, route.retry, retryNames)
       checkOptionNames(node, `tls of ${subject}`, tlsOf(route), tlsNames)
       reportDeferredOptions(node, route.balancer)
@@ -200,11 +219,31 @@ function requireRoute(subject: string, route: Route | ServiceRoute): void {
   const { retry, protocol = 'http/1.1', tls = false } = route
   requireOneOf(`protocol of ${subject}`, protocol, ['http/1.1', 'http/2'])
   if (typeof tls !== 'boolean') requireUpstreamTls(subject, tls)
+  const { health = false } = route
+  if (health !== false) requireHealthCheck(`of ${subject}`, health, protocol === 'http/2')
   if (retry === undefined) return
   requireList(`retry.statuses of ${subject}`, retry?.statuses, 200)
   for (const status of retry.statuses) {
     requireInteger(`one of retry.statuses of ${subject}`, status, 400, 599)
   }
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireHealthCheck(subject: string, health: HealthCheck, isHttp2: boolean): void {
+  requireObject(`health ${subject}`, health)
+  const { path, grpc, everyMs } = health
+  if (grpc === undefined) {
+    if (typeof path !== 'string' || !/^\/[!-~]{0,999}$/.test(path)) {
+      throw invalidValueError(`health.path ${subject}`, path, '/health')
+    }
+  } else if (!isHttp2 || path !== undefined) {
+    throw new InvalidArgumentError(
+      `health.grpc ${subject} is set; expected it in place of health.path, on a route with protocol: 'http/2'`,
+    )
+  } else if (grpc !== true && (typeof grpc !== 'string' || grpc.length > 1_000)) {
+    throw invalidValueError(`health.grpc ${subject}`, grpc, 'true, or the name of a service')
+  }
+  requireInteger(`health.everyMs ${subject}`, everyMs, 10, 3_600_000)
 }
 
 /** No message shows a value, because it may be a key. */

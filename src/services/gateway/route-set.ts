@@ -46,7 +46,7 @@ export interface RouteTargets {
 }
 
 export interface RouteSetOptions
-  extends Pick<EndpointOptions, 'name' | 'bodyBytesMax' | 'proxyHops'> {
+  extends Pick<EndpointOptions, 'name' | 'bodyBytesMax' | 'proxyHops' | 'health'> {
   readonly cors: CorsOptions | undefined
   readonly failures: Failures
 }
@@ -56,6 +56,7 @@ export interface Handler {
   /** The name of the registration or service. */
   readonly to: string | undefined
   readonly pool?: StickyPool
+  readonly isServed?: EndpointHandler['isServed']
   readonly limiter: Limiter | undefined
   readonly cors: CorsPolicy | undefined
   /** Since the start. They outlive a reload that keeps the path. */
@@ -80,7 +81,7 @@ export async function openRouteSet(
   before: RouteSet,
 ): Promise<RouteSet> {
   const { runtime, observer, backends } = targets
-  const { fail, report } = options.failures
+  const { fail, report, markFailed } = options.failures
   const earlier = new Map(before.handlers.map(({ path, counts }) => [path, counts]))
   const countsOf = (path: string) => earlier.get(path) ?? { requests: 0, failures: 0 }
   const corsOf = (route?: Pick<Route, 'cors'>): CorsOptions | false =>
@@ -101,6 +102,7 @@ export async function openRouteSet(
       upstream,
       namespace,
       fail,
+      markFailed,
       timeoutMs,
       attemptsMax,
       idempotent,
@@ -126,8 +128,13 @@ export async function openRouteSet(
       fail,
       report: (exchange, where, cause, next) => report(exchange, where, { cause, next }),
     })
-    return opened.map(({ path, route, handle }) => ({
+    // A catch-all route to HTTP/1.1 cannot carry gRPC.
+    const rivals = proxied.filter(({ path, protocol }) => path !== '/*' || protocol === 'http/2')
+    const isProxied = routeTable(rivals.map(({ path }) => [path, true]))
+    const kept = opened.filter(({ path, isStandard }) => !isStandard || !isProxied(path))
+    return kept.map(({ path, route, isServed, handle }) => ({
       path,
+      isServed,
       to: route?.service.name,
       limiter: route?.limiter,
       handle,

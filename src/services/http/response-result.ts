@@ -9,11 +9,12 @@ export interface ResponseResult {
   readonly result: CallResult
   /** For rollouts and metrics. */
   readonly isError: boolean
+  /** Of a failure, for the console. */
+  readonly cause?: string
 }
 
 /** This includes refusals such as "not found", which show that the endpoint works. */
 const answered: ResponseResult = { result: 'succeeded', isError: false }
-const failed: ResponseResult = { result: 'failed', isError: true }
 /** Any caller can provoke this, so it ejects nobody. But a release that lacks a method must not be committed. */
 const unimplemented: ResponseResult = { result: 'succeeded', isError: true }
 
@@ -38,24 +39,37 @@ export const grpcStatusNames: readonly string[] = [
   'UNAUTHENTICATED',
 ]
 
+export function failedBy(cause: string): ResponseResult {
+  return { result: 'failed', isError: true, cause }
+}
+
 export function resultOfHttpStatus(status: number): ResponseResult {
   if (status === 501) return unimplemented
   // 421: the address now belongs to another service.
-  return status >= 500 || status === 421 ? failed : answered
+  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : answered
 }
 
 /** Connect's codes have the same numbers. A number that gRPC does not define means `UNKNOWN`. */
 export function resultOfGrpcStatus(status: number): ResponseResult {
-  switch (grpcStatusNames[status] ?? 'UNKNOWN') {
+  const name = grpcStatusNames[status] ?? 'UNKNOWN'
+  switch (name) {
     case 'UNKNOWN':
     case 'DEADLINE_EXCEEDED':
     case 'INTERNAL':
     case 'UNAVAILABLE':
     case 'DATA_LOSS':
-      return failed
+      return failedBy(`gRPC ${name}`)
     case 'UNIMPLEMENTED':
       return unimplemented
     default:
       return answered
   }
+}
+
+/**
+ * Whether a caller that left after `tookMs` had run out of time, which is a failure of the endpoint and no cancellation. The
+ * margin is for the caller's timer, which started before the request arrived.
+ */
+export function hasTimedOut(tookMs: number, timeoutMs: number): boolean {
+  return tookMs >= 0.8 * timeoutMs
 }

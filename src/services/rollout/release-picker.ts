@@ -136,6 +136,11 @@ export function releasePicker(
 function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Choice {
   let isFinished = false
   let isBlamed = false
+  let isCounted = false
+  function count(tookMs: number): void {
+    if (!isCounted) countCall(sample, false, tookMs)
+    isCounted = true
+  }
   function blame(): void {
     if (!isBlamed) sample.errors += 1
     isBlamed = true
@@ -148,9 +153,9 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       choice.finish(result, tookMs, isError, cause)
       // Abandoned calls count too: a release that hangs until its callers give up must not look healthy.
       if (result === 'cancelled' && tookMs === 0) return
-      countCall(sample, false, tookMs)
+      count(tookMs)
       if (isError || result !== 'succeeded') blame()
     },
-    release: { isCanary, blame },
+    release: { isCanary, count, blame },
   }
 }

@@ -188,10 +188,19 @@ export function rpcClient<P extends Procedures>(
       responder.release?.blame()
       throw error
     } finally {
-      const labels = target.labels(outcome)
-      observer.count('rpcCalls', labels)
-      observer.measure('rpcCallMs', clock.monotonicMs() - startedMs, labels)
+      const tookMs = clock.monotonicMs() - startedMs
+      if (streams?.outputEnd === undefined) measure(target, outcome, tookMs)
+      else
+        void streams.outputEnd.then((error) =>
+          measure(target, error ? outcomeOf(error) : 'ok', tookMs),
+        )
     }
+  }
+
+  function measure(target: Target, outcome: string, tookMs: number): void {
+    const labels = target.labels(outcome)
+    observer.count('rpcCalls', labels)
+    observer.measure('rpcCallMs', tookMs, labels)
   }
 
   function encodePayload(target: Target, input: unknown, { key = '' }: CallOptions): Uint8Array {

@@ -189,7 +189,7 @@ function clientPart<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,
   options: ClientOptions,
-): Part & { readonly methods: Client<P> } {
+): Part & { readonly methods: Client<P>; readonly source: ReturnType<typeof lazyEndpoints> } {
   const { runtime, observer } = node
   const name = registeredName(service)
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
@@ -268,6 +268,7 @@ function clientPart<P extends Procedures>(
   return {
     // Each method was made for the procedure of its name, which the compiler cannot follow.
     methods: Object.fromEntries(methods) as unknown as Client<P>,
+    source,
     ...lifecycle.running,
   }
 }

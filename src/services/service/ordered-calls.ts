@@ -1,7 +1,9 @@
 /** What a node adds for a service with ordered procedures: the leases of its keys, and the default balancer. */
 
+import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { isLoopback } from '../../runtime/tls/credentials.ts'
 import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
 import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
 import type { Procedures, Service } from '../rpc/service.ts'
@@ -20,6 +22,7 @@ export async function keyLeases(
   requestedTtlMs: number,
 ): Promise<KeyLeases> {
   const store = await node.port('leases')
+  if (!node.hasEngine('leases')) checkDefaultFile(node, name)
   const ttlMs = Math.max(requestedTtlMs, store.capabilities.ttlMinMs)
   const prefix = `ordered/${name}/`
   const holder = leaseHolder(node.runtime, store, {
@@ -30,6 +33,15 @@ export async function keyLeases(
       node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
   })
   return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(prefix + key, { signal }) }
+}
+
+/** Clients can find servers without a registry, so nothing else shows that each server has leases of its own. */
+function checkDefaultFile({ endpoint, observer }: HoldfastNode, service: string): void {
+  const message = `the ordered calls of "${service}" take their leases in the default SQLite file, so they can overlap with those of a server on another machine or in another folder. Name an engine that all servers share: holdfast({ leases: redis(url) }), or on one machine holdfast({ leases: sqlite(path) })`
+  if (!isLoopback(endpoint.listen)) {
+    throw new ConfigurationError(`services listen at "${endpoint.listen}", but ${message}`)
+  }
+  observer.event('portFellBack', { port: 'leases', message })
 }
 
 /** Consistent hashing for calls with a key, and power of two choices for the others. */

@@ -24,6 +24,7 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { accessControl } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
 import type { BearerTokens } from '../access/bearer-tokens.ts'
+import { propagationMs } from '../discovery/registration.ts'
 import { describeServer } from '../discovery/service-entry.ts'
 import { measureOneWayCalls } from '../rollout/one-way-failures.ts'
 import { type Interceptor, requireInterceptors } from '../rpc/interceptors.ts'
@@ -123,9 +124,6 @@ export interface ServeOptions<P extends Procedures = Procedures> {
    */
   readonly stallMaxMs?: number
 }
-
-/** How long callers may take to notice a deregistration. */
-const propagationMs = 200
 
 /**
  * Serves and registers an RPC service from `node.start()`, or at once if the node is running. On shutdown it

@@ -69,7 +69,15 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
   const balancer = { balancer: 'in-order', picker: () => inOrder }
   const pool = stickyPool(balancer, { runtime, observer, service: 'web' })
   const onOver = (listener: () => void): void => void runtime.timers.schedule(leavesMs, listener)
-  const exchange = { method, isComplete: true, isReplayable: true, forward, onOver } as HttpExchange
+  const header: HttpExchange['header'] = () => undefined
+  const exchange = {
+    header,
+    method,
+    isComplete: true,
+    isReplayable: true,
+    forward,
+    onOver,
+  } as HttpExchange
   reverseProxy({
     runtime,
     observer,
@@ -79,6 +87,7 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     attemptsMax: 3,
     idempotent: false,
     isSticky: false,
+    markFailed() {},
     report: (_, { next }) => void seen.reports.push(next),
     fail: (_, { body }) => void seen.answers.push(body.outcome),
   })(exchange, { address: '10.0.0.1', isSecure: false })

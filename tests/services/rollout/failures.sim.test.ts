@@ -29,7 +29,7 @@ async function* invalid() {
 }
 
 /** Rolls out `next` beside `present` under load. Each is the procedures and their one handler. */
-function ends(status, { present, next, called = (present ?? next)[0], healthy, failures }) {
+function ends(status, { present, next, called = (present ?? next)[0], healthy, failures, abort }) {
   return withNode(async ({ node, another }) => {
     const hosts = []
     const rules = { service: 'prices', percents: [50, 100], everyMs: 1_000, callsMin: 20 }
@@ -55,7 +55,9 @@ function ends(status, { present, next, called = (present ?? next)[0], healthy, f
     let failed = 0
     for (let call = 0; call < 400 && (call % 20 > 0 || !(await canary.find(id)).end); call++) {
       try {
-        const result = await prices.ask(1, { key: `user-${call}` })
+        const caller = new AbortController()
+        if (abort) node.runtime.timers.schedule(50, () => caller.abort(abort))
+        const result = await prices.ask(1, { key: `user-${call}`, signal: caller.signal })
         if (result?.[Symbol.asyncIterator]) for await (const _ of result);
       } catch {
         failed += 1
@@ -90,6 +92,17 @@ describe('a rollout counts what callers got', () => {
   }
   for (const [name, given] of Object.entries(broke))
     it(`rolls back for ${name}`, ends('rolled-back', given))
+
+  let calls = 0
+  const stalling = (_, { signal }) =>
+    calls++ % 3 === 0 ||
+    new Promise((resolve) => signal.addEventListener('abort', () => resolve(1)))
+  const stalls = { present: [plain, good], next: [plain, stalling] }
+  it('ignores cancellations', ends('committed', { ...stalls, abort: 'no longer needed' }))
+  it(
+    "rolls back for a signal's timeout",
+    ends('rolled-back', { ...stalls, abort: new DOMException('late', 'TimeoutError') }),
+  )
 
   it('commits the first release', ends('committed', { next: [plain, good] }))
   it(

@@ -4,7 +4,8 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
-import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http/exchange.ts'
+import { brotliDecompressSync, unzipSync } from 'node:zlib'
+import type { ForwardEnd, Forwarded, ForwardRequest, ResponseReader } from '../../http/exchange.ts'
 import { appendRequestHeaders, hasUnsupportedCoding, responseHeaders } from './proxy-headers.ts'
 import { bufferedBytesMax, type ReplayableBody } from './replayable-body.ts'
 
@@ -42,6 +43,7 @@ export abstract class ForwardedRequest implements Forwarded {
   #body: Readable | undefined
   /** The buffered chunks of a short response. */
   #held: Buffer[] | undefined
+  #reader: ResponseReader | undefined
   #isResponding = false
   isSent = false
 
@@ -103,7 +105,11 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.isOver || this.attempt.declines?.(status, headers['retry-after'] !== undefined)) return
     this.#head = head
     this.#body = body
-    body.on('data', (chunk: Buffer) => this.#forwardChunk(chunk))
+    this.#reader = this.attempt.inspect?.(status, headers, decompress)
+    body.on('data', (chunk: Buffer) => {
+      this.#reader?.read(chunk)
+      this.#forwardChunk(chunk)
+    })
     if (Number(headers['content-length']) <= bufferedBytesMax) this.#held = []
     // What has arrived with the head is parsed first, and may still turn out to be malformed.
     else process.nextTick(() => this.#stream())
@@ -111,6 +117,7 @@ export abstract class ForwardedRequest implements Forwarded {
 
   protected complete(trailers?: IncomingHttpHeaders): void {
     if (!this.respond(this.#head)) return
+    this.#reader?.end(trailers)
     const { response } = this.downstream
     try {
       if (trailers !== undefined) response.addTrailers(responseHeaders(trailers, undefined))
@@ -152,5 +159,14 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.#isResponding) this.attempt.responded(status)
     else this.end('failed', new Error('the response headers could not be sent to the client'))
     return this.#isResponding
+  }
+}
+
+function decompress(encoding: string, bytes: Uint8Array): Uint8Array | undefined {
+  const expand = encoding === 'br' ? brotliDecompressSync : unzipSync
+  try {
+    return expand(bytes, { maxOutputLength: bufferedBytesMax })
+  } catch {
+    return undefined
   }
 }

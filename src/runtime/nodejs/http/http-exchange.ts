@@ -20,6 +20,7 @@ import type {
 } from '../../http/exchange.ts'
 import { parseAbsoluteTarget } from '../../http/request-target.ts'
 import type { Downstream } from './forwarded-request.ts'
+import { keepOpenWhileAnswered, keepOpenWhilePinged } from './keepalive.ts'
 import { hasUnsupportedCoding } from './proxy-headers.ts'
 import { ReplayableBody } from './replayable-body.ts'
 import { NodeUpstream } from './upstream.ts'
@@ -215,6 +216,8 @@ class NodeExchange implements HttpExchange, Downstream {
     } else {
       // After a malformed frame Node silently stops reading, and only this timeout ends the stream.
       stream.setTimeout(shared.idleMs, () => stream.destroy(new Error('the stream is idle')))
+      if (/^application\/(?:grpc|connect\+)/i.test(headers['content-type'] ?? ''))
+        keepOpenWhilePinged(stream, shared.idleMs)
       // The response to a HEAD request emits no event for a reset.
       stream.on('close', () => this.#close())
       stream.on('finish', () => discardStreamBody(request, stream))
@@ -254,6 +257,12 @@ class NodeExchange implements HttpExchange, Downstream {
 
   onOver(listener: () => void): void {
     this.#listeners.push(listener)
+  }
+
+  keepOpen(): void {
+    const stream = streamOf(this.request)
+    if (stream !== undefined) keepOpenWhileAnswered(stream)
+    else this.request.socket.setTimeout(0).setKeepAlive(true, 60_000)
   }
 
   filterResponse(filter: ResponseFilter): void {

@@ -7,6 +7,9 @@ import type { ForwardRequest } from '../../http/exchange.ts'
 import { type Downstream, ForwardedRequest } from './forwarded-request.ts'
 import type { SessionLease, SessionPool } from './session-pool.ts'
 
+/** More than flow control lets through, with the usual window of 64 KiB, before an endpoint has accepted the stream. */
+const refusedBytesMax = 262_144
+
 export class Http2Request extends ForwardedRequest {
   /** Any other way of closing a stream would first end its body, so a partial body would look complete. */
   readonly #abort = new AbortController()
@@ -30,7 +33,12 @@ export class Http2Request extends ForwardedRequest {
     try {
       this.#lease = pool.lease(this.attempt.address)
       const session = await this.#lease.session
-      if (!this.isOver) this.#send(session, pool.scheme)
+      if (this.isOver) return
+      if (!this.#lease.isOverLimit()) return this.#send(session, pool.scheme)
+      // It would wait behind the other streams, and be refused at the next GOAWAY.
+      this.#lease.release()
+      this.#lease = undefined
+      await this.#begin(pool)
     } catch (cause) {
       process.nextTick(() => this.end('failed', cause))
     }
@@ -46,6 +54,7 @@ export class Http2Request extends ForwardedRequest {
     const stream = session.request(this.#headers(scheme), options)
     this.#stream = stream
     this.isSent = true
+    const { id = 0 } = stream
     let failure: unknown
     stream.on('response', (headers, flags) => {
       this.#hasResponse = true
@@ -57,11 +66,17 @@ export class Http2Request extends ForwardedRequest {
     })
     stream.on('close', () => {
       // RFC 9113, section 8.7: the endpoint has not processed a stream that it refuses, or that is past its GOAWAY.
-      const isRefused = !this.#hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM
+      const isRefused =
+        !this.#hasResponse &&
+        (stream.rstCode === constants.NGHTTP2_REFUSED_STREAM || this.#lease?.isPastGoAway(id))
       if (this.isOver) return
-      if (isRefused) this.isSent = false
+      if (isRefused) {
+        this.isSent = false
+        this.#lease?.retire()
+      }
       this.end(isRefused ? 'refused' : 'failed', failure ?? closedEarlyError(stream))
     })
+    content?.keepUpTo(refusedBytesMax)
     content?.sendTo(stream, () => this.end('too-large'))
   }
 

@@ -13,6 +13,7 @@ export class ReplayableBody {
   readonly #onFirstRead: () => void
   readonly #buffered: Buffer[] = []
   #sizeBytes = 0
+  #keptBytesMax = bufferedBytesMax
   #target: Writable | undefined
   #onTooLarge: (() => void) | undefined
   isComplete = false
@@ -24,7 +25,11 @@ export class ReplayableBody {
   }
 
   get isReplayable(): boolean {
-    return this.#sizeBytes <= bufferedBytesMax
+    return this.#sizeBytes <= this.#keptBytesMax
+  }
+
+  keepUpTo(sizeBytes: number): void {
+    if (this.isReplayable) this.#keptBytesMax = sizeBytes
   }
 
   /** Nothing is read before the first call, so a body of any size survives a connection that is refused. */

@@ -3,12 +3,19 @@
  */
 import { type ClientHttp2Session, connect } from 'node:http2'
 import type { Dialer } from './dialer.ts'
+import { pingWhenQuiet } from './keepalive.ts'
 
 export interface SessionLease {
   /** Resolves when the endpoint has sent its settings, so that no request goes to a server that lacks HTTP/2. */
   readonly session: Promise<ClientHttp2Session>
   /** A response has begun, which shows that the connection is alive. */
   onResponse(): void
+  /** Whether a GOAWAY has said that the stream with this id was not processed. */
+  isPastGoAway(streamId: number): boolean
+  /** Whether the endpoint's settings, which came after this lease, leave no stream for it. */
+  isOverLimit(): boolean
+  /** Later requests get another connection. */
+  retire(): void
   /** Call it once. */
   release(): void
 }
@@ -21,6 +28,7 @@ interface PooledSession {
   responses: number
   /** It gets no new streams. */
   isRetired: boolean
+  lastStreamId?: number
   idle?: NodeJS.Timeout
 }
 
@@ -32,6 +40,8 @@ export class SessionPool {
   readonly #dialer: Dialer
   readonly #byAddress = new Map<string, Set<PooledSession>>()
   #isClosed = false
+  /** For new connections: the limit of the last one. */
+  #streamsMax = streamsMaxAssumed
   readonly scheme: string
 
   constructor(dialer: Dialer) {
@@ -45,10 +55,15 @@ export class SessionPool {
       [...(this.#byAddress.get(address) ?? [])].find(hasCapacity) ?? this.#open(address)
     const { responses } = pooled
     clearTimeout(pooled.idle)
-    pooled.streams += 1
+    const position = ++pooled.streams
     return {
       session: pooled.ready,
       onResponse: () => void pooled.responses++,
+      isPastGoAway: (streamId) => streamId > (pooled.lastStreamId ?? streamId),
+      isOverLimit: () => position > Math.max(1, pooled.streamsMax),
+      retire: () => {
+        pooled.isRetired = true
+      },
       release: () => {
         // No response has arrived while this request waited. A dead connection would otherwise get every later request until
         // TCP times out.
@@ -83,6 +98,7 @@ export class SessionPool {
       session.on('error', fail).on('close', fail)
       session.on('remoteSettings', ({ maxConcurrentStreams = streamsMaxAssumed }) => {
         pooled.streamsMax = maxConcurrentStreams
+        this.#streamsMax = Math.min(streamsMaxAssumed, maxConcurrentStreams)
         resolve(session)
       })
     })
@@ -90,12 +106,16 @@ export class SessionPool {
       session,
       ready,
       streams: 0,
-      streamsMax: streamsMaxAssumed,
+      streamsMax: this.#streamsMax,
       responses: 0,
       isRetired: false,
     }
     const sessions = this.#byAddress.get(address) ?? new Set()
     this.#byAddress.set(address, sessions.add(pooled))
+    pingWhenQuiet(session)
+    session.on('goaway', (_, lastStreamId) => {
+      pooled.lastStreamId = lastStreamId
+    })
     session.on('close', () => {
       clearTimeout(pooled.idle)
       sessions.delete(pooled)

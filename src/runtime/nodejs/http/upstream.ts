@@ -8,6 +8,7 @@ import type {
   Forwarded,
   ForwardRequest,
   HttpUpstream,
+  ResponseHeaders,
   UpstreamOptions,
 } from '../../http/exchange.ts'
 import { untilAborted } from '../../lifecycle/until-aborted.ts'
@@ -59,6 +60,35 @@ export class NodeUpstream implements HttpUpstream {
       stream.close(constants.NGHTTP2_CANCEL)
       stream.resume()
       return status
+    } finally {
+      lease.release()
+    }
+  }
+
+  async probeGrpc(
+    address: string,
+    path: string,
+    message: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<{ headers: ResponseHeaders; body: Uint8Array }> {
+    if (this.#sessions === undefined) throw new Error('gRPC needs HTTP/2')
+    const lease = this.#sessions.lease(address)
+    try {
+      const session = await untilAborted(lease.session, signal)
+      const request = {
+        ':method': 'POST',
+        ':authority': this.#servername ?? address,
+        ':path': path,
+        'content-type': 'application/grpc',
+        te: 'trailers',
+      }
+      const stream = session.request(request, { signal })
+      const headers: ResponseHeaders = {}
+      const add = (more: object): void => void Object.assign(headers, more)
+      stream.on('response', lease.onResponse).on('response', add).on('trailers', add).end(message)
+      let body = Buffer.alloc(0)
+      for await (const chunk of stream) if (body.length < 1_024) body = Buffer.concat([body, chunk])
+      return { headers, body }
     } finally {
       lease.release()
     }

@@ -22,6 +22,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Choice, EndpointFilter } from '../../balancing/picker.ts'
 import type { Endpoint } from '../../endpoint.ts'
+import { hasTimedOut } from '../../http/response-result.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError, UnimplementedError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
@@ -131,13 +132,16 @@ export function retryLoop(
       plan.responder.release = choice.release
       const channel = channels.channel(choice.endpoint)
       const response = await channel.request(parts, plan.deadlineMs, plan.signals, plan.streams)
-      choice.finish('succeeded', clock.monotonicMs() - startedMs)
+      finishAnswered(choice, plan, clock.monotonicMs() - startedMs)
       return response
     } catch (error) {
       plan.responder.release = undefined
       const isLacking = error instanceof UnimplementedError && error.outcome !== 'unknown'
       const isError = !isLacking && !isRefusal(error)
-      choice.finish(toCallResult(error, plan), clock.monotonicMs() - startedMs, isError)
+      const tookMs = clock.monotonicMs() - startedMs
+      if (!isAborted(plan)) choice.finish(toCallResult(error), tookMs, isError)
+      else if (hasTimedOut(tookMs, plan.deadlineMs - startedMs)) choice.finish('failed', tookMs)
+      else choice.finish('cancelled', plan.signals.some(isTimeout) ? tookMs : 0)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
       if (outcomeOf(error) === 'unknown')
         tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
@@ -258,9 +262,30 @@ function asHoldfastError(error: unknown): HoldfastError {
     : new OutcomeUnknownError('the call failed', { cause: error })
 }
 
+/** A stream is judged by its end. Its deadline may have passed because it is endless, or its reader slow. */
+function finishAnswered(choice: Choice, { streams }: CallPlan, tookMs: number): void {
+  if (streams?.outputEnd === undefined) {
+    choice.finish('succeeded', tookMs)
+    return
+  }
+  choice.release?.count?.(tookMs)
+  void streams.outputEnd.then((error) => {
+    const isFault = isHoldfastError(error) && error.code !== 'deadline-exceeded'
+    choice.finish(isFault ? toCallResult(error) : 'succeeded', tookMs)
+  })
+}
+
+/** As from `AbortSignal.timeout`. A rollout counts such a call, and no other that its caller has cancelled. */
+function isTimeout({ reason }: AbortSignal): boolean {
+  try {
+    return reason?.name === 'TimeoutError' || reason?.code === 'deadline-exceeded'
+  } catch {
+    return false
+  }
+}
+
 /** What a failure says about the endpoint. A refusal by the application says that it works. */
-function toCallResult(error: unknown, plan: CallPlan): Parameters<Choice['finish']>[0] {
-  if (isAborted(plan)) return 'cancelled'
+function toCallResult(error: unknown): Parameters<Choice['finish']>[0] {
   if (!isHoldfastError(error)) return 'failed'
   if (error.code === 'refused' || innerOutcomeOf(error) === 'invalid') return 'succeeded'
   if (error instanceof OverloadedError) return 'failed'

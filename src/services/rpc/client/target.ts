@@ -113,10 +113,15 @@ export function createStreamPlan(
     },
     outputOpened() {
       openStreams?.begin()
+      let ended: (error: Error | undefined) => void
+      this.outputEnd = new Promise((resolve) => {
+        ended = resolve
+      })
       return (error) => {
         openStreams?.end()
         // Leaving is the ordinary end of an endless stream.
         const hasLeft = signal?.aborted || cancellation.signal.aborted
+        ended(hasLeft ? undefined : error)
         if (error !== undefined && !hasLeft && !isRefusal(error)) responder.release?.blame()
       }
     },

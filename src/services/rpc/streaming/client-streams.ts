@@ -20,6 +20,8 @@ export interface StreamPlan {
   readonly inCallerContext: Continuation
   /** Cancels the call: its input failed, or its output is read no more. */
   readonly cancellation: AbortController
+  /** Set when the output stream opens. It resolves to the error that has ended it, unless the caller left. */
+  outputEnd?: Promise<Error | undefined>
   encode(item: unknown): Uint8Array
   decode(bytes: Uint8Array): unknown
   /** The output stream has opened. @returns what to call when its last frame has come, or it has failed. */
