@@ -4,6 +4,8 @@
  *
  * An address is `host:port`. A listener may ask for port 0 and read the real port from `address`.
  */
+
+import type { HttpClient, HttpClientOptions } from './http/client.ts'
 import type {
   HttpServer,
   HttpServerOptions,
@@ -54,6 +56,11 @@ export interface Network {
    * @throws {ConfigurationError} the certificate or the key is invalid.
    */
   readonly httpUpstream?: (options: UpstreamOptions) => Promise<HttpUpstream>
+  /**
+   * Absent in the simulator.
+   * @throws {ConfigurationError} the certificate or the key is invalid.
+   */
+  readonly httpClient?: (options: HttpClientOptions) => Promise<HttpClient>
 }
 
 export interface HttpRequest extends ConnectOptions {

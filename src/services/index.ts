@@ -66,3 +66,10 @@ export type { CallOptions, Client, ClientOptions } from './service/client.ts'
 export { client } from './service/client.ts'
 export type { Call, Handlers, ServeOptions } from './service/serve.ts'
 export { serve } from './service/serve.ts'
+export { type Upstream, upstream } from './upstream/upstream.ts'
+export type {
+  UpstreamAttempt,
+  UpstreamCallOptions,
+  UpstreamOptions,
+  UpstreamRunOptions,
+} from './upstream/upstream-options.ts'

@@ -24,6 +24,7 @@ import {
   serve,
   service,
   streamOf,
+  upstream,
 } from '../../src/services/index.ts'
 import { oddValueTests } from './odd-values.ts'
 
@@ -94,6 +95,11 @@ oddValueTests({
   'toJSON of an output': ({ node, fail }) => called(node, { handler: () => ({ toJSON: fail }) }),
   'server interceptor': ({ node, fail }) => called(node, { serving: { interceptors: [fail] } }),
   'client interceptor': ({ node, fail }) => called(node, { calling: { interceptors: [fail] } }),
+  prefer: ({ node, fail }) => called(node, { calling: { prefer: fail } }),
+  'work of an upstream': ({ node, fail }) =>
+    upstream(node, 'own', { endpoints: ['a:1', 'b:1'], timeoutMs: 3_000 }).run(fail, {
+      idempotent: true,
+    }),
   'token verifier': ({ node, fail }) =>
     called(node, {
       serving: { tokens: { verify: async () => fail() } },

@@ -27,6 +27,12 @@ export function ofServices(node: HoldfastNode): {
   })
   const caller = services.client(node, stock, { timeoutMs: 50 })
   const endpoints = services.discovery(node, 'stock')
+  const users = services.upstream(node, 'users', { timeoutMs: 50 })
+  const callOptions = {
+    timeoutMs: optional(only(50)),
+    idempotent: optional(only(true)),
+    key: optional(text()),
+  }
   const serving = { read: () => 1 }
   const ring = services.hashRing({ nodes: ['a', 'b'] })
   const placement = (more: Readonly<Record<string, Place>> = {}): Place =>
@@ -95,6 +101,21 @@ export function ofServices(node: HoldfastNode): {
         endpoints: optional(only(endpoints)),
       }),
     ]),
+    upstream: row(services.upstream, () => [
+      only(node),
+      name(),
+      options({
+        timeoutMs: only(50),
+        attemptsMax: optional(only(3)),
+        idleMs: optional(only(1_000)),
+        prefer: optional(only(healthy)),
+        ejectSlow: optional(only(true)),
+        expectContinue: optional(only(true)),
+        endpoints: optional(only(endpoints)),
+      }),
+    ]),
+    'upstream().fetch': row(users.fetch, () => [any('/users/7'), notYet(options(callOptions))]),
+    'upstream().run': row(users.run, () => [only(healthy), options({ ...callOptions, signal })]),
     discovery: row(services.discovery, () => [
       only(node),
       name(),
@@ -191,6 +212,7 @@ export function ofServices(node: HoldfastNode): {
     calls,
     objects: {
       'client()': caller,
+      'upstream()': users,
       'discovery()': endpoints,
       'hashRing()': ring,
       'rollout()': canary,

@@ -47,6 +47,9 @@ export const services: Section = {
     '{service}: {instance} failed {failures} calls in a row[: {error}]; it is ejected for {forMs}',
   ),
   slowEndpointEjected: warn('{service}: {instance} is {reason}; it is ejected for {forMs}'),
+  upstreamCallRetried: warn(
+    '{service}: a call to {endpoint} failed[: {error}]; another attempt follows',
+  ),
   preferFailed: warn('{service}: prefer failed[: {error}]; that endpoint is not preferred'),
   healthCheckFailed: warn(
     '{service}: {instance} fails its health checks[: {error}]; it gets no calls',

@@ -18,3 +18,23 @@ export function sharedAbortController(): AbortController {
   }
   return controller
 }
+
+const abortListeners = new WeakMap<AbortSignal, Set<() => void>>()
+
+/**
+ * Listens to a user's signal, which many calls may share, through a single event listener.
+ * @returns a function that unsubscribes.
+ */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  const listeners = abortListeners.get(signal) ?? new Set()
+  abortListeners.set(signal, listeners.add(listener))
+  if (listeners.size === 1) signal.addEventListener('abort', notifyListeners)
+  return () => {
+    listeners.delete(listener)
+    if (listeners.size === 0) signal.removeEventListener('abort', notifyListeners)
+  }
+}
+
+function notifyListeners(this: AbortSignal): void {
+  for (const listener of abortListeners.get(this) ?? []) listener()
+}

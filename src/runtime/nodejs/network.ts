@@ -26,7 +26,8 @@ import { byteStream } from './network-stream.ts'
 const datagramBytesMax = 65_507
 
 /** It has no `resolve`, which `runtime/dns` builds on top of it. */
-export interface NodeNetwork extends Required<Omit<Network, 'resolve' | 'httpUpstream'>> {
+export interface NodeNetwork
+  extends Required<Omit<Network, 'resolve' | 'httpUpstream' | 'httpClient'>> {
   /** Closes every listener, stream and socket that is still open. */
   close(): Promise<void>
 }

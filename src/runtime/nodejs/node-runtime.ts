@@ -96,6 +96,8 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       serveHttp: async (settings) => (await network.load()).serveHttp(settings),
       httpUpstream: async (settings) =>
         new (await import('./http/upstream.ts')).NodeUpstream(settings),
+      httpClient: async (settings) =>
+        (await import('./http/client/http-client.ts')).nodeHttpClient(settings),
     },
     childProcesses: async () =>
       (await import('./processes/child-processes.ts')).nodeChildProcesses(),

@@ -38,3 +38,13 @@ export function aliasTable(weights: readonly number[]): AliasTable {
     },
   }
 }
+
+/** A single draw in linear time, for weights that change with each pick. @returns `undefined` if all are 0. */
+export function drawOnce(weights: readonly number[], share: number): number | undefined {
+  let left = share * weights.reduce((sum, weight) => sum + weight, 0)
+  for (const [index, weight] of weights.entries()) {
+    left -= weight
+    if (left < 0) return index
+  }
+  return undefined
+}

@@ -20,7 +20,7 @@ import { weightedRandomPicker } from './weighted-random.ts'
 
 const hashNames = optionNames<ConsistentHashOptions>({ loadMax: true })
 
-/** A load balancing algorithm, for the `balancer` option of `client` and of a gateway route. */
+/** A load balancing algorithm, for the `balancer` option of `upstream`, `client` and a gateway route. */
 export interface Balancer {
   /** The name shown in the console, such as `power-of-two`. */
   readonly balancer: string

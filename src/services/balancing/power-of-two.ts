@@ -4,7 +4,7 @@
  * Choices in Randomized Load Balancing", 2001.) The cost can be calls in flight, response time or load.
  */
 import type { RandomSource } from '../../runtime/random.ts'
-import { type AliasTable, aliasTable } from './alias-table.ts'
+import { type AliasTable, aliasTable, drawOnce } from './alias-table.ts'
 import { decayPenalty, type Penalty, penalties } from './failure-penalty.ts'
 import { type Candidate, inFlightCalls, type StateTracker } from './in-flight-calls.ts'
 import type { Picker } from './picker.ts'
@@ -67,12 +67,18 @@ export function powerOfTwoPicker<State>(
       const index = draw()
       if (!isExcluded(index, exclude)) return index
     }
-    const offset = draw()
-    for (let step = 0; step < candidates.length; step++) {
-      const index = (offset + step) % candidates.length
-      if (!isExcluded(index, exclude)) return index
-    }
-    return undefined
+    return drawFromRest(exclude)
+  }
+
+  /** For when most are excluded, as outside a preferred zone. */
+  function drawFromRest(
+    exclude: ReadonlySet<string> | undefined,
+    taken?: number,
+  ): number | undefined {
+    const weights = candidates.map(({ endpoint }, index) =>
+      index === taken || isExcluded(index, exclude) ? 0 : endpoint.weight,
+    )
+    return drawOnce(weights, random.fraction('balancing'))
   }
 
   /** Another index than `taken`; by weight if a few draws allow. Two or more candidates. */
@@ -113,7 +119,7 @@ export function powerOfTwoPicker<State>(
     return first && second ? better(first, second) : first
   }
 
-  /** `undefined` if a few draws met only excluded ones: then the first has no rival. */
+  /** `undefined` if all others are excluded: then the first has no rival. */
   function drawSecond(
     first: number,
     exclude: ReadonlySet<string> | undefined,
@@ -122,7 +128,8 @@ export function powerOfTwoPicker<State>(
       const index = drawOther(first)
       if (!isExcluded(index, exclude)) return candidates[index]
     }
-    return undefined
+    if (candidates.length - (exclude?.size ?? 0) < 2) return undefined
+    return candidates[drawFromRest(exclude, first) ?? -1]
   }
 
   return {

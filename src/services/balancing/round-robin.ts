@@ -11,11 +11,11 @@ import type { Choice, Picker } from './picker.ts'
  * It ignores load, so use `leastActive()` when calls differ in cost or endpoints in speed.
  */
 export function roundRobinPicker(random: RandomSource): Picker {
-  let ring: readonly Endpoint[] = []
+  let ring: Endpoint[] = []
   let cursor = 0
 
   /** Newcomers are spread over the ring; the first list of all is only turned by a random offset. */
-  function merge(kept: readonly Endpoint[], added: readonly Endpoint[]): readonly Endpoint[] {
+  function merge(kept: readonly Endpoint[], added: readonly Endpoint[]): Endpoint[] {
     if (kept.length === 0) {
       const offset = Math.floor(random.fraction('balancing') * added.length)
       return [...added.slice(offset), ...added.slice(0, offset)]
@@ -65,7 +65,12 @@ export function roundRobinPicker(random: RandomSource): Picker {
         const at = (start + step) % count
         const endpoint = ring[at]
         if (endpoint === undefined || exclude?.has(endpoint.id)) continue
-        cursor = (at + 1) % count
+        // Skipped endpoints keep their turn. Otherwise calls that prefer different zones could starve some of them.
+        for (let back = step; back > 0; back--) {
+          ring[(start + back) % count] = ring[(start + back - 1) % count] as Endpoint
+        }
+        ring[start] = endpoint
+        cursor = (start + 1) % count
         return toChoice(endpoint)
       }
       const endpoint = ring[start]

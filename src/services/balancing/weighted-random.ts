@@ -3,7 +3,7 @@
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Endpoint } from '../endpoint.ts'
-import { type AliasTable, aliasTable } from './alias-table.ts'
+import { type AliasTable, aliasTable, drawOnce } from './alias-table.ts'
 import type { Picker } from './picker.ts'
 
 export function weightedRandomPicker(random: RandomSource): Picker {
@@ -16,10 +16,9 @@ export function weightedRandomPicker(random: RandomSource): Picker {
       const endpoint = listed[table.draw(random.fraction('balancing'))]
       if (endpoint !== undefined && !exclude?.has(endpoint.id)) return endpoint
     }
-    // Nearly all are excluded: look for the others one by one, from anywhere.
-    const start = table.draw(random.fraction('balancing'))
-    const rotated = [...listed.slice(start), ...listed.slice(0, start)]
-    return rotated.find(({ id }) => !exclude?.has(id)) ?? rotated[0]
+    const share = random.fraction('balancing')
+    const weights = listed.map(({ id, weight }) => (exclude?.has(id) ? 0 : weight))
+    return listed[drawOnce(weights, share) ?? table.draw(share)]
   }
 
   return {

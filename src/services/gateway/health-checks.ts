@@ -1,5 +1,5 @@
 /**
- * The active health checks of a route: an HTTP GET, or `Check` of gRPC's health service.
+ * The active health checks of a route or an upstream: an HTTP GET, or `Check` of gRPC's health service.
  */
 import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import type { HttpUpstream } from '../../runtime/http/exchange.ts'
@@ -11,7 +11,7 @@ import type { HealthCheck, Route } from './route-options.ts'
 /** @param inherited the `health` of the gateway. */
 export function healthChecks(
   { network }: Pick<Runtime, 'network'>,
-  route: Route,
+  route: Pick<Route, 'health' | 'protocol'>,
   inherited: HealthCheck | undefined,
   upstream: HttpUpstream | undefined,
 ): ActiveChecks | undefined {

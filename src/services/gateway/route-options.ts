@@ -15,7 +15,11 @@ import {
 } from '../../ports/arguments.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { UpstreamTls } from '../../runtime/http/exchange.ts'
 import { requireOrigins } from '../access/cross-site.ts'
@@ -72,12 +76,17 @@ const serviceRouteNames = optionNames<ServiceRoute>(
   { rateLimit: 'limiter', metadata: 'headers' },
 )
 
-const healthNames = optionNames<HealthCheck>(
+export const healthNames: OptionNames = optionNames<HealthCheck>(
   { path: true, grpc: true, everyMs: true },
   { interval: 'everyMs', service: 'grpc' },
 )
 const retryNames = optionNames<NonNullable<Route['retry']>>({ statuses: true })
-const tlsNames = optionNames<UpstreamTls>({ ca: true, cert: true, key: true, servername: true })
+export const tlsNames: OptionNames = optionNames<UpstreamTls>({
+  ca: true,
+  cert: true,
+  key: true,
+  servername: true,
+})
 
 /** An active health check of each endpoint, every `everyMs` (10 to 3_600_000). */
 export type HealthCheck =
@@ -188,7 +197,7 @@ export function checkRouteNames(node: MisuseContext, gateway: string, routes: Ro
   }
 }
 
-export function tlsOf({ tls }: Route): UpstreamTls | undefined {
+export function tlsOf({ tls }: Pick<Route, 'tls'>): UpstreamTls | undefined {
   return tls === true ? {} : tls || undefined
 }
 
@@ -247,7 +256,7 @@ export function requireHealthCheck(subject: string, health: HealthCheck, isHttp2
 }
 
 /** No message shows a value, because it may be a key. */
-function requireUpstreamTls(subject: string, tls: UpstreamTls): void {
+export function requireUpstreamTls(subject: string, tls: UpstreamTls): void {
   if (typeof tls !== 'object' || tls === null || Array.isArray(tls)) {
     throw new InvalidArgumentError(
       `tls of ${subject} is not an object; expected true, or { ca, cert, key, servername }`,

@@ -3,8 +3,9 @@
  * so that a mix of cheap and costly calls ejects nobody.
  */
 export interface Latency {
-  /** It jumps to a slow call, and decays with each faster one. `undefined` before the first call. */
-  peakMs: number | undefined
+  /** It jumps to a slow call, and decays with each faster one. */
+  peakMs: number
+  measuredAtMs: number
   /** Consecutive slow calls that did not overlap. One pause delays all calls in flight, and must count once. */
   slowCalls: number
   /** When the last of them ended. Monotonic. */
@@ -17,7 +18,12 @@ const marginMs = 20
 const peakDecay = 0.9
 
 export function unknownLatency(): Latency {
-  return { peakMs: undefined, slowCalls: 0, slowAtMs: Number.NEGATIVE_INFINITY }
+  return {
+    peakMs: 0,
+    measuredAtMs: Number.NEGATIVE_INFINITY,
+    slowCalls: 0,
+    slowAtMs: Number.NEGATIVE_INFINITY,
+  }
 }
 
 /**
@@ -30,10 +36,16 @@ export function recordLatency(
   peers: () => readonly Latency[],
 ): string | undefined {
   const { tookMs, nowMs, isAbandoned } = call
-  state.peakMs = Math.max(tookMs, (state.peakMs ?? 0) * peakDecay)
-  const peaks = tookMs > marginMs ? peers().flatMap(({ peakMs }) => peakMs ?? []) : []
-  const usualMs = peaks.sort((a, b) => a - b)[(peaks.length - 1) >> 1]
-  if (usualMs === undefined || tookMs <= usualMs * slowFactor + marginMs) {
+  state.peakMs = Math.max(tookMs, state.peakMs * peakDecay)
+  state.measuredAtMs = nowMs
+  // Each slow call needs a new measurement of a peer, because all endpoints may have become slow.
+  const fresh =
+    tookMs > marginMs
+      ? peers().filter(({ measuredAtMs }) => measuredAtMs > state.slowAtMs)
+      : [state]
+  const usualMs = fresh.map(({ peakMs }) => peakMs).sort((a, b) => a - b)[(fresh.length - 1) >> 1]
+  if (usualMs === undefined) return undefined
+  if (tookMs <= usualMs * slowFactor + marginMs) {
     if (!isAbandoned) state.slowCalls = 0
     return undefined
   }

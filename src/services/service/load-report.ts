@@ -15,11 +15,19 @@ export async function reportLoads(
   timers: Timers,
   served: Pick<ServedService, 'active'>,
   registration: Pick<InstanceRegistration, 'update'>,
-  { concurrency, signal }: { readonly concurrency: number; readonly signal: AbortSignal },
+  {
+    concurrency,
+    labels,
+    signal,
+  }: {
+    readonly concurrency: number
+    readonly labels: Readonly<Record<string, string>>
+    readonly signal: AbortSignal
+  },
 ): Promise<void> {
   let reported = ''
   while (!signal.aborted) {
-    const metadata = loadMetadata(served.active, concurrency)
+    const metadata = { ...labels, ...loadMetadata(served.active, concurrency) }
     if (metadata.load !== reported) {
       reported = metadata.load ?? ''
       // While the registry is unavailable, the latest report waits for it, and the session reports the outage.

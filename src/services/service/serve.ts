@@ -9,6 +9,7 @@ import {
   requireInteger,
   requireNode,
   requireOptions,
+  requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Pausable, Running } from '../../ports/node.ts'
@@ -50,6 +51,7 @@ const names = optionNames<ServeOptions>(
     concurrency: true,
     ttlMs: true,
     weight: true,
+    metadata: true,
     reportLoad: true,
     allow: true,
     tokens: true,
@@ -92,6 +94,11 @@ export interface ServeOptions<P extends Procedures = Procedures> {
    * @defaultValue 1
    */
   readonly weight?: number
+  /**
+   * Labels for the `prefer` of callers, such as a zone. At most 29 pairs and 3_500 characters in total.
+   * @defaultValue `{}`
+   */
+  readonly metadata?: Readonly<Record<string, string>>
   /**
    * Publishes the load of this process for `leastLoad()`, with at most one registry write a second.
    * @defaultValue false
@@ -153,6 +160,7 @@ export function serve<P extends Procedures>(
   requireBoolean(`reportLoad of "${service.name}"`, reportLoad)
   const { interceptors, streamsMax, stallMaxMs } = options
   const subject = `of "${service.name}"`
+  const metadata = metadataOf(subject, options)
   requireInterceptors(subject, interceptors)
   if (streamsMax !== undefined) requireInteger(`streamsMax ${subject}`, streamsMax, 1, 100_000)
   if (stallMaxMs !== undefined)
@@ -178,8 +186,24 @@ export function serve<P extends Procedures>(
   const serving = { authorize, interceptors, streamsMax, stallMaxMs }
   const definition = { service, handlers, ...options }
   return node.part('service', registeredName(service), definition, () =>
-    servicePart(node, service, handlers, { concurrency, ttlMs, weight, reportLoad }, serving),
+    servicePart(
+      node,
+      service,
+      handlers,
+      { concurrency, ttlMs, weight, metadata, reportLoad },
+      serving,
+    ),
   )
+}
+
+/** The limits leave room in the registry's entry for the release and the load. */
+function metadataOf(subject: string, { metadata = {} }: ServeOptions): Record<string, string> {
+  requireOptions(`metadata ${subject}`, metadata)
+  const pairs = Object.entries(metadata)
+  for (const [name, value] of pairs) requireText(`metadata.${name} ${subject}`, value, 3_500)
+  requireInteger(`number of metadata pairs ${subject}`, pairs.length, 0, 29)
+  requireInteger(`length of metadata ${subject}`, pairs.flat().join('').length, 0, 3_500)
+  return { ...metadata }
 }
 
 interface StartedService {
@@ -195,8 +219,9 @@ function servicePart<P extends Procedures>(
     concurrency,
     ttlMs,
     weight,
+    metadata,
     reportLoad,
-  }: Required<Pick<ServeOptions, 'concurrency' | 'ttlMs' | 'weight' | 'reportLoad'>>,
+  }: Required<Pick<ServeOptions, 'concurrency' | 'ttlMs' | 'weight' | 'metadata' | 'reportLoad'>>,
   serving: ServingOptions,
 ): Pausable {
   const { timers, clock } = node.runtime
@@ -217,12 +242,14 @@ function servicePart<P extends Procedures>(
     })
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
-      const entry = { service: registeredName(service), address, ttlMs, weight, metadata: {} }
+      const entry = { service: registeredName(service), address, ttlMs, weight, metadata }
       const fullEntry = { ...entry, server: describeServer(node.namespace, service.procedures) }
       const registration = await pausableRegistration(node, session, fullEntry, {
         signal: lifecycle.stopping,
         keep: async (instance, signal) =>
-          reportLoad ? reportLoads(timers, served, instance, { concurrency, signal }) : undefined,
+          reportLoad
+            ? reportLoads(timers, served, instance, { concurrency, labels: metadata, signal })
+            : undefined,
       })
       return { served, registration }
     } catch (error) {

@@ -11,13 +11,14 @@ import type {
   BranchResponse,
   RemoteBranch,
 } from '../../primitives/remote-branch/types.ts'
-import type { HttpClientResponse } from '../../runtime/network.ts'
+import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
+import { type Fetch, sendByFetch } from './fetch-sender.ts'
 import { bodyBytesMax, fromBody, idHeader, parseHttpUrl, timeoutHeader, toBody } from './wire.ts'
 
 export type HeaderValues = Readonly<Record<string, string>>
 
 export interface Transport extends Omit<RemoteBranch, 'send'> {
-  /** It has URLs, and none has credentials. */
+  /** It has URLs, none has credentials, and no `fetch` can send them elsewhere. */
   readonly isAnonymous?: boolean
   send(caller: BranchCaller, request: BranchRequest, headers: HeaderValues): Promise<BranchResponse>
 }
@@ -47,7 +48,10 @@ function toTarget(operation: string, value: unknown) {
   }
 }
 
-export function httpTransport(urls: readonly (readonly [string, unknown])[]): Transport {
+export function httpTransport(
+  urls: readonly (readonly [string, unknown])[],
+  send?: Fetch,
+): Transport {
   const targets = new Map(urls.map(([operation, url]) => [operation, toTarget(operation, url)]))
   function targetOf(protocol: BranchProtocol, operation: BranchOperation) {
     const target = targets.get(operation)
@@ -57,7 +61,8 @@ export function httpTransport(urls: readonly (readonly [string, unknown])[]): Tr
     )
   }
   return {
-    isAnonymous: [...targets.values()].every(({ isAnonymous }) => isAnonymous),
+    isAnonymous:
+      send === undefined && [...targets.values()].every(({ isAnonymous }) => isAnonymous),
     addressOf: (protocol, operation) => targetOf(protocol, operation).address,
     urlOf(protocol, operation) {
       const { address, search } = targetOf(protocol, operation)
@@ -74,8 +79,11 @@ export function httpTransport(urls: readonly (readonly [string, unknown])[]): Tr
       const body = toBody(request.input)
       if (operation === 'try' || operation === 'action')
         checkJson(caller, `the input of ${target.address}`, request.input, body)
+      const { network, timers } = caller.runtime
+      const exchange = (sent: HttpRequest) =>
+        send === undefined ? network.request(sent) : sendByFetch(send, timers, sent)
       const post = (type: string) =>
-        caller.runtime.network.request({
+        exchange({
           method: 'POST',
           url,
           address: target.hostname,

@@ -10,7 +10,12 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import {
+  requireFunction,
+  requireObject,
+  requireOneOf,
+  requireOptions,
+} from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { optionNames, unknownOptions } from '../../ports/options/option-names.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
@@ -23,6 +28,7 @@ import type {
   RemoteBranch,
 } from '../../primitives/remote-branch/types.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import type { Fetch } from './fetch-sender.ts'
 import { type HeaderValues, httpTransport, type Transport } from './http-transport.ts'
 import { type BranchCall, fromBody, toBody } from './wire.ts'
 
@@ -36,6 +42,8 @@ type GivenHeaders = Readonly<Record<string, string | undefined>>
 export interface RemoteBranchOptions {
   /** Sent with each request, and never stored. A function is called for each request. */
   readonly headers?: GivenHeaders | (() => GivenHeaders | Promise<GivenHeaders>) | undefined
+  /** Sends the requests of a target that has URLs. The `fetch` of an `upstream` balances them over its endpoints. */
+  readonly fetch?: Fetch | undefined
 }
 
 type Method<Input, Result> = (
@@ -48,7 +56,7 @@ interface LocalBranch<Input, Result> {
   readonly rpc: Method<Input, Result>
 }
 
-const names = optionNames<RemoteBranchOptions>({ headers: true })
+const names = optionNames<RemoteBranchOptions>({ headers: true, fetch: true })
 const operations = [...new Set(Object.values(branchOperations).flat())]
 
 /**
@@ -65,18 +73,26 @@ export function remoteBranch<Input = unknown, Result = unknown>(
 ): RemoteBranch<Input, Result> {
   requireOptions('options of remoteBranch()', options)
   const misuses = unknownOptions('remoteBranch()', options, names)
-  const { isAnonymous, ...transport } = transportOf(target)
+  if (options.fetch !== undefined) requireFunction('fetch of remoteBranch()', options.fetch)
+  const { isAnonymous, urlOf, ...transport } = transportOf(target, options.fetch)
+  if (options.fetch !== undefined && urlOf === undefined) {
+    throw new InvalidArgumentError(
+      'remoteBranch() got the option fetch; expected a URL as its target',
+    )
+  }
   const { headers = {} } = options
   const source = typeof headers === 'function' ? headers : toHeaders(headers)
   return {
     ...transport,
+    // The coordinator of a join would call the URL without this `fetch`.
+    ...(urlOf && options.fetch === undefined && { urlOf }),
     hashXaTarget(step, salt) {
       if (typeof source === 'function') return undefined
       // Credentials are rotated, and an RPC client hides its server, so the step's name stands for them.
       const { authorization, ...others } = source
       const name = isAnonymous && authorization === undefined ? '' : step
       const urls = branchOperations.xa.map((operation) =>
-        (transport.urlOf ?? transport.addressOf)('xa', operation),
+        (urlOf ?? transport.addressOf)('xa', operation),
       )
       return deriveGid(salt, name, ...urls, ...Object.entries(others).sort().flat()).slice(0, 12)
     },
@@ -106,9 +122,12 @@ export function remoteBranch<Input = unknown, Result = unknown>(
   }
 }
 
-function transportOf(target: string | object): Transport {
+function transportOf(target: string | object, send: Fetch | undefined): Transport {
   if (typeof target === 'string' || target instanceof URL) {
-    return httpTransport(operations.map((operation) => [operation, target]))
+    return httpTransport(
+      operations.map((operation) => [operation, target]),
+      send,
+    )
   }
   if (typeof target === 'function')
     return rpcTransport(`rpc:${target.name}`, target as Method<unknown, unknown>)
@@ -126,6 +145,7 @@ function transportOf(target: string | object): Transport {
       requireOneOf('an operation of remoteBranch()', operation, operations)
       return [operation, url]
     }),
+    send,
   )
 }
 

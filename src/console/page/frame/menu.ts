@@ -25,7 +25,9 @@ const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   outboxes: { kinds: ['outbox'] },
   'half-messages': { kinds: ['half-message'] },
   locks: { published: ['locks', 'waiters', 'raft/'] },
-  services: { published: ['rpc', 'serving/', 'discovery/', 'policies/', 'limits/', 'caches/'] },
+  services: {
+    published: ['rpc', 'serving/', 'upstreams/', 'discovery/', 'policies/', 'limits/', 'caches/'],
+  },
   routes: { published: ['gateway/'] },
   shards: { published: ['shards/'] },
   compute: { published: ['jobs/', 'aggregations/', 'workloads'] },

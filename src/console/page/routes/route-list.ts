@@ -9,6 +9,7 @@ import { mergeCalls } from '../services/service-list.ts'
 interface Endpoint {
   readonly instance: string
   readonly state: string
+  readonly reason?: string
 }
 
 interface GatewayPart {

@@ -108,9 +108,10 @@ function Backends({ of: { endpoints, to } }: { readonly of: GatewayRoute }): JSX
       {up > 0 && <State icon="ok">{up} healthy</State>}
       {endpoints
         .filter((item) => !isUp(item))
-        .map(({ instance, state }) => (
+        .map(({ instance, state, reason }) => (
           <div key={`${instance} ${state}`}>
             <State icon="warn" tone="warn">{`${instance}: ${state}`}</State>
+            {reason && <div class="q">{reason}</div>}
           </div>
         ))}
     </>

@@ -24,6 +24,7 @@ import {
   titleOf,
 } from './service-list.ts'
 import { Traffic } from './traffic.tsx'
+import { Upstreams } from './upstreams.tsx'
 
 export function Services({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useState('')
@@ -41,6 +42,7 @@ export function Services({ view }: { readonly view: ConsoleView }): JSX.Element 
       >
         <Search label="Name or state" text={search} change={setSearch} />
       </Head>
+      <Upstreams view={view} search={search} />
       <section class="panel">
         <ColumnTable<Service>
           label="Services, the cause first"

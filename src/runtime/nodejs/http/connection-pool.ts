@@ -38,7 +38,7 @@ export class ConnectionPool extends Agent {
     let entry = idle.pop()
     for (; entry !== undefined && !isUsable(entry); entry = idle.pop()) entry.socket.destroy()
     request.reusedSocket = entry !== undefined
-    request.onSocket(entry?.socket ?? this.#connect(address))
+    request.onSocket(entry?.socket.ref() ?? this.#connect(address))
   }
 
   /** Closes each connection when its request has ended. */
@@ -59,6 +59,7 @@ export class ConnectionPool extends Agent {
     return socket.on('free', () => {
       if (this.#isClosed) return void socket.destroy()
       const idle = this.#idle.get(address) ?? []
+      socket.unref()
       idle.push({ socket, bytesRead: socket.bytesRead, untilMs: performance.now() + idleMs })
       this.#idle.set(address, idle)
       this.#sweepLater()

@@ -45,6 +45,9 @@ export function tlsDialer({ ca, cert, key, servername }: UpstreamTls): Dialer {
       },
     }
   } catch (cause) {
-    throw new ConfigurationError(`tls of a route cannot be used: ${errorMessage(cause)}`, { cause })
+    throw new ConfigurationError(
+      `tls of a route or upstream cannot be used: ${errorMessage(cause)}`,
+      { cause },
+    )
   }
 }

@@ -162,7 +162,7 @@ export abstract class ForwardedRequest implements Forwarded {
   }
 }
 
-function decompress(encoding: string, bytes: Uint8Array): Uint8Array | undefined {
+export function decompress(encoding: string, bytes: Uint8Array): Uint8Array | undefined {
   const expand = encoding === 'br' ? brotliDecompressSync : unzipSync
   try {
     return expand(bytes, { maxOutputLength: bufferedBytesMax })

@@ -123,7 +123,7 @@ type WriteCallback = (error?: NodeJS.ErrnoException | null) => void
  * An endpoint may answer an upload early and close (RFC 9112, section 9.5). Node destroys a socket at the first write that
  * fails, with that answer unread. Here such a write never ends, and the reading side reports the end of the connection.
  */
-function readAfterWriteError(socket: Socket): void {
+export function readAfterWriteError(socket: Socket): void {
   if (Object.hasOwn(socket, '_write')) return
   const { _write, _writev } = socket
   const unlessBroken =

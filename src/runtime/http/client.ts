@@ -1,0 +1,58 @@
+/**
+ * An HTTP/1.1 client that says whether a request has left the process, which `fetch` does not. It follows no redirect and
+ * repeats nothing that was sent.
+ */
+import type { ForwardRequest, HttpHeaders, UpstreamTls } from './exchange.ts'
+
+export interface HttpClientOptions {
+  readonly tls?: UpstreamTls | undefined
+  /** A response body on which no byte moves for this long is closed. */
+  readonly idleMs: number
+  /** Holds back each request body until the server has answered `100 Continue`. */
+  readonly expectContinue: boolean
+}
+
+export interface HttpClient {
+  /** Calls one method of `listener`, never before it has returned, and none after `cancel`. */
+  send(address: string, request: OutgoingRequest, listener: ResponseListener): Sending
+  /** Closes the response bodies that nobody reads, and resolves when the others have ended. */
+  drain(reason: Error): Promise<void>
+  close(reason: Error): void
+}
+
+export interface OutgoingRequest {
+  readonly method: string
+  /** Path and query. */
+  readonly target: string
+  /** Without `host`. They include the framing of the body. */
+  readonly headers: HttpHeaders
+  /** An iterable is not touched until the request is sent. */
+  readonly body: Uint8Array | Blob | AsyncIterable<Uint8Array | string> | undefined
+  /** Ends the response body. */
+  readonly signal: AbortSignal | undefined
+  readonly isRedirected: boolean
+}
+
+export interface ResponseListener {
+  /** The listener is dropped after this call, so that a response which nobody holds can be collected. */
+  responded(response: Response): BodyListener | undefined
+  /** @param isCallersFault the request body could not be read. */
+  failed(cause: unknown, isCallersFault: boolean): void
+}
+
+/** It must not refer to the response. */
+export interface BodyListener extends Pick<ForwardRequest, 'inspect'> {
+  /** @param failure present if the server broke off or stalled, and not if the caller left. */
+  ended(failure?: Error): void
+}
+
+export interface Sending {
+  /** If `false`, the request was not applied. */
+  readonly isSent: boolean
+  /** The server cannot answer yet, because the caller has not supplied the whole body. */
+  readonly isWaitingForCaller: boolean
+  cancel(reason: unknown): void
+}
+
+/** Marks the `fetch` of an upstream. Unlike that of a user's function, the outcome of its error covers all that it did. */
+export const reportsOutcome: unique symbol = Symbol.for('holdfast.reportsOutcome')

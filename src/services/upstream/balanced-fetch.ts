@@ -1,0 +1,159 @@
+/**
+ * The `fetch` of an upstream: one balanced call for the request, and one for each redirect that stays in the service.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
+import { OutcomeUnknownError } from '../../errors.ts'
+import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import type { BodyListener, HttpClient } from '../../runtime/http/client.ts'
+import type { Choice } from '../balancing/picker.ts'
+import { headerReader } from '../health/preference.ts'
+import { type ResponseResult, resultOfHttpStatus } from '../http/response-result.ts'
+import { isRpc, RpcResponse } from '../http/rpc-response.ts'
+import { balancedCall, type CallContext, type CallPlan, type CallScope } from './balanced-call.ts'
+import { type FetchRequest, isStream } from './fetch-request.ts'
+import type { UpstreamCallOptions } from './upstream-options.ts'
+
+const redirectStatuses: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
+const redirectsMax = 20
+
+export async function balancedFetch(
+  context: CallContext,
+  scope: CallScope,
+  http: HttpClient,
+  first: FetchRequest,
+  options: UpstreamCallOptions,
+): Promise<Response> {
+  const trace = traceHeaders(scope.span)
+  let request = trace === undefined ? first : { ...first, headers: { ...first.headers, ...trace } }
+  try {
+    for (let redirects = 0; ; redirects++) {
+      const response = await balancedCall(context, scope, planOf(context, http, request, options))
+      if (!redirectStatuses.has(response.status) || request.redirect === 'manual') return response
+      const next = request.redirect === 'error' ? request : redirected(context, request, response)
+      if (next === undefined) return response
+      response.body?.cancel().catch(() => {}) // the connection is gone
+      const failure = (reason: string) =>
+        new OutcomeUnknownError(`"${context.service}" answered with a redirect, but ${reason}`)
+      if (request.redirect === 'error') throw failure('the option redirect is "error"')
+      if (isStream(next.body)) throw failure('a streamed body cannot be sent again')
+      if (redirects === redirectsMax) throw failure(`${redirectsMax} have been followed already`)
+      request = next
+    }
+  } catch (error) {
+    throw request.isRedirected ? afterPossibleEffect(error) : error
+  }
+}
+
+/** @returns `undefined` if the redirect leaves the service. */
+function redirected(
+  { pool }: CallContext,
+  request: FetchRequest,
+  { status, headers, url }: Response,
+): FetchRequest | undefined {
+  const location = headers
+    .get('location')
+    ?.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
+  if (location === undefined || !URL.canParse(location, url)) return undefined
+  const [from, to] = [new URL(url), new URL(location, url)]
+  const hosts = [from.host, request.namedHost, ...pool.listed().map(({ address }) => address)]
+  if (to.protocol !== from.protocol || !hosts.includes(to.host)) return undefined
+  const next = { ...request, target: to.pathname + to.search, isRedirected: true }
+  const becomesGet =
+    status === 303 ? request.method !== 'HEAD' : status < 303 && request.method === 'POST'
+  if (!becomesGet) return next
+  const kept = Object.entries(request.headers).filter(
+    ([name]) => !/^(?:content|transfer)-/.test(name),
+  )
+  return { ...next, method: 'GET', body: undefined, headers: Object.fromEntries(kept) }
+}
+
+function repeatsOf(
+  { method, body }: FetchRequest,
+  idempotent: boolean | undefined,
+): CallPlan<Response>['repeats'] {
+  if (isStream(body) || idempotent === false) return 'never'
+  if (idempotent || method === 'GET' || method === 'HEAD' || method === 'OPTIONS')
+    return 'concurrently'
+  // A first attempt that lands late would undo what the caller has written since.
+  return method === 'PUT' || method === 'DELETE' ? 'in-turn' : 'never'
+}
+
+function planOf(
+  { runtime: { clock }, preference, service }: CallContext,
+  http: HttpClient,
+  request: FetchRequest,
+  { key, idempotent }: UpstreamCallOptions,
+): CallPlan<Response> {
+  const { method, target: path, headers, signal } = request
+  return {
+    key,
+    signal,
+    prefers: preference?.({ key, method, path, header: headerReader(headers) }),
+    repeats: repeatsOf(request, idempotent),
+    abortError: () => signal?.reason,
+    begin(choice, _, ended) {
+      const { address } = choice.endpoint
+      const beganMs = clock.monotonicMs()
+      const sending = http.send(address, request, {
+        responded(value) {
+          const meaning = resultOfHttpStatus(value.status)
+          if (meaning.result === 'failed') {
+            return void ended({
+              ...meaning,
+              kind: 'answered',
+              value,
+              cause: `HTTP ${value.status}`,
+            })
+          }
+          ended({ ...meaning, kind: 'streaming', value })
+          return bodyListener(
+            choice,
+            meaning,
+            clock.monotonicMs() - beganMs,
+            isRpc({ header: (name) => headers[name] }),
+          )
+        },
+        failed(error, isCallersFault) {
+          const cause = `${isCallersFault ? 'the request body cannot be read: ' : ''}${errorMessage(error)}`
+          if (isCallersFault) choice.finish('cancelled', 0)
+          const end = {
+            result: isCallersFault ? 'cancelled' : 'failed',
+            isError: true,
+            cause,
+          } as const
+          if (!sending.isSent) return ended({ ...end, kind: 'undelivered', error })
+          const message = `${method} to "${service}" at ${address} got no response: ${cause}`
+          ended({
+            ...end,
+            kind: 'broken',
+            error: new OutcomeUnknownError(message, { cause: error, details: { address } }),
+          })
+        },
+      })
+      return sending
+    },
+  }
+}
+
+/** The call is in flight until its body ends, which is also where gRPC-Web and Connect streams have their status. */
+function bodyListener(
+  choice: Choice,
+  meaning: ResponseResult,
+  tookMs: number,
+  hasRpcStatus: boolean,
+): BodyListener {
+  let rpc: RpcResponse | undefined
+  const inspect: BodyListener['inspect'] = (...head) => {
+    rpc = new RpcResponse(...head)
+    return rpc
+  }
+  choice.release?.count?.(tookMs)
+  return {
+    inspect: hasRpcStatus ? inspect : undefined,
+    ended(failure) {
+      const { result, isError } = rpc?.result ?? meaning
+      choice.finish(failure ? 'failed' : result, tookMs, isError, failure?.message)
+    },
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * The `run` of an upstream: the user's own client makes each attempt, and its result or error is read for what it says about
+ * the endpoint.
+ */
+import { isApplicationError } from '../../errors/application-errors.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { escapedError, innerOutcomeOf, throwIfRefusal } from '../../errors/inner-outcome.ts'
+import { type HoldfastError, isHoldfastError, isRefusal } from '../../errors.ts'
+import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import { headerReader } from '../health/preference.ts'
+import {
+  grpcStatusNames,
+  type ResponseResult,
+  resultOfGrpcStatus,
+  resultOfHttpStatus,
+} from '../http/response-result.ts'
+import { aborted } from '../rpc/client/channel.ts'
+import { carryDeadline } from '../rpc/signal-deadline.ts'
+import { type AttemptEnd, balancedCall, type CallContext, type CallScope } from './balanced-call.ts'
+import type { UpstreamAttempt, UpstreamRunOptions } from './upstream-options.ts'
+
+type Meaning = ResponseResult & Pick<AttemptEnd<never>, 'kind'>
+
+/** The fields of errors from Node, undici, axios, got, ky, grpc-js and Connect. */
+interface ClientError {
+  readonly address?: string
+  readonly code?: string | number
+  readonly syscall?: string
+  readonly port?: number
+  readonly hostname?: string
+  readonly details?: string
+  readonly metadata?: { getMap?(): object }
+  readonly response?: { readonly status?: number; readonly statusCode?: number }
+  readonly cause?: ClientError
+  readonly errors?: readonly ClientError[]
+}
+
+const answered: Meaning = { kind: 'answered', result: 'succeeded', isError: false }
+const broken: Meaning = { kind: 'broken', result: 'failed', isError: true }
+const undelivered: Meaning = { ...broken, kind: 'undelivered' }
+
+export function balancedRun<Result>(
+  context: CallContext,
+  scope: CallScope,
+  work: (attempt: UpstreamAttempt) => Result | PromiseLike<Result>,
+  options: UpstreamRunOptions,
+): Promise<Result> {
+  const { key, signal, idempotent } = options
+  const headers = { ...options.headers, ...traceHeaders(scope.span) }
+  const remainingMs = (): number =>
+    Math.max(0, Math.ceil(scope.deadlineMs - context.runtime.clock.monotonicMs()))
+  return balancedCall<Result>(context, scope, {
+    key,
+    signal,
+    prefers: context.preference?.({ key, header: headerReader(headers) }),
+    repeats: idempotent ? 'concurrently' : 'never',
+    abortError: (isSent) => aborted(!isSent, signal?.reason),
+    begin({ endpoint }, attempt, ended) {
+      const { address } = endpoint
+      const controller = new AbortController()
+      carryDeadline(controller.signal, remainingMs)
+      Promise.resolve({
+        address,
+        endpoint,
+        attempt,
+        headers,
+        remainingMs,
+        signal: controller.signal,
+      })
+        .then((given) => {
+          given.signal.throwIfAborted()
+          return work(given)
+        })
+        .then((value) => endOfValue(throwIfRefusal(value)))
+        .then(ended, (thrown: unknown) => {
+          const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
+          ended({ ...meaningOf(error, address), error, cause: errorMessage(error) })
+        })
+      return {
+        isSent: true,
+        isWaitingForCaller: false,
+        cancel: (reason) => controller.abort(reason),
+      }
+    },
+  })
+}
+
+/** A response of `fetch` or axios is judged by its status. Unlike data with such fields, its headers have methods. */
+function endOfValue<Result>(value: Result): AttemptEnd<Result> {
+  const { status, headers } = (value ?? {}) as Partial<Response>
+  if (typeof status !== 'number' || typeof headers?.get !== 'function')
+    return { ...answered, value }
+  return { ...answered, ...resultOfHttpStatus(status), value, cause: `HTTP ${status}` }
+}
+
+/** An error that shows no answer is a failure of the endpoint. Never throws. */
+function meaningOf(thrown: unknown, address: string): Meaning {
+  try {
+    if (isHoldfastError(thrown)) return meaningOfOwn(thrown)
+    const error = thrown as ClientError
+    const status = error.response?.status ?? error.response?.statusCode
+    // axios also attaches the response to the error of a body that was cut off.
+    if (typeof status === 'number' && status >= 300)
+      return { ...answered, ...resultOfHttpStatus(status) }
+    if (isConnectFailure(error, address) || hasNoChannel(error, address)) return undelivered
+    if (typeof error.code !== 'number' || error.metadata === undefined) return broken
+    // Connect reports a reset connection as `aborted`, with Node's error as the cause.
+    if (typeof error.cause?.code === 'string') return broken
+    return { ...answered, ...resultOfGrpcStatus(error.code) }
+  } catch {
+    return broken
+  }
+}
+
+function meaningOfOwn(error: HoldfastError): Meaning {
+  const { outcome, code } = error
+  if (isRefusal(error) || innerOutcomeOf(error) === 'invalid') return answered
+  if (outcome === 'unknown') return broken
+  return code === 'unavailable' ? undelivered : answered
+}
+
+/** Only a failure to connect to this endpoint counts. One to another server, such as a database, proves nothing. */
+function isConnectFailure(error: ClientError | undefined, address: string, depth = 0): boolean {
+  if (!error || depth > 4) return false
+  if (error.syscall === 'connect') return isAt(address, error.address, error.port)
+  if (error.syscall === 'getaddrinfo') return address.toLowerCase().startsWith(`${error.hostname}:`)
+  const causes = error.errors?.length ? error.errors : [error.cause]
+  return causes.every((cause) => isConnectFailure(cause, address, depth + 1))
+}
+
+/** grpc-js has no code for a call that never left. A server can relay such a text, but it then names another address. */
+function hasNoChannel({ code, details = '', metadata }: ClientError, address: string): boolean {
+  if (grpcStatusNames[Number(code)] !== 'UNAVAILABLE' || metadata?.getMap === undefined)
+    return false
+  if (Object.keys(metadata.getMap()).length > 0) return false
+  if (details === `Name resolution failed for target dns:${address}`) return true
+  if (!details.startsWith('No connection established')) return false
+  const [, host, port] = /connect E[A-Z]+ (\S+):(\d+)/.exec(details) ?? []
+  return port === undefined || isAt(address, host, Number(port))
+}
+
+/** Errors name the resolved address, so of an endpoint with a host name only the port can be compared. */
+function isAt(address: string, host: string | undefined, port: number | undefined): boolean {
+  if (!/^(?:\[|[\d.]+:)/.test(address)) return address.endsWith(`:${port}`)
+  return address.replace(/[[\]]/g, '') === `${host}:${port}`
+}

@@ -1,0 +1,213 @@
+/**
+ * An upstream: client-side load balancing for a service that speaks HTTP, gRPC or any other protocol.
+ */
+import { CapabilityMissingError, outcomeOf } from '../../errors.ts'
+import type { Fields } from '../../observability/observer.ts'
+import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkCallOptions } from '../../ports/options/signal-option.ts'
+import { trackInFlight } from '../../resilience/in-flight.ts'
+import { reportsOutcome } from '../../runtime/http/client.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import type { Endpoints } from '../discovery/discovery.ts'
+import { requireSegment } from '../discovery/service-entry.ts'
+import { tlsOf } from '../gateway/route-options.ts'
+import { resultOfHttpStatus } from '../http/response-result.ts'
+import { requireHeaders } from '../rpc/request.ts'
+import { remainingMsOf } from '../rpc/signal-deadline.ts'
+import { lazyEndpoints, subsetSize, withSubset } from '../service/client-endpoints.ts'
+import type { CallContext, CallScope } from './balanced-call.ts'
+import { balancedFetch } from './balanced-fetch.ts'
+import { balancedRun } from './balanced-run.ts'
+import { fetchRequest, withBufferedBody } from './fetch-request.ts'
+import { openContext } from './upstream-context.ts'
+import {
+  requireCall,
+  requireUpstream,
+  runNames,
+  type UpstreamAttempt,
+  type UpstreamCallOptions,
+  type UpstreamOptions,
+  type UpstreamRunOptions,
+} from './upstream-options.ts'
+
+export interface Upstream extends Running {
+  /**
+   * Works as the global `fetch`, also when passed to a library, but the balancer chooses the host. Of an absolute URL only the
+   * path and query are used, and a redirect to another host is returned instead of followed.
+   *
+   * It resolves for every status. GET, HEAD, OPTIONS, PUT and DELETE count as idempotent.
+   */
+  readonly fetch: (
+    input: string | URL | Request,
+    init?: RequestInit & UpstreamCallOptions,
+  ) => Promise<Response>
+  /**
+   * Calls an endpoint with your own client. `work` must make one call to `address` and have no other effect, because it runs
+   * again if it could not connect.
+   *
+   * Errors of axios, grpc-js and Connect are judged by their status, and rethrown unchanged. If no endpoint could be reached,
+   * it throws `unavailable`.
+   */
+  readonly run: <Result>(
+    work: (attempt: UpstreamAttempt) => Result | PromiseLike<Result>,
+    options?: UpstreamRunOptions,
+  ) => Promise<Result>
+}
+
+/**
+ * Defines a load-balancing client for an existing HTTP or gRPC service. It ejects failing and slow endpoints, and retries on
+ * another one within a budget. A call is repeated only if it was not delivered, or is idempotent.
+ *
+ * @param name The name of the service in discovery, rollouts, metrics and the console.
+ * @example
+ * const users = upstream(node, 'users', { endpoints: discovery(node, 'users'), timeoutMs: 2_000 })
+ * const response = await users.fetch('/users/7')
+ * console.log(await response.json())
+ */
+export function upstream(node: HoldfastNode, name: string, options: UpstreamOptions): Upstream {
+  requireNode(node)
+  requireSegment('name of the upstream', name)
+  requireUpstream(node, name, options)
+  return node.part('upstream', name, options, () => upstreamPart(node, name, options))
+}
+
+interface Call<Result> {
+  readonly span: string
+  readonly attributes: Fields
+  readonly timeoutMs: number | undefined
+  readonly signal: AbortSignal | undefined
+  send(context: CallContext, scope: CallScope): Promise<Result>
+  isError?(result: Result): boolean
+}
+
+function upstreamPart(
+  node: HoldfastNode,
+  service: string,
+  options: UpstreamOptions,
+): Upstream & Part {
+  const { observer } = node
+  const { clock, timers, network, random } = node.runtime
+  const { idleMs = 300_000, expectContinue = false } = options
+  const tls = tlsOf(options)
+  const subject = `the upstream "${service}"`
+  const calls = trackInFlight(timers)
+  const lifecycle = createLifecycle(subject, {
+    drain: (drainMs, reason) =>
+      settledWithin(
+        timers,
+        drainMs,
+        calls.drained(drainMs).then(() => http.current?.drain(reason)),
+      ),
+    close: async (reason) => (await http.settled())?.close(reason),
+  })
+  const endpoints =
+    options.endpoints ?? (node.findPart('discovery', service) as Endpoints | undefined)
+  const source = lazyEndpoints(node, service, endpoints, lifecycle.signal)
+  const subset = withSubset(node, source, subsetSize(node, 'upstream', service, options))
+  const shared = openOnce(() => openContext(node, service, options, subset, lifecycle.signal))
+  const http = openOnce(async () => {
+    if (network.httpClient !== undefined) return network.httpClient({ tls, idleMs, expectContinue })
+    throw new CapabilityMissingError(
+      `fetch() of ${subject} needs a runtime with an HTTP client; use run()`,
+    )
+  })
+  const open = (): Promise<CallContext> =>
+    withoutContext(timers, () => source.follow().then(shared))
+
+  async function call<Result>({
+    span,
+    attributes,
+    signal,
+    timeoutMs = options.timeoutMs,
+    send,
+    isError,
+  }: Call<Result>): Promise<Result> {
+    lifecycle.stopping.throwIfAborted()
+    if (signal?.aborted) throw abortedWaitError(signal)
+    const beganMs = clock.monotonicMs()
+    let outcome = 'ok'
+    calls.begin()
+    try {
+      const context =
+        (source.isFollowed() && shared.current) || (await untilAborted(open(), signal))
+      const deadlineMs =
+        clock.monotonicMs() + Math.min(timeoutMs, (signal && remainingMsOf(signal)) ?? timeoutMs)
+      const result = await observer.span(span, { kind: 'client', attributes }, (span) =>
+        send(context, { span, deadlineMs }),
+      )
+      if (isError?.(result)) outcome = 'unknown'
+      return result
+    } catch (error) {
+      outcome = outcomeOf(error)
+      throw error
+    } finally {
+      calls.end()
+      observer.count('upstreamCalls', { service, outcome })
+      observer.measure('upstreamCallMs', clock.monotonicMs() - beganMs, { service, outcome })
+    }
+  }
+
+  const part: Upstream & Part = {
+    ...lifecycle.running,
+    async start() {
+      if (lifecycle.stopping.aborted) return
+      if (network.httpClient !== undefined) await http()
+      await open()
+    },
+    async fetch(input, given) {
+      const init = given ?? {}
+      requireOptions('options of fetch()', init.signal === null ? {} : init)
+      requireCall(init)
+      const request = fetchRequest({ service, isSecure: tls !== undefined, random }, input, init)
+      const { method, target, signal } = request
+      return call({
+        span: `${method} ${service}`,
+        attributes: {
+          'peer.service': service,
+          'http.request.method': method,
+          'url.path': target.split('?', 1)[0]?.slice(0, 256),
+        },
+        timeoutMs: init.timeoutMs,
+        signal,
+        async send(context, scope) {
+          const whole = request.hasFiniteStream ? await withBufferedBody(request) : request
+          const response = await balancedFetch(
+            context,
+            scope,
+            http.current ?? (await http()),
+            whole,
+            init,
+          )
+          scope.span.set('http.response.status_code', response.status)
+          if (response.status >= 500) scope.span.set('error.type', String(response.status))
+          return response
+        },
+        isError: ({ status }) => resultOfHttpStatus(status).isError,
+      }).catch((error: unknown) => {
+        throw signal?.aborted && outcomeOf(error) !== 'unknown' ? signal.reason : error
+      })
+    },
+    async run(work, runOptions = {}) {
+      requireFunction('work of run()', work)
+      requireOptions('options of run()', runOptions)
+      requireCall(runOptions)
+      checkCallOptions(node, `run() of ${subject}`, runOptions, runNames)
+      const { timeoutMs, signal, headers } = runOptions
+      if (headers !== undefined) requireHeaders(headers)
+      return call({
+        span: `call ${service}`,
+        attributes: { 'peer.service': service },
+        timeoutMs,
+        signal,
+        send: (context, scope) => balancedRun(context, scope, work, runOptions),
+      })
+    },
+  }
+  Object.defineProperty(part.fetch, reportsOutcome, { value: true })
+  return part
+}

@@ -1,0 +1,64 @@
+/**
+ * Sends the requests of a remote branch through a user's `fetch`, such as that of an upstream.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../errors.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { reportsOutcome } from '../../runtime/http/client.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>
+
+/** As `Network.request`. */
+export async function sendByFetch(
+  send: Fetch,
+  timers: Timers,
+  request: HttpRequest,
+): Promise<HttpClientResponse> {
+  const { url, method, headers, body, timeoutMs, signal, answerBytesMax = 0 } = request
+  const ended = new AbortController()
+  const timer = timers.schedule(timeoutMs, () =>
+    ended.abort(new Error(`no response within ${timeoutMs} ms`)),
+  )
+  const unsubscribe = signal && onAbort(signal, () => ended.abort(signal.reason))
+
+  async function exchange(): Promise<HttpClientResponse> {
+    signal?.throwIfAborted()
+    const response = await send(url, {
+      method,
+      headers,
+      body: body || null,
+      redirect: 'manual',
+      signal: ended.signal,
+    })
+    const chunks: Uint8Array[] = []
+    let sizeBytes = 0
+    for await (const chunk of response.body ?? []) {
+      chunks.push(chunk)
+      sizeBytes += chunk.length
+      if (sizeBytes > answerBytesMax) break
+    }
+    const whole = new Uint8Array(sizeBytes)
+    for (const chunk of chunks.reverse()) {
+      sizeBytes -= chunk.length
+      whole.set(chunk, sizeBytes)
+    }
+    return { status: response.status, headers: Object.fromEntries(response.headers), body: whole }
+  }
+
+  try {
+    return await untilAborted(exchange(), ended.signal)
+  } catch (error) {
+    if (reportsOutcome in send && !ended.signal.aborted) throw error
+    const cause: unknown = ended.signal.aborted ? ended.signal.reason : error
+    throw new OutcomeUnknownError(
+      `the request to ${request.address} failed: ${errorMessage(cause)}`,
+      { cause },
+    )
+  } finally {
+    timer.cancel()
+    unsubscribe?.()
+  }
+}

@@ -1,0 +1,302 @@
+import { getEventListeners, once } from 'node:events'
+import { openAsBlob, readFileSync } from 'node:fs'
+import { createServer as createHttpsServer } from 'node:https'
+import { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
+import { expect, it } from 'vitest'
+import { client, procedure, service } from '../../../src/services/index.ts'
+import { certificateAuthority } from '../../../src/testing/engines/index.ts'
+import { remoteBranch } from '../../../src/transactions/index.ts'
+import { backend, echo, front, holding, until } from '../gateway/fixture.ts'
+import { refusing, upstreamTo } from './fixture.ts'
+
+const post = { method: 'POST', body: 'pay' }
+
+it('sends every kind of body as the global fetch does, also after a refused connection', async () => {
+  const address = await backend(echo)
+  const { fetch: send } = upstreamTo([await refusing(), address]).users
+  const url = `http://${address}/a b?é`
+  const bodies = [
+    () => null,
+    () => 'é',
+    () => Buffer.from('abc').subarray(1),
+    () => new ArrayBuffer(2),
+    () => new URLSearchParams({ a: 'b c' }),
+    () => new Blob(['x'], { type: 'a/b' }),
+    () => new Blob(['x']).stream(),
+    () => Readable.from([Buffer.from('x')]),
+  ]
+  async function seen(response: Promise<Response>) {
+    const { headers, ...rest } = await (await response).json()
+    return [rest, headers['content-type'], headers['content-length'], headers.host, headers.a]
+  }
+  for (const body of bodies) {
+    const init = () => ({ method: 'post', body: body(), duplex: 'half', headers: [['A', '1']] })
+    const expected = await seen(fetch(url, init()))
+    expect(await seen(send(new URL(url), init()))).toEqual(expected)
+    expect(await seen(send(new Request(url, init())))).toEqual(expected)
+  }
+  const form = new FormData()
+  const file = new URL('./fixture.ts', import.meta.url)
+  form.set('a"b', 'one\ntwo')
+  form.set('file', await openAsBlob(file), 'f.ts')
+  const { headers, body } = await (await send('/', { method: 'POST', body: form })).json()
+  const got = await new Response(body, { headers }).formData()
+  expect([got.get('a"b'), await got.get('file').text()]).toEqual([
+    'one\r\ntwo',
+    readFileSync(file, 'utf8'),
+  ])
+})
+
+it('returns a real, decoded Response for every status', async () => {
+  const codings = {
+    gzip: gzipSync,
+    br: brotliCompressSync,
+    deflate: deflateSync,
+    DEFLATE: deflateRawSync,
+    other: String,
+  }
+  const address = await backend(({ url }, response) => {
+    const [, status, coding] = url.split('/')
+    response
+      .writeHead(Number(status), { 'content-encoding': coding, 'set-cookie': ['a=1', 'b=2'] })
+      .end(codings[coding]('hello'))
+  })
+  const { users } = upstreamTo([address])
+  for (const coding of Object.keys(codings)) {
+    const response = await users.fetch(`/500/${coding}`)
+    expect(response).toBeInstanceOf(Response)
+    expect([
+      response.status,
+      response.clone().url,
+      response.headers.getSetCookie(),
+      await response.text(),
+    ]).toEqual([500, `http://${address}/500/${coding}`, ['a=1', 'b=2'], 'hello'])
+  }
+  expect((await users.fetch('/204/gzip')).body).toBeNull()
+  expect((await users.fetch('/200/gzip', { method: 'HEAD' })).body).toBeNull()
+  expect((await users.fetch('/999/gzip')).status).toBe(999)
+})
+
+it('calls no other host, whatever the path, URL or redirect', async () => {
+  let strays = 0
+  const other = await backend((_, response) => response.end(String(++strays)))
+  const address = await backend((request, response) => {
+    const { location, status } = request.headers
+    if (request.url === '/moved') response.writeHead(Number(status), { location }).end()
+    else echo(request, response)
+  })
+  const { users } = upstreamTo([address])
+  for (const start of ['//', '/\\', '\\\\', '@', 'http://', ' http:', '/.//', '/\t/']) {
+    const response = await users.fetch(`${start}${other}/x`, { headers: { host: other } })
+    expect((await response.json()).headers.host).toBe(address)
+  }
+  const moved = (status: number, location: string, more = {}) =>
+    users.fetch('/moved', { ...post, headers: { status: String(status), location }, ...more })
+  expect((await moved(302, `//${other}/`)).status).toBe(302)
+  expect((await moved(302, '/here', { redirect: 'manual' })).status).toBe(302)
+  expect(await (await moved(303, 'here')).json()).toMatchObject({
+    method: 'GET',
+    url: '/here',
+    body: '',
+  })
+  expect(await (await moved(307, `http://${address}/here`)).json()).toMatchObject(post)
+  await expect(moved(302, '/moved')).rejects.toMatchObject({ outcome: 'unknown' })
+  await expect(users.fetch(`https://${other}/`)).rejects.toMatchObject({ outcome: 'invalid' })
+  expect(strays).toBe(0)
+})
+
+it.each([
+  ['POST', {}, 1],
+  ['PATCH', {}, 1],
+  ['GET', { idempotent: false }, 1],
+  ['PUT', { body: Readable.from(['x']) }, 1],
+  ['PUT', { body: 'x' }, 3],
+  ['POST', { idempotent: true }, 3],
+])(
+  'a %s whose kept-alive connection is reset is repeated only if that is safe (%#)',
+  async (method, init, times) => {
+    let arrived = 0
+    const address = await backend(async (request, response) => {
+      await text(request)
+      if (request.url === '/warm') return response.end()
+      arrived += 1
+      request.socket.resetAndDestroy()
+    })
+    const { users, named } = upstreamTo([address])
+    await (await users.fetch('/warm')).text()
+    await expect(users.fetch('/', { method, ...init })).rejects.toMatchObject({
+      outcome: 'unknown',
+    })
+    expect([arrived, named('upstreamCallRetried').length]).toEqual([times, times - 1])
+  },
+)
+
+it('does not write a POST to a connection that the server has just closed', async () => {
+  const sockets = []
+  const { users } = upstreamTo([
+    await backend(({ socket }, response) => response.end(String(sockets.push(socket)))),
+  ])
+  for (const expected of '12345') {
+    const idle = sockets.at(-1)
+    // After the last poll of the event loop before the write.
+    setImmediate(() => setImmediate(() => idle?.destroy()))
+    expect(await (await users.fetch('/', post)).text()).toBe(expected)
+  }
+})
+
+it('streams in both directions with backpressure', async () => {
+  const { users } = upstreamTo([await backend((request, response) => request.pipe(response))])
+  let [sentBytes, readBytes, aheadBytes] = [0, 0, 0]
+  async function* body() {
+    for (; sentBytes < 2 ** 27; sentBytes += 65_536) yield new Uint8Array(65_536)
+  }
+  const response = await users.fetch('/', { method: 'POST', body: body() })
+  await new Promise((resolve) => setTimeout(resolve, 500))
+  for await (const chunk of response.body) {
+    aheadBytes = Math.max(aheadBytes, sentBytes - readBytes)
+    readBytes += chunk.length
+  }
+  expect(readBytes).toBe(2 ** 27)
+  expect(aheadBytes).toBeLessThan(0.75 * 2 ** 27)
+})
+
+it('closes an unread body when it is collected or the upstream stops, but not one that is held', async () => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  const open = new Map()
+  const { users } = upstreamTo([
+    await backend(({ url }, response) => {
+      open.set(
+        url,
+        response.on('close', () => open.delete(url)),
+      )
+      response.write('x'.repeat(200_000))
+    }),
+  ])
+  const { signal } = new AbortController()
+  await users.fetch('/dropped', { signal }).then(() => {})
+  const held = await users.fetch('/held').then(({ body }) => body)
+  const read = users.fetch('/read').then((response) => response.text())
+  const unread = await users.fetch('/unread')
+  await until(() => collect() ?? (!open.has('/dropped') && open.has('/read')))
+  expect(getEventListeners(signal, 'abort')).toEqual([])
+  for (const url of ['/held', '/read']) open.get(url).end()
+  expect([(await text(held)).length, (await read).length]).toEqual([200_000, 200_000])
+  await users.stop({ drainMs: 600_000 })
+  await until(() => open.size === 0)
+  await expect(unread.text()).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' })
+})
+
+it('rejects with the reason of the signal, before and during the response', async () => {
+  const { address, next } = await holding()
+  const { users } = upstreamTo([address])
+  await expect(users.fetch('/', { signal: AbortSignal.abort() })).rejects.toMatchObject({
+    name: 'AbortError',
+  })
+  for (const hasBegun of [false, true]) {
+    const controller = new AbortController()
+    const response = users.fetch(new Request(`http://${address}/`, { signal: controller.signal }))
+    const held = await next()
+    if (hasBegun) await Promise.all([held.write('x'), response])
+    controller.abort()
+    await expect(response.then((one) => one.text())).rejects.toBe(controller.signal.reason)
+    await once(held, 'close')
+  }
+})
+
+it('ejects a server that cuts off or stalls its bodies, but none for a bad upload', async () => {
+  const cutting = await backend((request, response) =>
+    response.write('x', () => request.url === '/cut' && response.destroy()),
+  )
+  const { users, named } = upstreamTo([cutting, await backend(echo)], {
+    idleMs: 50,
+    prefer: ({ address }, { method }) => (address === cutting) === (method === 'GET'),
+  })
+  for (const path of ['/cut', '/cut', '/stall', '/cut', '/cut']) {
+    const upload = {
+      method: 'POST',
+      body: Readable.from(['long']),
+      headers: { 'content-length': '1' },
+    }
+    await expect(users.fetch('/', upload)).rejects.toThrow('content-length')
+    await expect((await users.fetch(path)).text()).rejects.toMatchObject({ outcome: 'unknown' })
+  }
+  expect(named('endpointEjected')).toMatchObject([{ instance: cutting }])
+})
+
+it('verifies the server name, and sends nothing to a server that lacks it', async () => {
+  const issued = certificateAuthority().issue(['users.internal'])
+  const address = await backend(
+    createHttpsServer(issued, ({ socket, headers }, response) =>
+      response.end(`${socket.servername} ${headers.host}`),
+    ),
+  )
+  const { users } = upstreamTo([address], { tls: { ca: issued.ca, servername: 'users.internal' } })
+  expect(await (await users.fetch('/')).text()).toMatch(/^users.internal users.internal:\d+$/)
+  await expect(
+    upstreamTo([address], { tls: { ca: issued.ca } }).users.fetch('/', post),
+  ).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('checks health, sends the trace context, and counts calls', async () => {
+  const counted: unknown[] = []
+  const observer = {
+    span: (_name, _options, work) => work({ traceparent: 'trace', set() {} }),
+    count: (...args) => void counted.push(args.slice(0, 2)),
+  }
+  const sick = await backend((_, response) => response.writeHead(503).end())
+  const { node, users, named } = upstreamTo(
+    [sick, await backend(echo)],
+    { health: { path: '/', everyMs: 20 } },
+    observer,
+  )
+  await node.start()
+  await until(() => named('healthCheckFailed').some(({ instance }) => instance === sick))
+  expect((await (await users.fetch('/')).json()).headers.traceparent).toBe('trace')
+  expect(counted).toContainEqual(['upstreamCalls', { service: 'users', outcome: 'ok' }])
+})
+
+it('serves as the fetch of a remote branch', async () => {
+  const down = await refusing()
+  const request = {
+    protocol: 'saga',
+    operation: 'action',
+    gid: 'g',
+    branchId: '01',
+    id: 'i',
+    input: { cents: 5 },
+    timeoutMs: 60_000,
+  }
+  const send = ({ node, users }) =>
+    remoteBranch(`http://${down}/charge`, { fetch: users.fetch }).send(node, request)
+  expect(await send(upstreamTo([down, await backend(echo)]))).toMatchObject({
+    status: 'done',
+    result: { url: expect.stringContaining('/charge?gid=g'), body: '{"cents":5}' },
+  })
+  await expect(send(upstreamTo([down]))).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('client() names upstream when its server speaks HTTP', async () => {
+  const endpoints = [await backend(echo)]
+  const stock = client(
+    upstreamTo(endpoints).node,
+    service('stock', { procedures: { read: procedure() } }),
+    { endpoints, timeoutMs: 60_000, attemptsMax: 1 },
+  )
+  await expect(stock.read()).rejects.toThrow(/speaks HTTP.*upstream\(\)/)
+})
+
+it('a gateway route takes prefer too', async () => {
+  const addresses = await Promise.all(
+    ['0', '1'].map((name) => backend((_, response) => response.end(name))),
+  )
+  const { url } = await front(addresses, {
+    prefer: ({ address }, call) => address === addresses[call.header('X-Tag')],
+  })
+  for (const tag of '001110')
+    expect(await (await fetch(url, { headers: { 'x-tag': tag } })).text()).toBe(tag)
+})

@@ -1,0 +1,208 @@
+import { describe, expect, it } from 'vitest'
+import { UnavailableError } from '../../../src/errors.ts'
+import { sleep } from '../../../src/runtime/sleep.ts'
+import * as services from '../../../src/services/index.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+
+const { client, procedure, registration, rollout, roundRobin, serve, service, upstream } = services
+const status = (code: number) =>
+  Promise.reject(Object.assign(new Error(`HTTP ${code}`), { response: { status: code } }))
+const refused = (port = 80) =>
+  Promise.reject(Object.assign(new Error('refused'), { syscall: 'connect', port }))
+const frozen = () => new Promise(() => {})
+
+/** Each letter is an endpoint, which answers in 5 ms unless it has a fault. */
+function fleet(node, letters: string, options = {}) {
+  const users = upstream(node, 'users', {
+    endpoints: [...letters].map((letter) => `${letter}:80`),
+    timeoutMs: 900,
+    balancer: roundRobin(),
+    ...options,
+  })
+  const pass = (ms: number) => sleep(node.runtime.timers, ms)
+  const faults: Record<string, (() => unknown) | undefined> = {}
+  const seen: string[] = []
+  const ejected: string[] = []
+  const event = (name, fields) => name.endsWith('Ejected') && ejected.push(fields.instance)
+  node.publications.listen({ event, count() {}, measure() {} })
+  const call = (more = {}) =>
+    users.run(
+      async ({ address: [letter] }) => {
+        seen.push(letter)
+        await ((faults[letter] ?? faults.all)?.() ?? pass(5))
+        return letter
+      },
+      { idempotent: true, ...more },
+    )
+  async function answers(count: number, more = {}): Promise<string> {
+    const all = new Set()
+    for (let index = 0; index < count; index++) all.add(await call(more).catch(() => '!'))
+    return [...all].sort().join('')
+  }
+  return { users, pass, faults, seen, ejected, call, answers }
+}
+
+describe('upstream', () => {
+  it.each([
+    ['frozen', /no response within/],
+    ['slow', /slow: 2\d\d ms/],
+    ['failing', /HTTP 500/],
+    ['down', /refused/],
+  ])('ejects a %s endpoint, says why, and takes it back', (mode, reason) =>
+    withNode(async ({ node }) => {
+      const { pass, faults, ejected, answers } = fleet(node, 'abc')
+      faults.a = { frozen, slow: () => pass(200), failing: () => status(500), down: refused }[mode]
+      expect(await answers(30)).not.toContain('!')
+      expect(ejected).toEqual(['a:80'])
+      expect((await node.publications.read())['upstreams/users'].endpoints[0]).toMatchObject({
+        state: 'ejected',
+        reason: expect.stringMatching(reason),
+      })
+      faults.a = undefined
+      await pass(3_000)
+      expect(await answers(6)).toBe('abc')
+    })(),
+  )
+
+  it(
+    'risks one call on an endpoint that returns',
+    withNode(async ({ node }) => {
+      const { pass, faults, answers, call } = fleet(node, 'abc')
+      faults.a = frozen
+      await answers(30)
+      await pass(3_000)
+      const ends = await Promise.allSettled(
+        Array.from({ length: 30 }, () => call({ idempotent: false })),
+      )
+      expect(ends.flatMap((end) => end.reason ?? [])).toMatchObject([
+        { code: 'deadline-exceeded', outcome: 'unknown' },
+      ])
+    }),
+  )
+
+  it(
+    'ejects nobody for a mix of cheap and costly calls, and waits for a slow answer',
+    withNode(async ({ node }) => {
+      const { pass, faults, answers, ejected } = fleet(node, 'abc')
+      faults.all = () => pass(node.runtime.random.fraction('test') < 0.2 ? 250 : 1)
+      await Promise.all(Array.from({ length: 8 }, () => answers(100)))
+      faults.all = () => pass(800)
+      expect([await answers(30), ejected]).toEqual([expect.not.stringContaining('!'), []])
+    }),
+  )
+
+  it(
+    'says not-applied only if no attempt can have had an effect',
+    withNode(async ({ node }) => {
+      const { faults, seen, call } = fleet(node, 'ab')
+      faults.all = refused
+      await expect(call({ idempotent: false })).rejects.toMatchObject({ outcome: 'not-applied' })
+      for (const inner of [
+        () => refused(5432),
+        () => Promise.reject(new UnavailableError('an inner call')),
+      ]) {
+        seen.length = 0
+        faults.all = inner
+        const { outcome = 'unknown' } = await call({ idempotent: false }).catch((error) => error)
+        expect([outcome, seen.length]).toEqual(['unknown', 1])
+      }
+      Object.assign(faults, { a: frozen, b: refused })
+      await expect(call()).rejects.toMatchObject({ outcome: 'unknown' })
+    }),
+  )
+
+  it(
+    'keeps retries within the budget',
+    withNode(async ({ node }) => {
+      const { faults, seen, answers } = fleet(node, 'abc')
+      faults.all = () => status(503)
+      await answers(1_000)
+      expect(seen.length).toBeGreaterThan(1_100)
+      expect(seen.length).toBeLessThanOrEqual(1_310)
+    }),
+  )
+
+  it(
+    'rolls back a release that fails',
+    withNode(async ({ node, another }) => {
+      const hosts = ['a', 'b'].map((release) =>
+        another({
+          release,
+          runtime: { ...node.runtime, identity: { ...node.runtime.identity, process: release } },
+        }),
+      )
+      for (const host of hosts) registration(host, 'users', { address: `${host.release}:80` })
+      const canary = rollout(node, 'users', {
+        service: 'users',
+        percents: [50, 100],
+        everyMs: 2_000,
+        callsMin: 20,
+        healthy: (next) => next.errorShare < 0.1,
+      })
+      const { faults, answers, pass } = fleet(node, '', { endpoints: undefined })
+      for (const one of [...hosts, node]) await one.start()
+      await canary.begin({ release: 'b' }, { id: 'b' })
+      await pass(1_000)
+      Object.assign(faults, { a: () => pass(50), b: () => status(500) })
+      expect(await answers(100)).toBe('a')
+      expect((await canary.find('b'))?.end?.status).toBe('rolled-back')
+      for (const host of hosts) await host.stop()
+    }),
+  )
+})
+
+describe('prefer', () => {
+  const balancers = { ...services }
+  const prefer = ({ address }, { key }) => key.includes(address[0])
+
+  it.each(['roundRobin', 'powerOfTwo', 'weightedRandom', 'smoothWeighted', 'leastActive'])(
+    '%s spreads calls within each small zone',
+    (name) =>
+      withNode(async ({ node }) => {
+        const { call, seen } = fleet(node, 'abcdefghijklmnopqrstuvwxyz', {
+          prefer,
+          balancer: balancers[name](),
+        })
+        for (let index = 0; index < 600; index++) await call({ key: index % 2 ? 'ab' : 'mn' })
+        expect(new Set(seen).size).toBe(4)
+        for (const letter of 'abmn')
+          expect(seen.filter((one) => one === letter).length).toBeGreaterThan(110)
+      })(),
+  )
+
+  it(
+    'leaves a zone that is down, and returns to it',
+    withNode(async ({ node }) => {
+      const { answers, faults, pass } = fleet(node, 'abc', { prefer })
+      Object.assign(faults, { a: refused, b: refused })
+      expect(await answers(20, { key: 'ab', idempotent: false })).toBe('c')
+      Object.assign(faults, { a: undefined, b: undefined })
+      await pass(3_000)
+      expect(await answers(20, { key: 'ab' })).toBe('ab')
+    }),
+  )
+
+  it(
+    'narrows the calls of a client',
+    withNode(async ({ node, another }) => {
+      const stock = service('stock', { procedures: { where: procedure() } })
+      const hosts = ['a', 'b'].map((zone) => {
+        const host = another({
+          runtime: { ...node.runtime, identity: { ...node.runtime.identity, process: zone } },
+        })
+        serve(host, stock, { where: () => zone }, { metadata: { zone }, reportLoad: true })
+        return host
+      })
+      for (const host of hosts) await host.start()
+      const { where } = client(node, stock, {
+        timeoutMs: 5_000,
+        prefer: ({ metadata }, call) => metadata.zone === call.header('zone'),
+      })
+      for (const zone of 'aaabbbab')
+        expect(await where(undefined, { headers: { zone } })).toBe(zone)
+      await hosts[0].stop()
+      expect(await where(undefined, { headers: { zone: 'a' } })).toBe('b')
+      await hosts[1].stop()
+    }),
+  )
+})
