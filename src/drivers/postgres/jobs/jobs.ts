@@ -77,12 +77,11 @@ const ADD_IN = `
 const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
 const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'own')}`
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
+/** The result is an object of pauses, or else the array of the exchange. */
 const EXCHANGE = `
-  select pauses, case when pauses is null then holdfast_job_exchange_batch_v2(
+  select coalesce(holdfast_job_pauses($11::text::text[]), holdfast_job_exchange_batch_v2(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json,
-    $9::text::jsonb, $10::bigint) end as result
-  from (select json_agg(json_build_array(substr(scope, 7), greatest(1, expires - ${nowMs})))::text as pauses
-    from holdfast_job_linger where scope = any($11::text::text[]) and expires > ${nowMs}) timed`
+    $9::text::jsonb, $10::bigint)) as result`
 const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`
 const JOURNAL =
   'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'
@@ -237,14 +236,15 @@ export function postgresJobs(
       if (appended != null) return [parseAppendResult(appended)]
       const results = await exchangeUnlessPaused(requests, getScope, async (allowed, checked) => {
         const call = buildExchangeCall(getScope, allowed, waitsForLocks, beginScan)
-        const pauseKeys = checked.map((scope) => `pause:${scope}`)
+        const pauseKeys = checked.length === 0 ? null : checked.map((scope) => `pause:${scope}`)
         const target = isHeartbeat ? connection.urgent : connection
         const [row] = await byteLimits.use(
           requests.filter(({ exchange }) => exchange.tends).map(({ name }) => name),
           (bytes) => query(EXCHANGE, [...call.values, bytes, pauseKeys], target),
         )
-        if (row?.pauses == null) return call.parseResults(row?.result)
-        return new Map<string, number>(JSON.parse(String(row.pauses)))
+        const text = String(row?.result)
+        if (!text.startsWith('{')) return call.parseResults(text)
+        return new Map<string, number>(Object.entries(JSON.parse(text)))
       })
       const clientNotifications: ScopedNotification[] = []
       for (const [index, { name, exchange }] of requests.entries()) {
