@@ -40,7 +40,7 @@ export function toTagKeys(
 ): readonly string[] {
   const refusal = () =>
     new InvalidArgumentError(
-      `tags of the cache "${name}" must be a list of strings, at most ${tagsMax} for an entry`,
+      `tags of the cache "${name}" are invalid; expected a list of strings, at most ${tagsMax} for an entry`,
     )
   if (!Array.isArray(tags)) throw refusal()
   const keys = new Set(earlier)
