@@ -98,7 +98,7 @@ it('keeps the period in the address, and reads single points by keyboard', async
   await chart('Throughput').press('ArrowLeft')
   await expect
     .poll(() => chart('Failures').locator('.keys').innerText())
-    .toMatch(/^[A-Z][a-z]{2} \d\d:\d\d\s+failed/)
+    .toMatch(/^[A-Z][a-z]{2} \d\d:\d\d UTC\S*\s+failed/)
   await picture()
 })
 
