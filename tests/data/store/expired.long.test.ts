@@ -1,8 +1,8 @@
 /** A store with a million expired entries that nothing has swept yet. `HOLDFAST_EXPIRED` sets another number. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import Database from 'better-sqlite3'
+import { DatabaseSync } from '@photostructure/sqlite'
 import { Redis } from 'ioredis'
-import { test } from 'vitest'
+import { describe, test } from 'vitest'
 import { store } from '../../../src/data/index.ts'
 import { runSql } from '../../golden/stores.mjs'
 import { kinds, storeFactory, suiteOn, withNode } from '../../move/stores.ts'
@@ -28,7 +28,7 @@ async function countStored(kind, engine): Promise<number> {
   if (engine.engine === 'redis') return countInRedis(engine.store, kind === 'redis-cluster')
   const text = (table) => `select count(*) as n from ${table} where space like '%store-entries%'`
   if (kind !== 'sqlite') return Number((await runSql(engine, text('holdfast_record')))[0].n)
-  const file = new Database(engine.store)
+  const file = new DatabaseSync(engine.store)
   const { n } = file.prepare(text('holdfast_document')).get()
   file.close()
   return n
@@ -62,8 +62,10 @@ async function fill(engine, { entries }): Promise<void> {
   const text = `insert into ${table} with recursive n (i) as (select 0 union all select i + 1 from n where i < 999)
     select '4:shop:${space}', 1, '${value}', concat(':k', substr(concat(10000000 + a.i * 1000 + b.i), 2)), ${expires}
     from n a, n b where a.i < ${total / 1_000} order by a.i, b.i`
-  if (engine.engine === 'sqlite') new Database(engine.store).exec(text).close()
-  else await runSql(engine, text)
+  if (engine.engine !== 'sqlite') return runSql(engine, text)
+  const file = new DatabaseSync(engine.store)
+  file.exec(text)
+  file.close()
 }
 
 /** The fastest of several calls, which a busy machine affects least. */
@@ -80,7 +82,9 @@ async function measure(calls): Promise<Record<string, number>> {
 }
 
 for (const kind of kinds) {
-  suiteOn([kind], `expired entries on ${kind}`, () => {
+  // Filling a SQLite file blocks the event loop, so that suite runs alone.
+  const suite = kind === 'sqlite' ? describe : suiteOn.bind(undefined, [kind])
+  suite(`expired entries on ${kind}`, () => {
     test('KV-3: do not slow reads, and are deleted', { timeout: 1_800_000 }, async ({ expect }) => {
       const engine = await newStore(kind)
       await withNode(engine, async (node) => {
