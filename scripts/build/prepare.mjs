@@ -1,6 +1,6 @@
 /**
  * The `prepare` and `prepack` scripts: builds the complete package, after installing what the build needs. For a git
- * dependency npm runs `prepare` and pnpm runs `prepack`; `npm pack` runs both.
+ * dependency npm runs `prepare` and pnpm runs `prepack`, as `npm pack` does.
  */
 import { realpathSync } from 'node:fs'
 import { dirname } from 'node:path'

@@ -3,7 +3,7 @@
  * installs all development dependencies.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterEach, expect, it } from 'vitest'
@@ -109,6 +109,9 @@ it('npm pack is the only command in a clone, and prints only the file name', { t
   expect(name).toMatch(/^holdfast-\S+\.tgz$/)
   const app = newProject()
   npm(app.folder, 'install', '--no-audit', '--no-fund', join(clone, name))
+  const manifestIn = (folder: string) => readFileSync(join(folder, 'package.json'), 'utf8')
+  expect(manifestIn(join(app.folder, 'node_modules/holdfast'))).not.toContain('"prepare"')
+  expect(manifestIn(clone)).toBe(manifestIn(root))
   expectBothBuilds(app)
 })
 

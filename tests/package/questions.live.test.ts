@@ -53,6 +53,7 @@ describe('holdfast example', { timeout: 120_000 }, () => {
     const names = linesOf(stdout).map((line) => line.split(' ')[0])
     expect(names).toEqual(expect.arrayContaining(operandsOf('example')))
     expect(names).not.toContain('engine')
+    expect(stdout).toMatch(/Start with these:\njobs .*\nworkflow /)
     expect(status).toBe(0)
   })
 

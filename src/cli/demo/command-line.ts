@@ -3,17 +3,21 @@
  */
 import { type Command, command } from '../command-line/command.ts'
 import { flag } from '../command-line/option.ts'
-import { upOptions } from '../up/command-line.ts'
+import { readyOption, upOptions } from '../up/command-line.ts'
 
 export const demo: Command = command({
   name: 'demo',
   about: 'Starts the example shop and its console, with simulated customers and tracing.',
   notes:
     'It needs no server and no other package. The shop has no login, so keep it on this machine. Without --data, its data is deleted when it stops.',
-  options: { idle: flag('start without simulated customers'), ...upOptions },
-  async run({ 'drain-ms': drainMaxMs, names = [], ...values }) {
+  options: {
+    idle: flag('start without simulated customers'),
+    ...upOptions,
+    'ready-ms': readyOption('600000'),
+  },
+  async run({ 'drain-ms': drainMaxMs, 'ready-ms': readyMaxMs, names = [], ...values }) {
     const { runDemo } = await import('./demo.ts')
-    await runDemo({ ...values, drainMaxMs, names })
+    await runDemo({ ...values, drainMaxMs, readyMaxMs, names })
     return 0
   },
 })

@@ -12,7 +12,9 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import { requirePackageFile } from '../../runtime/nodejs/package-files/location.ts'
 import { stopRequested } from '../stop-request.ts'
-import { findExamples, suggestNames } from './catalogue.ts'
+import { type Example, findExamples, suggestNames } from './catalogue.ts'
+
+const starters = ['jobs', 'workflow', 'schedule', 'queue', 'cache', 'limiter', 'lock', 'dashboard']
 
 const examplesFolder = (): string => requirePackageFile('../examples', 'holdfast example')
 
@@ -20,9 +22,13 @@ export function listExamples(): number {
   const folder = examplesFolder()
   const examples = findExamples(folder)
   const width = Math.max(...examples.map(({ name }) => name.length))
-  const lines = examples.map(({ name, about }) => `${name.padEnd(width)}  ${about}\n`)
+  const list = (group: readonly Example[]): string =>
+    group.map(({ name, about }) => `${name.padEnd(width)}  ${about}\n`).join('')
+  const first = starters.flatMap((starter) => examples.filter(({ name }) => name === starter))
+  const others = examples.filter((example) => !first.includes(example))
+  // The list is longer than a terminal, so its end is what the user sees.
   process.stdout.write(
-    `${lines.join('')}\nRun one with: npx holdfast example NAME\nThe sources are in ${folder}\n`,
+    `${list(others)}\nStart with these:\n${list(first)}\nRun one with: npx holdfast example NAME\nThe sources are in ${folder}\n`,
   )
   return 0
 }

@@ -16,10 +16,18 @@ export type UpOptions = {
   readonly host: Option<string>
   readonly names: Option<readonly string[] | undefined>
   readonly 'drain-ms': Option<number>
+  readonly 'ready-ms': Option<number>
   readonly otherwise: Option<string>
 } & Readonly<
   Record<'data' | 'instances' | 'leases' | 'registry' | 'records' | 'queues', TextOption>
 >
+
+export const readyOption = (defaultMs: string): Option<number> =>
+  withDefault(
+    wholeNumber(1, 86_400_000),
+    defaultMs,
+    'how long all instances may take to become ready',
+  )
 
 export const upOptions: UpOptions = {
   port: withDefault(wholeNumber(0, 65_535), '8080', 'public port; 0 takes any free one'),
@@ -39,6 +47,7 @@ export const upOptions: UpOptions = {
     '20000',
     'how long an instance may take to shut down before it is killed',
   ),
+  'ready-ms': readyOption('60000'),
   leases: driver('leases'),
   registry: driver('the registry'),
   records: driver('records'),
@@ -58,9 +67,12 @@ export const up: Command = command({
     'on any address but loopback, one is generated if it is not set.',
   operands: [{ name: 'PLAN', about: 'a JavaScript module that exports "plan"' }],
   options: upOptions,
-  async run({ 'drain-ms': drainMaxMs, names = [], ...values }, [plan = '']) {
+  async run(
+    { 'drain-ms': drainMaxMs, 'ready-ms': readyMaxMs, names = [], ...values },
+    [plan = ''],
+  ) {
     const { runUp } = await import('./up.ts')
-    await runUp({ ...values, plan, drainMaxMs, names })
+    await runUp({ ...values, plan, drainMaxMs, readyMaxMs, names })
     return 0
   },
 })

@@ -91,7 +91,10 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
           )
           reject(new Error(`${reason}: ${details.join(', ')}`))
         }
-        const timer = setTimeout(() => fail(`not ready after ${timeoutMs} ms`), timeoutMs)
+        const timer = setTimeout(
+          () => fail(`not ready after ${timeoutMs} ms (--ready-ms allows more)`),
+          timeoutMs,
+        )
         const check = (): void => {
           const looping = statuses().some(({ state }) => state === 'quarantined')
           if (looping) fail('does not start')

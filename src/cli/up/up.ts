@@ -29,6 +29,8 @@ export interface UpRequest {
   /** `order=2,inventory=2` */
   readonly instances: string | undefined
   readonly drainMaxMs: number
+  /** Longest time for all instances to become ready. */
+  readonly readyMaxMs: number
   /** Engines by name or URL, as the plan offers them. */
   readonly otherwise: string
   readonly leases: string | undefined
@@ -39,12 +41,9 @@ export interface UpRequest {
   isPrinted?(line: string): boolean
 }
 
-/** Longest time for all instances to become ready. */
-const readyMaxMs = 60_000
-
 /** Resolves when all instances are ready. The process then runs until it receives a signal. */
 export async function runUp(request: UpRequest): Promise<void> {
-  const { host, port, names, drainMaxMs, otherwise } = request
+  const { host, port, names, drainMaxMs, readyMaxMs, otherwise } = request
   const token = resolveToken(host, process.env.HOLDFAST_TOKEN)
   // Services inherit this environment, and must not get operator access to each other.
   delete process.env.HOLDFAST_TOKEN

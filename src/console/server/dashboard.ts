@@ -2,11 +2,13 @@
  * The console as a handler of fetch or of `node:http`, for the user's own server. It reads only the query of an address
  * (`?file=page.js`, `?api=stream`), so it works under any prefix, whether or not a framework or proxy strips it.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { requireFunction, requireNode, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { isForged } from '../../services/access/cross-site.ts'
 import { getInspectable } from '../peers/inspectable.ts'
 import { createPeerViews } from '../peers/peer-views.ts'
@@ -47,6 +49,9 @@ export interface DashboardOptions<Native = unknown> {
 /** Sampling for the charts continues this long after the last client disconnects. */
 const idleMs = 3_600_000
 const knownOptions = optionNames<DashboardOptions>({ allow: true })
+
+/** Shared, so that a module which is evaluated again adds no views and no listener. */
+const viewsByPart = processWide('console.views', () => new WeakMap<object, LiveViews>())
 
 /**
  * Returns a handler that serves the console under any path, in Express, Fastify, NestJS, Hono or any fetch server. It shows every process of the namespace that has
@@ -101,10 +106,12 @@ export function dashboard<Native = unknown>(
       const file = query.get('file')
       return serveAsset(resolveAsset(file === null ? '/' : `/console/${file}`), '?file=')
     }
+    if (node.singleton) views ??= viewsByPart.get(part)
     if (views === undefined) {
       const failures = trackOutage(node, { task: 'the console', signal: part.signal })
       views = createLiveViews({ ...createPeerViews(node, part), idleMs, outage: failures })
       part.signal.addEventListener('abort', views.close)
+      viewsByPart.set(part, views)
     }
     return handleApiRequest(route, request, {
       views,

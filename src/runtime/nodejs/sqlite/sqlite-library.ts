@@ -48,8 +48,9 @@ export function loadSqlite(
   }
   if (affected) return affected
   const where = isBundled() ? ' next to the bundle, because a native package stays external' : ''
+  const traced = `. If it is installed, the build has not copied it; in Next.js, set outputFileTracingIncludes: { '/*': ['node_modules/{@photostructure/sqlite,node-gyp-build}/**'] }`
   throw new ConfigurationError(
-    `no SQLite for Node ${process.versions.node}: ${sqliteRemedy}${where}`,
+    `no SQLite for Node ${process.versions.node}: ${sqliteRemedy}${where}${traced}`,
     {
       details: { node: process.versions.node, reasons },
     },

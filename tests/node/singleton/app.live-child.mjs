@@ -1,0 +1,13 @@
+/** A module of an application. `processes.live.test.ts` loads it in two bundles, and under a file watcher's signal. */
+import { holdfast, InvalidArgumentError, UnavailableError } from 'holdfast'
+import { sqlite } from 'holdfast/drivers/sqlite'
+import { job, workflow } from 'holdfast/jobs'
+
+export async function evaluate(handler, options) {
+  const node = holdfast({ namespace: 'web', otherwise: sqlite('web.db'), ...options })
+  const mail = job(node, 'mail', { upgrade: { 1: (input) => input }, version: 2 })
+  mail.consume(handler)
+  const signup = workflow(node, 'signup', {}, (to, flow) => flow.run('mail', mail, to))
+  await node.start()
+  return { node, mail, signup, InvalidArgumentError, UnavailableError }
+}
