@@ -96,7 +96,6 @@ describe('a production build', { timeout }, () => {
     app.write({ 'lib/holdfast.js': definitions })
     const build = start([next, 'build'])
     expect(await build.exited, build.output).toEqual([0, null])
-    process.stdout.write(build.output)
   }, timeout)
 
   /** Outside the application, so that it cannot find the original `node_modules`. */

@@ -1,7 +1,7 @@
 /**
  * An upstream: client-side load balancing for a service that speaks HTTP, gRPC or any other protocol.
  */
-import { CapabilityMissingError, outcomeOf } from '../../errors.ts'
+import { CapabilityMissingError, ClosedError, outcomeOf } from '../../errors.ts'
 import type { Fields } from '../../observability/observer.ts'
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
@@ -12,7 +12,7 @@ import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { Endpoints } from '../discovery/discovery.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import { tlsOf } from '../gateway/route-options.ts'
@@ -154,6 +154,13 @@ function upstreamPart(
 
   const part: Upstream & Part = {
     ...lifecycle.running,
+    async quiesce() {
+      while (calls.count > 0 && !lifecycle.stopping.aborted) await calls.drained(1_000)
+      // Response bodies outlast their calls, and the drain closes those that nobody has begun to read.
+      await sleep(timers, 10_000, { signal: lifecycle.stopping, background: true }).catch(() => {})
+      if (lifecycle.stopping.aborted) return
+      await http.current?.drain(new ClosedError(`${subject} was replaced`))
+    },
     async start() {
       if (lifecycle.stopping.aborted) return
       if (network.httpClient !== undefined) await http()

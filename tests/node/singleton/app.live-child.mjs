@@ -1,6 +1,7 @@
 /** A module of an application. `processes.live.test.ts` loads it in two bundles, and under a file watcher's signal. */
-import { holdfast, InvalidArgumentError, UnavailableError } from 'holdfast'
+import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
+import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 
 export async function evaluate(handler, options) {

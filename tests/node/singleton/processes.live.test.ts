@@ -2,12 +2,14 @@ import { cpSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { emptyProject, root } from '../../package/installed-package.ts'
+import { emptyProject, packedPackage, root } from '../../package/installed-package.ts'
 
-const timeout = 240_000
+const timeout = 600_000
 const app = emptyProject()
 
 beforeAll(async () => {
+  // Only the complete build embeds the SQLite thread.
+  packedPackage()
   await build({
     input: join(root, 'tests/node/singleton/app.live-child.mjs'),
     platform: 'node',

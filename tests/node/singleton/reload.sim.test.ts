@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { schedule } from '../../../src/compute/index.ts'
 import { configuration, election, lock } from '../../../src/coordination/index.ts'
-import { cache, sessions } from '../../../src/data/index.ts'
+import { cache, sessions, store } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { job, schedules, workflow } from '../../../src/jobs/index.ts'
 import { queue, topic } from '../../../src/messaging/index.ts'
@@ -10,7 +10,7 @@ import { addressOf } from '../../../src/messaging/outbox/destination.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { fixedWindow, limiter } from '../../../src/resilience/index.ts'
 import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import { client, procedure, serve, service } from '../../../src/services/index.ts'
+import { client, procedure, serve, service, upstream } from '../../../src/services/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { saga, tcc } from '../../../src/transactions/index.ts'
 
@@ -209,6 +209,8 @@ function evaluate(node: HoldfastNode, version: number, log: string[]) {
       cancel() {},
     }),
     prices: cache<number>(node, 'prices', { ...source, save: async () => void note('save')() }),
+    codes: store(node, 'codes', { schema }),
+    billing: upstream(node, 'billing', { endpoints: [`127.0.0.1:${version}`], timeoutMs: 1_000 }),
     logins: sessions(node, 'logins', { schema, idleMs: 60_000 }),
     settings: configuration(node, 'settings', { schema, initial: 1 }),
     limit: limiter(node, 'limit', {
@@ -257,6 +259,9 @@ it(
     await Promise.all([first.flow.run(1), first.order.run(1), first.pay.run(1)])
     await Promise.all([first.prices.get('a'), first.prices.set('b', 1), first.logins.create(1)])
     expect(await first.limit.take('a')).toMatchObject({ remaining: 99 })
+    await first.codes.set('a', 1)
+    for await (const entry of first.codes.list()) expect(entry).toEqual({ key: 'a', value: 1 })
+    expect(await first.billing.run(({ address }) => address)).toBe('127.0.0.1:100')
     node.emit('leaseLost', { name: 'a', key: 'a', reason: 'a' })
     await pass(node, 5_000)
     const names =
