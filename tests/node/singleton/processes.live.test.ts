@@ -15,15 +15,18 @@ beforeAll(async () => {
     platform: 'node',
     tsconfig: false,
     logLevel: 'silent',
-    output: { file: join(app.folder, 'a.mjs'), codeSplitting: false, minify: true },
+    output: { dir: join(app.folder, 'a'), entryFileNames: 'app.js', minify: true },
   })
-  cpSync(join(app.folder, 'a.mjs'), join(app.folder, 'b.mjs'))
+  app.write({ 'package.json': '{ "type": "module" }' })
+  cpSync(join(app.folder, 'a'), join(app.folder, 'b'), { recursive: true })
   symlinkSync(join(root, 'node_modules'), join(app.folder, 'node_modules'))
 }, timeout)
 afterAll(() => app.remove())
 
 function run(code: string) {
-  app.write({ 'main.mjs': `import * as a from './a.mjs'\nimport * as b from './b.mjs'\n${code}` })
+  app.write({
+    'main.mjs': `import * as a from './a/app.js'\nimport * as b from './b/app.js'\n${code}`,
+  })
   return app.run('main.mjs')
 }
 
