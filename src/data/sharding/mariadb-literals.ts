@@ -3,6 +3,7 @@
  * hexadecimal, so nothing needs escaping.
  */
 import { ConfigurationError } from '../../errors.ts'
+import { limitPrepared } from '../sql/pool/mysql-statements.ts'
 import { withoutTrace } from '../sql/pool/mysql-trace.ts'
 
 export interface Mysql2Client {
@@ -69,6 +70,7 @@ export async function sendAs(
 ): ReturnType<Mysql2Client['query']> {
   const options = { ...caller.options, ...statement }
   if (!caller.isPrepared) return withoutTrace(client, () => client.query(options))
+  limitPrepared(client, options)
   const result = await withoutTrace(client, () => client.execute(options))
   if (caller.isOneOff) client.unprepare(options)
   return result

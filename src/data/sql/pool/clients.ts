@@ -2,6 +2,7 @@
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
 import { nameCustomTypes } from './custom-types.ts'
+import { limitPrepared } from './mysql-statements.ts'
 import { withoutTrace } from './mysql-trace.ts'
 import type { SqlClient, SqlRequest, SqlResult } from './types.ts'
 
@@ -120,6 +121,7 @@ const mysql: SqlClient = {
       return sendUpsert(connection, request)
     const method = isPrepared ? 'execute' : 'query'
     const statement = hasOptions(options) ? { sql: text, values, ...options } : text
+    if (isPrepared) limitPrepared(connection, statement)
     return withoutTrace(connection, () => (connection as Connection)[method](statement, values))
   },
   rowsOf(result) {
