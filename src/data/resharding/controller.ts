@@ -14,6 +14,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
 import { replicate } from '../sharding/broadcast/replication.ts'
 import { settleMigrations } from '../sharding/migrate/recovery.ts'
+import { recoverAbandoned } from '../sharding/pool/commit/branches.ts'
 import { getShard, openMap, type ShardMap, type ShardSet, writeMap } from '../sharding/shard-map.ts'
 import { bucketFinder, type SplitPlan } from '../sharding/split-ranges.ts'
 import { type MoveResult, moveBuckets } from './mover.ts'
@@ -148,6 +149,7 @@ export async function controlResharding(
     } catch (error) {
       if (signal.aborted) break
       await onFailure(error)
+      if (overruns > 0) await recoverAbandoned(set, signal)
       await sleep(runtime.timers, exponentialMs(backoff, ++failures), { signal }).catch(() => {})
     }
   }

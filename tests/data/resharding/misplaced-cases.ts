@@ -9,6 +9,8 @@ const orders = 'CREATE TABLE orders (id INT PRIMARY KEY, user_id INT, code VARCH
 const tables = { orders: 'user_id' }
 
 export function misplacedCases(fixture: Fixture): void {
+  lateUpdateCases(fixture)
+
   it('refuses misplaced rows and duplicates that would meet, before anything moves', async () => {
     const { a, b, c } = await fixture.databases(['a', 'b', 'c'], orders)
     const { node, resharding } = fixture.open({
@@ -70,6 +72,29 @@ export function misplacedCases(fixture: Fixture): void {
     await place.ask('DELETE FROM orders')
     expect(await run()).toEqual(committed)
     expect([await countIn(a, 'orders'), await countIn(b, 'orders')]).toEqual([0, 1])
+  })
+}
+
+function lateUpdateCases(fixture: Fixture): void {
+  it('keeps a row that was updated at the source after its last copy', async () => {
+    const { a, b, start } = await moving(
+      fixture,
+      tables,
+      [orders],
+      ['INSERT INTO orders VALUES (1, 1, NULL)'],
+    )
+    let written: Promise<unknown> | undefined
+    async function update(): Promise<void> {
+      if (!written && (await hasState(a, 'left')))
+        written ??= a.ask("UPDATE orders SET code = 'late'")
+      await written
+    }
+    const { run } = await start({ databases: { a: hooked(a, update), b } })
+    expect(await run()).toMatchObject({ reason: expect.stringContaining('"1" that were updated') })
+    expect(await countIn(a, "orders WHERE code = 'late'")).toBe(1)
+    await a.ask('DELETE FROM orders')
+    expect(await run()).toEqual(committed)
+    expect(await countIn(b, 'orders')).toBe(1)
   })
 }
 

@@ -25,6 +25,7 @@ import {
   saveCounts,
 } from './row-counts.ts'
 import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
+import { digestScope, readDigests } from './row-digests.ts'
 import { insertSql, type Selection } from './row-sql.ts'
 import {
   type Checksum,
@@ -53,6 +54,7 @@ interface Page {
   /** `undefined` if the page has a single key whose rows exceed the page size. */
   readonly rows: readonly TableRows[] | undefined
   readonly counts: readonly RowCount[]
+  readonly digests?: ReadonlyMap<string, number> | undefined
   readonly orphans: ReadonlyMap<string, number>
   readonly isLast: boolean
 }
@@ -119,6 +121,7 @@ function* readPage(copy: CopyContext): Steps<Page | undefined> {
   return {
     keys,
     counts,
+    digests: taken.isLarge ? undefined : yield* readDigests(source, copy, taken.keys),
     orphans: yield* countOrphans(source, copy, selections),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
     rows: taken.isLarge ? undefined : rows,
@@ -129,10 +132,11 @@ function* readPage(copy: CopyContext): Steps<Page | undefined> {
 /** Deletes by id rather than by range, because a change with a lower id can commit after the page was read. */
 function* acknowledge(
   source: Shard,
-  { keys, changeIds, counts }: Pick<Page, 'keys' | 'changeIds' | 'counts'>,
+  { keys, changeIds, counts, digests }: Pick<Page, 'keys' | 'changeIds' | 'counts' | 'digests'>,
 ): Steps<void> {
   yield logKeys(source, 'copied', keys)
   yield* saveCounts(source, [...keys.keys()], counts)
+  if (digests?.size) yield logKeys({ ...source, scope: digestScope(source) }, 'copied', digests)
   if (changeIds.length > 0)
     yield source.sql(`DELETE FROM holdfast_shard_change WHERE id IN (${changeIds})`)
 }

@@ -11,6 +11,7 @@ import type { Shard, Steps } from '../../sharding/shard.ts'
 import { queryEach } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { selectKeys } from './copy.ts'
+import { digestScope } from './row-digests.ts'
 import { keyColumns, type Layout } from './row-sql.ts'
 
 /** One for each table and key that has rows. */
@@ -42,8 +43,9 @@ export function* countRows(side: Side, layout: Layout, keys: readonly string[]):
 
 export const forgetCounts = (shard: Shard, keys: readonly string[]): Statement =>
   shard.sql(
-    `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${placeholders(keys)})`,
+    `DELETE FROM holdfast_shard_copied WHERE scope IN (?, ?) AND shard_key IN (${placeholders(keys)})`,
     countScope(shard),
+    digestScope(shard),
     ...keys,
   )
 

@@ -9,6 +9,7 @@ import type { Side } from '../schema/schema.ts'
 import { pageKeysMax, selectKeys } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
 import { forgetCounts, requireOnlyCopies } from './row-counts.ts'
+import { requireUnchanged } from './row-digests.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
 import { deletePage, pageRowsMax } from './row-steps.ts'
 
@@ -53,6 +54,7 @@ export function* deleteKeys(
   const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
   const atOnce = isEnforced ? schema.cyclic : 0
   const counted = yield* requireOnlyCopies(side, layout, keys)
+  yield* requireUnchanged(side, layout, keys)
   // The rows that a trigger adds cannot be told from those of another writer.
   let left = counted === undefined || schema.firesTriggers ? Number.POSITIVE_INFINITY : counted
   yield forgetCounts(shard, keys)

@@ -14,6 +14,7 @@ import type { Part } from '../../../../ports/node.ts'
 import { createLifecycle } from '../../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../../runtime/lifecycle/retry-loop.ts'
+import { sleep } from '../../../../runtime/sleep.ts'
 import { digestOf } from '../../guard/settings.ts'
 import type { Shard } from '../../shard.ts'
 import type { ShardSet } from '../../shard-map.ts'
@@ -118,6 +119,22 @@ export function createRecoveryScan(set: ShardSet): () => Promise<void> {
     if (++scans % scansPerCleanup !== 0 || hasOldBranch) return
     const beforeMs = set.node.runtime.clock.wallMs() - recordsRetainMs
     await settleAll(shards.map((shard) => requireBranches(set, shard).forget(beforeMs)))
+  }
+}
+
+/** For a mover that is kept waiting. No process with an atomic pool may be left to end the branches of one that crashed. */
+export async function recoverAbandoned(set: ShardSet, signal: AbortSignal): Promise<void> {
+  const stores = [...set.shards.values()].map((shard) => branchStoreOf(set, shard))
+  // Where they cannot be listed, no atomic pool has started. The mover reports a database that is down.
+  const lists = await Promise.all(stores.map((store) => store?.prepared().catch(() => [])))
+  if (!lists.flat().some((id) => id?.key.startsWith(prefixOf(set)))) return
+  const scan = createRecoveryScan(set)
+  try {
+    await scan()
+    await sleep(set.node.runtime.timers, scanMs, { signal })
+    await scan()
+  } catch (error) {
+    if (!signal.aborted) set.node.observer.event('branchRecoveryFailed', { name: set.name, error })
   }
 }
 
