@@ -88,6 +88,9 @@ export const node: Section = {
   shardMigrationSkipped: warn(
     '{name}: a migration has left out "{database}", which has none of the tables; create them with the option database of migrate()',
   ),
+  shardMigrationInterrupted: warn(
+    '{name}: a migration was interrupted and is incomplete in "{database}"; run the migrations again, which continues it',
+  ),
   shardMigrationUnchecked: warn(
     '{name}: an interrupted migration could not be ruled out or completed[: {error}]; the next migration completes it',
   ),

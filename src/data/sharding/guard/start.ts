@@ -7,6 +7,7 @@ import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { adoptBroadcast } from '../broadcast/membership.ts'
+import { warnIfUnfinished } from '../migrate/recovery.ts'
 import { readHoldings } from '../ownership.ts'
 import { createShard, type Shard } from '../shard.ts'
 import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
@@ -21,7 +22,11 @@ const backoff = { baseMs: 1_000, capMs: 60_000 }
 /** @throws {ConfigurationError} a database has lost its buckets. */
 export async function openShards(set: ShardSet, signal: AbortSignal): Promise<StoredMap> {
   const { node, name } = set
-  const stored = await adoptBroadcast(set)
+  const stored = await adoptBroadcast(set).catch(async (error: unknown) => {
+    // It may be why a table is missing.
+    if (error instanceof ConfigurationError) await warnIfUnfinished(set)
+    throw error
+  })
   const { map } = stored
   const partlyGuarded: string[] = []
   const inspected = await Promise.all(
@@ -53,7 +58,9 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
     })
   }
   // A database that is down must not delay the start again.
-  return inspected.every(({ length }) => length > 0) ? adoptBinaryCollations(set, stored) : stored
+  if (inspected.some(({ length }) => length === 0)) return stored
+  await warnIfUnfinished(set)
+  return adoptBinaryCollations(set, stored)
 }
 
 function installLater(set: ShardSet, shard: Shard, error: unknown, signal: AbortSignal): void {

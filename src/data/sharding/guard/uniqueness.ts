@@ -200,7 +200,7 @@ export function* rivalCounters(
 
 const counterRemedies = {
   postgres:
-    ', or give each sequence its own offset, as in ALTER SEQUENCE … INCREMENT BY 64 RESTART WITH an unused id',
+    ', or give each sequence its own offset, as in ALTER SEQUENCE … INCREMENT BY 64 START WITH an unused id RESTART',
   mysql: ', or give each database its own auto_increment_offset under one auto_increment_increment',
   sqlite: '',
 }
@@ -233,7 +233,7 @@ export function describeLocalUniqueness(
     if (isPrimary || missing.length === 0 || problems.has(subject)) continue
     problems.set(
       subject,
-      `the unique index on ${subject} holds only within one shard, because it lacks ${missing}; keep its values unique yourself, for example in a table that is not sharded`,
+      `the unique index on ${subject} holds only within one shard, because it lacks ${missing}; to rule out duplicates from concurrent writes, also insert its values into a table that is not sharded`,
     )
   }
   return [...problems.values()]

@@ -1,8 +1,10 @@
 /**
- * What Postgres fixes once for a whole statement, and its parts must therefore be told: the types of parameters, and the time.
+ * What a database fixes once for a whole statement, and its parts must therefore be told: the types of parameters, and the time.
  */
-import type { Call, Parameter } from '../../sql/syntax/tree.ts'
-import { descendants, type SyntaxNode } from '../../sql/syntax/walk.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
+import type { Parameter } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
+import { isClock } from '../../sql/volatile.ts'
 import { runOne } from '../query/merging/gather.ts'
 import { joinNodes } from '../query/physical.ts'
 import { identifier, raw } from '../query/tree.ts'
@@ -42,20 +44,12 @@ export async function repeatedParameterTypes(run: Run): Promise<ReadonlyMap<numb
   return types
 }
 
-const isClock = (node: SyntaxNode): node is Call =>
-  node.kind === 'call' &&
-  /^(now|(current|transaction|statement)_timestamp|current_time|localtime(stamp)?)$/.test(node.name)
+const mysqlDatetimes = /^(now|(current|utc)_timestamp|localtime(stamp)?)$/
 
-const comparesRows = (node: SyntaxNode): boolean =>
-  ('order' in node && node.order.length > 0) ||
-  (node.kind === 'call' && node.isDistinct) ||
-  (node.kind === 'select' && (!!node.distinct || node.groups.length > 0)) ||
-  node.kind === 'set operation'
-
-/** Each database has its own `now()`, which would set apart the rows that a query sorts or groups by their age. */
+/** Each database has its own `now()`, which would set apart rows of the same age. A condition keeps it, so that clock skew hides no new row. */
 export async function clockReplacements(run: Run): Promise<Run['replacements']> {
   const { text, tree } = run.statement
-  if (run.targets.length === 1 || !/now|_time|localtime/i.test(text)) return []
+  if (run.targets.length === 1 || !/now|time|date/i.test(text)) return []
   const nodes = descendants(tree)
   const calls = nodes
     .filter((node) => node.kind === 'select')
@@ -67,7 +61,22 @@ export async function clockReplacements(run: Run): Promise<Run['replacements']> 
       ].flatMap(({ expression }) => partsOf(expression)),
     ])
     .filter(isClock)
-  if (calls.length === 0 || !nodes.some(comparesRows)) return []
+    .filter(({ name }) => run.dialect.name === 'postgres' || mysqlDatetimes.test(name))
+  const isPostgres = run.dialect.name === 'postgres'
+  // MySQL names an output by its text.
+  const namesOutput = nodes
+    .flatMap((node) => (node.kind === 'select' ? node.outputs : []))
+    .some(({ alias, expression }) => !alias && descendants(expression).some(isClock))
+  if (calls.length === 0 || (!isPostgres && namesOutput)) return []
+  if (!isPostgres) {
+    const list = calls.map(({ start, end }, at) => `concat(${text.slice(start, end)}) as t${at}`)
+    const [row] = (await runOne(run.merger, { text: `select ${list}`, values: [] })).rows
+    return calls.map(({ start, end }, at) => ({
+      start,
+      end,
+      node: raw`(timestamp '${textOf(row?.[`t${at}`])}')`,
+    }))
+  }
   const literals = calls.map((_, at) => `holdfast_${at}`)
   const outputs = calls.map(({ start, end }, at) => `${text.slice(start, end)} as ${literals[at]}`)
   const { rows } = await runOne(run.merger, { text: `select ${outputs}`, values: [], literals })

@@ -69,10 +69,8 @@ export function executeMerged(
         replacements,
         partitions: { ...partitions, staged },
       }
-      if (isPostgres) {
-        run = { ...run, parameterTypes: await repeatedParameterTypes(run) }
-        replacements.push(...(await clockReplacements(run)))
-      }
+      if (isPostgres) run = { ...run, parameterTypes: await repeatedParameterTypes(run) }
+      replacements.push(...(await clockReplacements(run)))
       for (const step of steps) {
         const { select, goal } = step
         if (goal === 'result') return runResult(run, step)

@@ -167,7 +167,8 @@ export async function executeData(
   const { set, home } = draft
   draft.router ??= await readRouter(draft)
   const access = createAccess(draft, draft.router)
-  const { userFunctions } = await catalogOf(draft.router).get()
+  // It waits for all databases, because the next statement needs their connections.
+  const { userFunctions } = await access.read('all', catalogOf(draft.router).get)
   const requests = perTableRequests(draft, statement, request, userFunctions)
   if (requests === undefined) {
     const named = descendants(statement.tree).flatMap((node) =>

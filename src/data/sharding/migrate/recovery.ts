@@ -212,6 +212,35 @@ export async function peekJournal(set: ShardSet): Promise<JournalState<Shard> | 
   return readJournal(set, shards)
 }
 
+/** For the start, which leaves the rest to a process with the time and the privileges for DDL. It writes nothing. */
+export async function warnIfUnfinished(set: ShardSet): Promise<void> {
+  const { node, name } = set
+  const shards = sortedShards(set)
+  if (shards[0]?.dialect.name === 'sqlite') return
+  const withoutTable = (error: unknown) =>
+    outcomeOf(error) === 'invalid' ? [] : Promise.reject(error)
+  try {
+    const withJournal = await Promise.all(
+      shards.map((shard) =>
+        readRecord(shard, 'head').then((head) => [{ shard, head }], withoutTable),
+      ),
+    )
+    if (!withJournal.flat().some(({ head }) => head)) return
+    // A running migration holds its locks. It can begin or end during the read.
+    const isIdle = async () => (await Promise.all(shards.map(isUnlocked))).every(Boolean)
+    if (!(await isIdle())) return
+    const { unfinished, missing } = await readJournal(
+      set,
+      withJournal.flat().map(({ shard }) => shard),
+    )
+    if (!unfinished || !(await isIdle())) return
+    const database = missing?.shards.map((shard) => shard.name).join('", "')
+    node.observer.event('shardMigrationInterrupted', { name, database })
+  } catch (error) {
+    node.observer.event('shardMigrationUnchecked', { name, error })
+  }
+}
+
 export async function recover(
   set: ShardSet,
   state: JournalState<Shard> | undefined,

@@ -1,6 +1,8 @@
 /** Applies one statement of DDL as part of a change. */
+import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
 import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
+import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import { writeBroadcast } from './broadcast.ts'
@@ -10,6 +12,7 @@ import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
 import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
+import { logicalName } from './names.ts'
 import { applyChange, reportProgress, unfinishedError, wasRejected } from './recovery.ts'
 import { dropInvalidIndex, readDdlContext } from './schema.ts'
 
@@ -59,8 +62,25 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
   }))
 }
 
+/** The columns whose sequences repeat each other's ids, if the statement can reset their offsets. */
+async function repeatingColumns(
+  { set, map, holders }: Draft,
+  ddl: TokenizedStatement,
+): Promise<string[]> {
+  const mayReset =
+    ddl.tokens[0]?.key !== 'create' && (hasKeyword(ddl, 'restart') || hasKeyword(ddl, 'increment'))
+  if (!mayReset || !map || set.guard === false) return []
+  const all = await Promise.all(
+    holders.map((shard) => shard.read(readUniqueness(shard, set.tables))),
+  )
+  return [...rivalCounters(set, all)]
+    .filter(([lower, higher]) => higher.next - lower.next < rangeMin)
+    .map(([{ table, column }]) => `${logicalName(set, table)}.${column}`)
+}
+
 export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
   const planned = await plan(draft, ddl)
+  const repeating = await repeatingColumns(draft, ddl)
   draft.router = undefined
   for (const shard of draft.members) {
     const steps = stepsFor(planned, shard)
@@ -69,6 +89,12 @@ export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement):
       reportProgress(draft.set, shard, step, at + 1, steps.length)
     }
   }
+  const reset = (await repeatingColumns(draft, ddl)).find((column) => !repeating.includes(column))
+  if (reset)
+    throw unsupportedSql(
+      `After this statement, the shards would generate the same ids for ${reset}`,
+      'Leave the sequences as they are, or give each its own START WITH and RESTART through each()',
+    )
   draft.steps.push(...planned)
   if (mayChangeCopies(draft.set, ddl)) await repairCopies(draft)
 }

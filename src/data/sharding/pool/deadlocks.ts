@@ -52,7 +52,7 @@ export function routerIn(transaction: PoolTransaction, router: Router): Router {
 }
 
 /**
- * Reads on another connection of MySQL. That queues behind any DDL which waits for the transaction, by default for a year. A
+ * Reads on another connection. On MySQL that queues behind any DDL which waits for the transaction, by default for a year. A
  * timeout costs three round trips, so only a slow read is repeated with one.
  */
 export async function readBeside<Result>(
@@ -69,7 +69,7 @@ export async function readBeside<Result>(
       results = await new Promise((resolve, reject) => {
         const { timers } = context.set.node.runtime
         const timer = mayAbandon ? timers.schedule(checkMs, () => resolve([])) : undefined
-        void withSettings('mysql', tx, settings, () => work(tx))
+        void withSettings(context.engine, tx, settings, () => work(tx))
           .then((result) => resolve([result]), reject)
           .finally(() => timer?.cancel())
       })

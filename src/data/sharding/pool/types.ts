@@ -42,6 +42,8 @@ export interface ShardAccess {
   readonly keys: readonly CanonicalKey[]
   /** Whether waiting for another connection could deadlock. */
   readonly holdsConnections: boolean
+  /** Whether the statement is outside a transaction. */
+  readonly isAutocommit?: boolean
   /** Whether `write` takes several keys. */
   readonly isAtomic: boolean
   /** Sees the open transaction's own writes. */
@@ -50,6 +52,8 @@ export interface ShardAccess {
   readonly readPrimary: ReadShards
   /** As `readPrimary`, also where a snapshot of MySQL hides newer rows. A database can appear twice. */
   readonly readKeys?: ReadShards
+  /** As `readPrimary`, for what a unique index would check: any shard at any isolation level. */
+  readonly readUnique?: ReadShards
   /** Fences the keys, and runs the work once, with a target for each database. Its statements apply together or not at all. */
   write<Result>(
     keys: readonly CanonicalKey[],

@@ -8,13 +8,16 @@ import type { Shard } from '../shard.ts'
 
 /**
  * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
- * index is a unique one with a condition or expression, or an exclusion constraint.
+ * index is a unique one with a condition or expression, or an exclusion constraint. `unique` gives a key's name as errors have it,
+ * and `clock` is a table whose defaults may read the time.
  */
 export type Fact = readonly [
   kind:
     | 'column'
     | 'key'
     | 'index'
+    | 'unique'
+    | 'clock'
     | 'schema'
     | 'mode'
     | 'trigger'
@@ -58,6 +61,11 @@ function postgresFacts(names: string): string[] {
        unnest(conkey, confkey) WITH ORDINALITY AS k (own, other, place), pg_attribute a, pg_attribute b
      WHERE ${isOurs} AND convalidated AND pg_table_is_visible(p.oid)
        AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
+    `${fact(`'unique', t.relname, i.relname, 0, indexrelid::text`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
+     WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary`,
+    `${fact(`'clock', relname`)} FROM pg_class t JOIN pg_attribute ON attrelid = t.oid
+     WHERE ${isOurs} AND atthasdef AND format_type(atttypid, NULL) ~ '^(time|date)'`,
     `${fact(`'schema', nspname`)} FROM pg_namespace WHERE oid IN (SELECT relnamespace FROM pg_class t WHERE ${isOurs})`,
     `${fact(`'view', relname`)} FROM pg_class t WHERE relkind IN ('v', 'm') AND ${isUsers('pg_class')}`,
     `${fact(`'view', relname`)} FROM (${partitionsSql(names)}) AS partitions`,
@@ -78,6 +86,10 @@ function mysqlFacts(names: string): string[] {
      FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
     `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
      FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
+    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), 0, index_name`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0 AND seq_in_index = 1 AND index_name <> 'PRIMARY'`,
+    `${fact(`'clock', table_name`)} FROM information_schema.columns
+     WHERE ${isOurs} AND (LOWER(column_default) LIKE '%timestamp%' OR column_default LIKE '%now(%' OR extra LIKE '%on update%')`,
     fact(`'schema', DATABASE()`),
     ...['ANSI_QUOTES', 'NO_BACKSLASH_ESCAPES'].map(
       (mode) => `${fact(`'mode', '${mode}'`)} FROM DUAL WHERE @@sql_mode LIKE '%${mode}%'`,

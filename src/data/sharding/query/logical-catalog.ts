@@ -25,6 +25,12 @@ export interface ForeignKey {
   readonly parentColumns: readonly string[]
 }
 
+export interface UniqueIndex {
+  /** As the errors of a physical table have it. */
+  readonly name: string
+  readonly columns: readonly QueryColumn[]
+}
+
 /** Tables have their logical names, and functions are in lower case. */
 export interface QueryCatalog {
   /** The schemas of the tables. On MySQL these are the names of the databases. */
@@ -40,12 +46,16 @@ export interface QueryCatalog {
   readonly primaryKeys: ReadonlyMap<string, readonly string[]>
   /** With the primary keys. A database enforces each in one physical table only. */
   readonly uniqueKeys: ReadonlyMap<string, readonly (readonly string[])[]>
+  /** Those of them that are neither primary nor deferrable. */
+  readonly secondaryUniques: ReadonlyMap<string, readonly UniqueIndex[]>
   /** The other indexes on which rows can conflict. An empty name stands for an expression. */
   readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
   readonly foreignKeys: readonly ForeignKey[]
-  /** With the partitions of the tables, which also show their rows under another name. */
+  /** The tables whose defaults may read the time. */
+  readonly timestamped: ReadonlySet<string>
   /** The SQL modes of MySQL under which a database reads quotes or backslashes differently from the parser. */
   readonly quotingModes: ReadonlySet<string>
+  /** With the partitions of the tables, which also show their rows under another name. */
   readonly views: ReadonlySet<string>
   /** On MySQL, the physical tables with an INSERT trigger of the user. */
   readonly triggered: ReadonlySet<string>
@@ -88,6 +98,7 @@ function keysOf(facts: TableFacts, logicalNames: ReadonlyMap<unknown, string>) {
   return [...groupFacts(parts, (fact) => `${fact[4]} ${fact[5]}`).values()]
     .filter((key) => key.every(([, , column]) => column !== null))
     .map((key) => ({
+      name: facts.find(([kind, , , , id]) => kind === 'unique' && id === key[0]?.[4])?.[2],
       isPrimary: key[0]?.[4] === 'PRIMARY',
       columns: key.map(([, , column]) => column),
       parent: logicalNames.get(key[0]?.[5]) ?? String(key[0]?.[5] ?? ''),
@@ -116,7 +127,7 @@ function describeTable(
   for (const { name } of columns) others.delete(name)
   const keys = inAll(
     existing.map((facts) => keysOf(facts, logicalNames)),
-    (key) => JSON.stringify(key),
+    (key) => JSON.stringify({ ...key, name: undefined }),
   )
   const qualified = ({ name }: QueryColumn): string => `${table}.${name}`
   return {
@@ -127,6 +138,11 @@ function describeTable(
     renamed: lists.some(({ length }) => length === columns.length) ? [] : [...others],
     primaryKey: keys.find(({ isPrimary }) => isPrimary)?.columns ?? [],
     uniqueKeys: keys.filter(({ parent }) => !parent).map((key) => key.columns),
+    secondaryUniques: keys.flatMap(({ name, parent, columns: parts }) =>
+      name && !parent
+        ? { name, columns: parts.flatMap((part) => columns.filter((one) => one.name === part)) }
+        : [],
+    ),
     conflictIndexes: inAll(existing.map(conflictIndexesOf), String),
     foreignKeys: keys.filter(({ parent }) => parent).map((key) => ({ ...key, table })),
   }
@@ -164,6 +180,8 @@ export function logicalCatalog(
     retyped: new Set(described.flatMap(({ retyped }) => retyped)),
     primaryKeys: new Map(described.map(({ table, primaryKey }) => [table, primaryKey])),
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
+    secondaryUniques: new Map(described.map((one) => [one.table, one.secondaryUniques])),
+    timestamped: new Set([...named('clock')].map((name) => logicalNames.get(name) ?? name)),
     conflictIndexes: new Map(described.map((one) => [one.table, one.conflictIndexes])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),
     quotingModes: named('mode'),

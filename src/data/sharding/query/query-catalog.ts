@@ -2,12 +2,13 @@
  * One cache of the catalog for `query()` and the pool. Each database is read on its own, so one that is down delays nobody.
  */
 
-import { outcomeOf } from '../../../errors.ts'
+import { ClosedError, outcomeOf } from '../../../errors.ts'
+import { type Outage, trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { QueryResult, Statement } from '../dialects.ts'
 import type { ReadTarget } from '../pool/types.ts'
 import type { Router } from '../router.ts'
 import { type Shard, shardError } from '../shard.ts'
-import { getShard } from '../shard-map.ts'
+import { getShard, type ShardSet } from '../shard-map.ts'
 import { factsText, selectFacts } from './catalog-facts.ts'
 import { logicalCatalog, type QueryCatalog } from './logical-catalog.ts'
 import { unsupported } from './tree.ts'
@@ -80,6 +81,21 @@ function requireSettled(table: string, { renamed }: QueryCatalog): void {
 const serialized = (catalog: QueryCatalog): string =>
   JSON.stringify(Object.values(catalog).map((items) => [...items]))
 
+const outages = new WeakMap<Shard, Outage>()
+
+/** Statements go on with the old catalog, so nothing else would show that it cannot be read. */
+function reported<Result>(
+  { node, name }: ShardSet,
+  shard: Shard,
+  refresh: Promise<Result>,
+): Promise<Result> {
+  const task = `catalog refresh of the shards "${name}" in "${shard.name}"`
+  const outage = outages.get(shard) ?? trackOutage(node, { task })
+  outages.set(shard, outage)
+  refresh.then(outage.recovered, (error) => error instanceof ClosedError || outage.failed(error))
+  return refresh
+}
+
 function createCache({ set, owners }: Router): CatalogCache {
   const { clock } = set.node.runtime
   const tables = [...set.tables.keys(), ...set.broadcast]
@@ -118,7 +134,7 @@ function createCache({ set, owners }: Router): CatalogCache {
     const nowMs = clock.monotonicMs()
     refreshAtMs = nowMs + refreshMs
     const shards = [...new Set(owners)].map((name) => getShard(set, name))
-    return Promise.any(shards.map((shard) => read(shard, nowMs, shard.run)))
+    return Promise.any(shards.map((shard) => reported(set, shard, read(shard, nowMs, shard.run))))
       .catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
       .finally(() => {
         loading = undefined
@@ -132,7 +148,7 @@ function createCache({ set, owners }: Router): CatalogCache {
     }
     if (catalog && clock.monotonicMs() < refreshAtMs) return catalog
     loading ??= load()
-    loading.catch(() => {}) // the caller's own statement reports a database that is down
+    loading.catch(() => {}) // reported for each database
     return catalog ?? loading
   }
 

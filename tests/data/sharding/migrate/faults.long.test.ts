@@ -35,13 +35,17 @@ function crashCases(engine, migrated) {
   })
 
   it('continues or discards a statement that one database rejects', async () => {
-    const { shop, real } = await migrated()
+    const { shop, real, open } = await migrated()
     const [{ id }] = await rowsOf(real.b, 'SELECT id FROM users')
     await shop.pool().query(`INSERT INTO orders VALUES (99, ${id}, ${id})`)
     const index = (name) =>
       `CREATE UNIQUE INDEX ${engine === 'postgres' ? 'CONCURRENTLY' : ''} ${name} ON orders (user_id)`
     const partial = { outcome: 'unknown', message: expect.stringContaining('"b"') }
     await expect(shop.migrate(index('one'))).rejects.toMatchObject(partial)
+    const { node } = open()
+    const event = vi.spyOn(node.observer, 'event')
+    await node.start()
+    expect(event).toHaveBeenCalledWith('shardMigrationInterrupted', { name: 'shop', database: 'b' })
     await expect(shop.migrate('ALTER TABLE users ADD x int')).rejects.toThrow(/earlier migration/)
     expect(await shop.resharding.run({ databases: ['a'] })).toMatchObject({
       reason: expect.stringContaining('earlier migration'),

@@ -19,10 +19,15 @@ export function clientCases(fixture: PoolFixture): void {
 
   it('runs the queued statements of a connection in order', () =>
     fixture.same((pool) =>
-      fixture.withConnection(pool, (connection) => {
+      fixture.withConnection(pool, async (connection) => {
         const read = 'SELECT name FROM users WHERE id = 1'
         const texts = ['BEGIN', "UPDATE users SET name = 'x' WHERE id = 1", read, 'ROLLBACK', read]
-        return Promise.all(texts.map((text) => fixture.run(connection, text)))
+        const results: unknown[] = []
+        for (const text of texts) {
+          results.push(fixture.run(connection, text))
+          if (pool === fixture.twin) await results.at(-1) // pg has deprecated its own queue
+        }
+        return Promise.all(results)
       }),
     ))
 

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
 import { type PoolFixture, rowsOf } from './fixture.ts'
 
@@ -72,5 +72,28 @@ export function migrationCases(fixture: PoolFixture): void {
       outcome: 'unknown',
       details: { committedIn: 'a' },
     })
+  })
+}
+
+export function sequenceCases(fixture: PoolFixture): void {
+  it.runIf(fixture.engine === 'postgres')('keeps the offsets of sequences', async () => {
+    const { shop, pool } = fixture
+    await pool.query('ALTER TABLE users ADD number serial UNIQUE')
+    onTestFinished(() => pool.query('ALTER TABLE users DROP number'))
+    const alter = 'ALTER SEQUENCE users_number_seq'
+    const offset = (clause) =>
+      shop.each((tx, { name }) =>
+        tx.query(`${alter} INCREMENT 2 ${clause} ${name === 'a' ? 101 : 102}`),
+      )
+    await offset('RESTART')
+    for (const text of [
+      'TRUNCATE users RESTART IDENTITY CASCADE',
+      `${alter} RESTART 500`,
+      `${alter} INCREMENT 1`,
+    ])
+      await expect(pool.query(text)).rejects.toThrow(/same ids for users.number/)
+    expect(await rowsOf(pool, 'SELECT id FROM users')).toHaveLength(8)
+    await offset('START')
+    await pool.query('TRUNCATE users RESTART IDENTITY CASCADE')
   })
 }

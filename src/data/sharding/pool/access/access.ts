@@ -115,6 +115,7 @@ export class StatementAccess implements ShardAccess {
   readonly router: Router
   readonly client: ShardAccess['client']
   readonly isAtomic: boolean
+  readonly isAutocommit: boolean
   readonly session: SessionState
   readonly #facts: StatementFacts
 
@@ -122,6 +123,7 @@ export class StatementAccess implements ShardAccess {
     this.router = router
     this.client = session.context.client
     this.isAtomic = session.context.isAtomic
+    this.isAutocommit = !session.transaction
     this.session = session
     this.#facts = facts
   }
@@ -137,6 +139,7 @@ export class StatementAccess implements ShardAccess {
   readonly read: ReadShards = (scope, work) => this.#reader('any server')(scope, work)
   readonly readPrimary: ReadShards = (scope, work) => this.#reader('primary')(scope, work)
   readonly readKeys: ReadShards = (scope, work) => this.#reader('keys')(scope, work)
+  readonly readUnique: ReadShards = (scope, work) => this.#reader('unique')(scope, work)
   readonly tableless: Send = (request) => sendTableless(this.session, request)
 
   readonly unsharded: ShardAccess['unsharded'] = async (request, isWrite) => {
@@ -214,7 +217,7 @@ export class StatementAccess implements ShardAccess {
       throw lastValueError(this.#facts)
   }
 
-  #reader(purpose: 'any server' | 'primary' | 'keys'): ReadShards {
+  #reader(purpose: 'any server' | 'primary' | 'keys' | 'unique'): ReadShards {
     const isPrimary = purpose !== 'any server'
     const session = this.session
     const { settings, signal, context } = session
@@ -231,10 +234,10 @@ export class StatementAccess implements ShardAccess {
             )
           }
           const read = isPrimary
-            ? readNewest(transaction, this.router, purpose === 'keys')
+            ? readNewest(transaction, this.router, purpose)
             : readInTransaction(transaction, this.router)
           return read(scope, (targets) => {
-            this.#requireLastWriter(targets.map(({ view }) => view.shard))
+            if (purpose !== 'unique') this.#requireLastWriter(targets.map(({ view }) => view.shard))
             return work(targets)
           })
         })

@@ -183,32 +183,39 @@ async function readInSnapshots<Result>(
 /**
  * A write of MySQL sees the newest rows, and a read in its transaction does not. So this reads on other connections, except
  * where the transaction has written.
- * @param mayRepeat reads both ways there, so a row can appear twice.
+ * @param purpose `keys` reads both ways there, so a row can appear twice. `unique` reads like this on Postgres too if the
+ * transaction keeps a snapshot, and so adds no database to it.
  */
 export function readNewest(
   transaction: PoolTransaction,
   router: Router,
-  mayRepeat: boolean,
+  purpose: 'primary' | 'keys' | 'unique',
 ): ReadShards {
   const { context, locals } = transaction
+  const isPostgres = context.engine === 'postgres'
+  const isBeside = async () =>
+    purpose === 'unique'
+      ? transaction.keepsSnapshot()
+      : !isPostgres && (await transaction.isolation()) === 'repeatable read'
   const outside = (view: ShardView): ReadTarget => ({
     view,
     use: (work) => readBeside(transaction, view.shard, work),
   })
   return async (scope, work) => {
-    const isPlain = context.engine === 'postgres' || scope === 'any' || scope.length === 0
-    if (isPlain || (await transaction.isolation()) !== 'repeatable read')
+    if (scope === 'any' || scope.length === 0 || !(await isBeside()))
       return readInTransaction(transaction, router)(scope, work)
     return withViews(router, scope, async (views) => {
       const own = views.flatMap((view) => {
         const local = locals.get(view.shard)
-        return local && transaction.progress.writers.has(local) ? [targetOf(local, view)] : []
+        return local && (isPostgres || transaction.progress.writers.has(local))
+          ? [targetOf(local, view)]
+          : []
       })
       const others = views.filter(
-        (view) => mayRepeat || !own.some((target) => target.view === view),
+        (view) => purpose === 'keys' || !own.some((target) => target.view === view),
       )
       const isStale = own.some(({ view }) => locals.get(view.shard)?.view !== view)
-      if (isStale && !mayRepeat)
+      if (isStale && purpose === 'primary')
         return { result: await readInTransaction(transaction, router)(scope, work) }
       const result = await work([...others.map(outside), ...own])
       return (await confirmAll(router, views)) ? { result } : undefined

@@ -17,9 +17,9 @@ import { targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows } from './new-rows.ts'
 
 /** Each physical table repeats the parameters of a row on MySQL. */
-const comparisonsPerQuery = 4_000
+export const comparisonsPerQuery = 4_000
 
-const keysOf = ({ schema }: Plan, table: string) => [
+export const keysOf = ({ schema }: Plan, table: string): string[] => [
   ...schema.shardKey(table),
   ...schema.tableKey(table),
 ]

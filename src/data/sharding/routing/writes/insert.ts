@@ -16,7 +16,9 @@ import { followsKey, type TableUse } from '../plan.ts'
 import { literalSql } from '../schema.ts'
 import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
+import { clockEdits } from './clock.ts'
 import { globalUniques, requireLocalConflicts } from './conflicts.ts'
+import { requireUniqueInsert } from './duplicates.ts'
 import { otherKeysRefusal, requireRepeatable, targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
 import { redirectUpsert } from './redirected-upsert.ts'
@@ -80,11 +82,16 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
     const result = error instanceof InvalidArgumentError && (await redirectUpsert(call, insert))
     return result || Promise.reject(error)
   }
+  await requireUniqueInsert(call, insert, placed)
   const names = readers[0] ? namesOf(plan, values) : new Map()
-  function physical(table: string, own: readonly NewRow[]): SqlRequest {
+  function physical(
+    table: string,
+    own: readonly NewRow[],
+    clock: readonly Edit[] = [],
+  ): SqlRequest {
     const naming = { names: names.set(insert.table, [table]), values }
     const isWhole = own.length === rows.length
-    if (isWhole && edits.length === 0) return rewritten(plan, request, naming)
+    if (isWhole && edits.length === 0) return rewritten(plan, request, naming, clock)
     const parts = [
       { start: 0, end: first?.row?.start ?? 0 },
       ...separated(
@@ -93,7 +100,7 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
       ),
       { start: rows.at(-1)?.row?.end ?? 0, end: plan.statement.text.length },
     ]
-    const all = [...tableEdits(plan, naming), ...edits]
+    const all = [...tableEdits(plan, naming), ...edits, ...clock]
     return { ...request, ...render(plan.statement, values, all, isWhole ? undefined : parts) }
   }
   if (keys.length === 1 && rows.every(({ table }) => table === first.table))
@@ -109,8 +116,10 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
     const maySkip = insert.conflict?.action === 'ignore' || !!insert.conflict?.conditions[0]
     const isInOrder = maySkip && insert.returning.length > 0
     const batches = batchesOf(rows, targets, isInOrder)
+    const clock = batches[1] ? await clockEdits(call, insert, targets) : []
     const results: SqlResult[] = []
-    for (const batch of batches) results.push(await batch.send(physical(batch.table, batch.rows)))
+    for (const batch of batches)
+      results.push(await batch.send(physical(batch.table, batch.rows, clock)))
     return combineBatches(call, insert, rows, batches, results)
   })
 }

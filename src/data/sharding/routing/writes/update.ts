@@ -4,7 +4,7 @@
 import type { SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
-import type { UpdateOrDelete } from '../../../sql/syntax/tree.ts'
+import type { Edit, UpdateOrDelete } from '../../../sql/syntax/tree.ts'
 import { dialects } from '../../dialects.ts'
 import type { WriteTarget } from '../../pool/types.ts'
 import { canonicalKey, keySeparator } from '../../shard-key.ts'
@@ -15,6 +15,8 @@ import { followsTable, type Plan, type TableUse } from '../plan.ts'
 import { amongSql, kindOfType } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
+import { clockEdits } from './clock.ts'
+import { requireUniqueUpdate } from './duplicates.ts'
 import { andWhere, confine, findKeys, requireRepeatable, rowsOf, targetOf } from './find-keys.ts'
 
 export async function executeUpdateOrDelete(
@@ -36,16 +38,17 @@ export async function executeUpdateOrDelete(
   const namingOf = (own: Keys): Naming => ({ names: namesOf(plan, values, own), values, keys: own })
   // A key that was found through a foreign key is also stated, because only that key is fenced.
   const isConfined = isNamed && keys.length === 1 && plan.sharded.length === 1
-  const physical = (naming: Naming) =>
+  const physical = (naming: Naming, clock: readonly Edit[] = []) =>
     rewritten(
       plan,
       request,
       naming,
-      isConfined ? [] : confine(plan, tree, target, naming, isSafeMode),
+      isConfined ? clock : [...clock, ...confine(plan, tree, target, naming, isSafeMode)],
     )
   const all = namingOf(keys)
   const isSplit = all.names.get(target.reference)?.length !== 1
   if (keys[0] === undefined) return runWithoutRows(access, physical(all))
+  await requireUniqueUpdate(call, tree, all)
   if (keys.length === 1 && !isSplit) return access.writeOne(keys[0], physical(all))
   if (tree.order[0] && tree.returning[0])
     throw unsupportedSql(
@@ -57,14 +60,15 @@ export async function executeUpdateOrDelete(
     throw splitRefusal(target, 'sql_safe_updates cannot check it')
   if (!mustChoose || keys.length > 1) requireRepeatable(plan, tree)
   return access.write(keys, async (databases) => {
+    const clock = isSplit || databases[1] ? await clockEdits(call, tree, databases) : []
     const results: SqlResult[] = []
     for (const database of databases) {
       const naming = namingOf(database.keys)
       const tables = naming.names.get(target.reference) ?? []
       const requests =
         mustChoose && tables.length > 1
-          ? await chooseRows(call, tree, database, naming)
-          : tables.map((name) => physical(inTable(plan, target, naming, name)))
+          ? await chooseRows(call, tree, database, naming, clock)
+          : tables.map((name) => physical(inTable(plan, target, naming, name), clock))
       for (const each of requests) results.push(await database.send(each))
     }
     return access.client.combine(results)
@@ -125,6 +129,7 @@ async function chooseRows(
   tree: UpdateOrDelete,
   { send }: WriteTarget,
   naming: Naming,
+  clock: readonly Edit[],
 ): Promise<SqlRequest[]> {
   const { access, plan, request } = call
   const { schema } = plan
@@ -175,7 +180,7 @@ async function chooseRows(
     const filter = tree.where ? [replace(tree.where, ` ${condition} `)] : andWhere(tree, condition)
     return {
       ...request,
-      ...render(plan.statement, request.values, [...tableEdits(plan, own), ...filter]),
+      ...render(plan.statement, request.values, [...tableEdits(plan, own), ...filter, ...clock]),
     }
   })
 }
