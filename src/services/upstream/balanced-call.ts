@@ -255,7 +255,7 @@ class BalancedCall<Result> {
       hasTime &&
       kind !== 'answered' &&
       this.#mayRepeat() &&
-      (this.#tried.length === 0 || this.#takeBudget())
+      (this.#delivered === 0 || this.#takeBudget())
     if (goesOn) {
       const baseMs = Math.min(200, 10 * 2 ** this.#attempts)
       this.#schedule(baseMs * (1 + this.#context.runtime.random.fraction('upstream-backoff')), () =>

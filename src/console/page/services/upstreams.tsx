@@ -49,20 +49,30 @@ export function Upstreams({
         keyOf={({ key }) => key}
         classOf={({ reason }) => (reason ? 'hot' : '')}
         columns={[
-          ['upstream', ({ name }) => name, 'reason'],
-          ['endpoint', ({ address }) => <code>{address}</code>, 'reason'],
+          [
+            'endpoint',
+            ({ name, address }) => (
+              <>
+                {name} <code>{address}</code>
+              </>
+            ),
+            'reason',
+          ],
           [
             'state',
             ({ state, reason }) =>
               reason ? (
-                <State icon="warn" tone="warn">
-                  {state}
-                </State>
+                <>
+                  <State icon="warn" tone="warn">
+                    {state}
+                  </State>
+                  <div class="q">{reason}</div>
+                </>
               ) : (
                 <State icon="ok">{state}</State>
               ),
+            'reason',
           ],
-          ['reason', ({ reason }) => reason || '–', 'reason'],
           [
             'seen by',
             ({ callers }) =>
