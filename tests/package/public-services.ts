@@ -27,7 +27,7 @@ export function ofServices(node: HoldfastNode): {
   })
   const caller = services.client(node, stock, { timeoutMs: 50 })
   const endpoints = services.discovery(node, 'stock')
-  const users = services.upstream(node, 'users', { timeoutMs: 50 })
+  const users = services.upstream(node, 'users', { timeoutMs: 50, endpoints: ['users:80'] })
   const callOptions = {
     timeoutMs: optional(only(50)),
     idempotent: optional(only(true)),
@@ -114,7 +114,19 @@ export function ofServices(node: HoldfastNode): {
         endpoints: optional(only(endpoints)),
       }),
     ]),
-    'upstream().fetch': row(users.fetch, () => [any('/users/7'), notYet(options(callOptions))]),
+    // The simulator has no HTTP client. As in the global fetch, the options may be null.
+    'upstream().fetch': row(users.fetch, () => [
+      any('/users/7'),
+      {
+        ...options(
+          Object.fromEntries(
+            Object.entries(callOptions).map(([key, place]) => [key, notYet(place)]),
+          ),
+        ),
+        legal: [],
+        either: ['null', 'undefined', 'an object'],
+      },
+    ]),
     'upstream().run': row(users.run, () => [only(healthy), options({ ...callOptions, signal })]),
     discovery: row(services.discovery, () => [
       only(node),
