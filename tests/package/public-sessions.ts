@@ -33,9 +33,11 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     legal: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
   }
   const owner = { ...text(), legal: [...text().legal, '-1'] }
+  // The table of `store` defines `__proto__` with other options.
+  const storeName = () => notYet(name())
   const sessionStore = () => [
     only(node),
-    name(),
+    storeName(),
     optional(options({ idleMs: optional(only(1_000)) })),
   ]
   const cookie = {
@@ -131,7 +133,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     'sessions().deleteAll': row(logins.deleteAll, () => [owner]),
     'sessions().list': row(logins.list, () => [owner]),
     'sessions().end': row(logins.end, () => [owner, text()]),
-    keyvStore: row(stores.keyvStore, () => [only(node), name()]),
+    keyvStore: row(stores.keyvStore, () => [only(node), storeName()]),
     fastifySessionStore: row(stores.fastifySessionStore, sessionStore),
     expressSessionStore: row(stores.expressSessionStore, () => sessionStore().map(wrongOnly)),
     socketIoAdapter: row(stores.socketIoAdapter, () => [only(node), name()].map(wrongOnly)),

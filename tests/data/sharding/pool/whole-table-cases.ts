@@ -37,16 +37,29 @@ export function duplicateCases(fixture: PoolFixture): void {
     const level = 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'
     const serializable = isPostgres ? ['BEGIN', level] : [level, 'BEGIN']
     const texts = [
-      ...[insert(20, one), insert(20, other), insert(one, one), insert(20, 20)],
+      insert(20, one),
+      insert(20, other),
+      insert(one, one),
+      insert(20, 20),
       `INSERT INTO users (id, email) VALUES ${[30, 31].map((id) => `(${id}, 'twice')`)}`,
       'INSERT INTO users (id, email) VALUES (32, 0)',
-      ...[rename(one, other), rename(one, one), rename(99, one)],
+      rename(one, other),
+      rename(one, one),
+      rename(99, one),
       `UPDATE users SET email = 'both' WHERE id IN (${one}, ${other})`,
       'INSERT INTO orders (id, user_id, cents) VALUES (100, 1, 7)',
       'INSERT INTO orders (id, user_id, cents) VALUES (101, 1, 7)',
       'UPDATE orders SET cents = 7 WHERE id = 11',
-      ...[...serializable, insert(21, 21), rename(21, 22), rename(21, other), 'ROLLBACK'],
-      ...['BEGIN', rename(one, 50), rename(other, one), insert(23, 50), 'COMMIT'],
+      ...serializable,
+      insert(21, 21),
+      rename(21, 22),
+      rename(21, other),
+      'ROLLBACK',
+      'BEGIN',
+      rename(one, 50),
+      rename(other, one),
+      insert(23, 50),
+      'COMMIT',
     ]
     expect(await same(errorsOf(fixture, texts), [], atomic)).toHaveLength(10)
     await refused(
