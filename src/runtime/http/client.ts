@@ -10,6 +10,8 @@ export interface HttpClientOptions {
   readonly idleMs: number
   /** Holds back each request body until the server has answered `100 Continue`. */
   readonly expectContinue: boolean
+  /** How long to wait for that from a server that has never sent it, as those of HTTP/1.0 (RFC 9110, section 10.1.1). */
+  readonly continueMs: number
 }
 
 export interface HttpClient {

@@ -38,3 +38,15 @@ export function onAbort(signal: AbortSignal, listener: () => void): () => void {
 function notifyListeners(this: AbortSignal): void {
   for (const listener of abortListeners.get(this) ?? []) listener()
 }
+
+/** Of Holdfast, axios and Connect. */
+const timeoutCodes: readonly unknown[] = ['deadline-exceeded', 'ETIMEDOUT', 4]
+
+/** Tells a caller that ran out of time, as with `AbortSignal.timeout`, from one that has cancelled. */
+export function isTimeout({ reason }: AbortSignal): boolean {
+  try {
+    return reason?.name === 'TimeoutError' || timeoutCodes.includes(reason?.code)
+  } catch {
+    return false
+  }
+}

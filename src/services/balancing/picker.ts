@@ -35,9 +35,11 @@ export interface Choice {
    * Must be called once when the call is over, however it ended; calls after the first are ignored. A refusal by the
    * application says that the endpoint works: `succeeded`.
    * @param isError an answer such as HTTP 501, which counts against a release though the endpoint works.
-   * @param cause of a failure, for the console.
+   * @param cause of a failure, for the console. With `succeeded` it marks a refusal, whose latency is no measure for others.
    */
   finish(result: CallResult, tookMs: number, isError?: boolean, cause?: string): void
+  /** A good response has begun, and may go on for long. */
+  readonly responded?: (() => void) | undefined
   /** Only during a rollout. */
   readonly release?: {
     readonly isCanary: boolean
@@ -45,5 +47,7 @@ export interface Choice {
     count?(tookMs: number): void
     /** Counts a call that has `succeeded` as an error of its release after all, such as a stream that broke. */
     blame(): void
+    /** Leaves the call out of the measurements. */
+    ignore?(): void
   }
 }

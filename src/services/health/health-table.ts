@@ -130,13 +130,17 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     nextReturnMs = Math.min(nextReturnMs, health.untilMs)
   }
 
+  /** A slow endpoint is better than a failing one, and gives up its place among the ejected. */
+  function makeRoom(): void {
+    const slow = mayEject() ? undefined : [...ejected].find((other) => other.failures === 0)
+    if (slow !== undefined && ejected.delete(slow)) onHealthChange(slow)
+  }
+
   function recordFailure(health: EndpointHealth, cause: string | undefined): void {
     const failures = ++health.failures
     if (failures < failuresMax) return
     health.reason = `failed ${failures} calls in a row${cause ? `: ${cause.slice(0, 200)}` : ''}`
-    // A slow endpoint is better than a failing one, and gives up its place among the ejected.
-    const slow = mayEject() ? undefined : [...ejected].find((other) => other.failures === 0)
-    if (slow !== undefined && ejected.delete(slow)) onHealthChange(slow)
+    makeRoom()
     if (!mayEject()) return
     beginEjection(health)
     const { instance } = health.endpoint
@@ -190,6 +194,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     const { instance } = endpoint
     runtime.tasks.spawn(`health checks of ${instance}`, () =>
       checkEndpoint(runtime, checks, endpoint, signal, (error) => {
+        if (error !== undefined && !excluded.has(endpoint.id)) makeRoom()
         health.isUnhealthy = error !== undefined
         health.checkFailure = error
         if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })

@@ -8,7 +8,7 @@ import { failuresMax } from './outlier-ejection.ts'
 export interface HealthyPickerOptions extends HealthTableOptions {
   /** Also ejects an endpoint that is much slower than the others. Default `false`. */
   readonly ejectSlow?: boolean | undefined
-  /** After an ejection, an endpoint gets no second call until its first has ended or taken this long. Default 0. */
+  /** After an ejection, an endpoint gets no second call until its first is answered or has taken this long. Default 0. */
   readonly trialMs?: number | undefined
 }
 
@@ -71,10 +71,14 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
     return choice
   }
 
-  function beginTrial(id: string): boolean {
-    if (trialMs === 0 || trials.has(id) || table.reasonOf(id) === undefined) return false
-    trials.set(id, runtime.clock.monotonicMs() + trialMs)
-    return true
+  /** @returns what ends the trial, if this call is one. */
+  function beginTrial(id: string): (() => void) | undefined {
+    if (trialMs === 0 || trials.has(id) || table.reasonOf(id) === undefined) return undefined
+    const untilMs = runtime.clock.monotonicMs() + trialMs
+    trials.set(id, untilMs)
+    return () => {
+      if (trials.get(id) === untilMs) trials.delete(id)
+    }
   }
 
   return {
@@ -94,16 +98,18 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
       const choice = avoided ? chooseOutside(avoided, key) : choose(exclude, key)
       if (choice === undefined) return undefined
       const { id } = choice.endpoint
-      const isTrial = beginTrial(id)
+      const endTrial = beginTrial(id)
       let isFinished = false
       return {
         endpoint: choice.endpoint,
+        responded: endTrial,
         finish(result, tookMs, _isError, cause) {
           if (isFinished) return
           isFinished = true
-          if (isTrial) trials.delete(id)
+          endTrial?.()
           choice.finish(result, tookMs)
-          if (ejectSlow) table.reportLatency(id, result, tookMs, avoided)
+          const isRefusal = result === 'succeeded' && cause !== undefined
+          if (ejectSlow && !isRefusal) table.reportLatency(id, result, tookMs, avoided)
           table.report(id, result, cause)
         },
       }

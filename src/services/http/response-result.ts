@@ -9,14 +9,15 @@ export interface ResponseResult {
   readonly result: CallResult
   /** For rollouts and metrics. */
   readonly isError: boolean
-  /** Of a failure, for the console. */
+  /** Of a failure, for the console, or of a refusal. */
   readonly cause?: string
 }
 
-/** This includes refusals such as "not found", which show that the endpoint works. */
 const answered: ResponseResult = { result: 'succeeded', isError: false }
+/** Such as "not found" or a redirect. It shows that the endpoint works, but not how fast. */
+const refused: ResponseResult = { ...answered, cause: 'refused' }
 /** Any caller can provoke this, so it ejects nobody. But a release that lacks a method must not be committed. */
-const unimplemented: ResponseResult = { result: 'succeeded', isError: true }
+const unimplemented: ResponseResult = { ...refused, isError: true }
 
 /** The names of gRPC's status codes, by number. */
 export const grpcStatusNames: readonly string[] = [
@@ -44,9 +45,10 @@ export function failedBy(cause: string): ResponseResult {
 }
 
 export function resultOfHttpStatus(status: number): ResponseResult {
+  if (status < 300) return answered
   if (status === 501) return unimplemented
   // 421: the address now belongs to another service.
-  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : answered
+  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : refused
 }
 
 /** Connect's codes have the same numbers. A number that gRPC does not define means `UNKNOWN`. */
@@ -61,8 +63,10 @@ export function resultOfGrpcStatus(status: number): ResponseResult {
       return failedBy(`gRPC ${name}`)
     case 'UNIMPLEMENTED':
       return unimplemented
-    default:
+    case 'OK':
       return answered
+    default:
+      return refused
   }
 }
 

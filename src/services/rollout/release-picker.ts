@@ -3,7 +3,7 @@
  * a picker of its own. While all endpoints run one release it opens no store and only passes the picks on.
  */
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CallResult, Choice, EndpointFilter } from '../balancing/picker.ts'
+import type { Choice, EndpointFilter } from '../balancing/picker.ts'
 import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
 import type { HealthyPicker } from '../health/healthy-picker.ts'
@@ -119,7 +119,8 @@ export function releasePicker(
       const side = sideOf(key)
       const state = sides[side].stateOf(endpoint.id)
       if (state !== 'healthy' && state !== 'warming') return undefined
-      const finish = (result: CallResult): void => sides[side].report(endpoint.id, result)
+      const finish: Choice['finish'] = (result, _tookMs, _isError, cause) =>
+        sides[side].report(endpoint.id, result, cause)
       return withMeasurement({ endpoint, finish }, samples[side], side === 'next')
     },
     stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
@@ -145,8 +146,13 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
     if (!isBlamed) sample.errors += 1
     isBlamed = true
   }
+  function ignore(): void {
+    isCounted = true
+    isBlamed = true
+  }
   return {
     endpoint: choice.endpoint,
+    responded: choice.responded,
     finish(result, tookMs, isError = false, cause) {
       if (isFinished) return
       isFinished = true
@@ -156,6 +162,6 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       count(tookMs)
       if (isError || result !== 'succeeded') blame()
     },
-    release: { isCanary, count, blame },
+    release: { isCanary, count, blame, ignore },
   }
 }

@@ -11,7 +11,7 @@ import type { Observer, Span } from '../../observability/observer.ts'
 import type { RetryBudget } from '../../resilience/retry-budget.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Sending } from '../../runtime/http/client.ts'
-import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
+import { isTimeout, onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Choice, EndpointFilter } from '../balancing/picker.ts'
 import type { EndpointPool } from '../health/endpoint-pool.ts'
@@ -119,7 +119,12 @@ class BalancedCall<Result> {
     stopped.throwIfAborted()
     this.#subscriptions.push(onAbort(stopped, () => this.#fail(stopped.reason)))
     if (signal !== undefined) {
-      this.#subscriptions.push(onAbort(signal, () => this.#fail(abortError(this.#sentCount() > 0))))
+      this.#subscriptions.push(
+        onAbort(signal, () => {
+          if (isTimeout(signal)) this.#markTimedOut()
+          this.#fail(abortError(this.#sentCount() > 0))
+        }),
+      )
     }
     budget.requested()
     this.#guarded(() => this.#beginRound())
@@ -198,16 +203,25 @@ class BalancedCall<Result> {
     return sent === 0 || (this.#plan.repeats !== 'never' && sent < this.#context.attemptsMax)
   }
 
-  /** @param isOptional the call has an answer or may still get one, so an ejected endpoint is not worth a try. */
+  /** An ejected endpoint may have recovered, or may hang. It does not delay the answer of one that usually works. */
+  #isWorthTrying(id: string): boolean {
+    const { pool } = this.#context
+    const state = pool.stateOf(id)
+    if (state !== 'ejected') return state === 'healthy' || state === 'warming'
+    const last = this.#last
+    return (
+      last?.end.kind !== 'answered' || pool.reasonOf(last.attempt.choice.endpoint.id) !== undefined
+    )
+  }
+
+  /** @param isOptional the call has an answer or may still get one. */
   #nextChoice(isOptional: boolean): Choice | undefined {
     const { pool } = this.#context
     if (!this.#mayRepeat() || this.#tried.length >= triedMax) return undefined
     const choice = pool.pick(new Set(this.#tried), this.#plan.key, undefined, this.#plan.prefers)
     if (choice === undefined) return undefined
     const { id } = choice.endpoint
-    const state = pool.stateOf(id)
-    const isUseful =
-      !this.#tried.includes(id) && (!isOptional || state === 'healthy' || state === 'warming')
+    const isUseful = !this.#tried.includes(id) && (!isOptional || this.#isWorthTrying(id))
     if (isUseful && (this.#sentCount() === 0 || this.#takeBudget())) return choice
     choice.finish('cancelled', 0)
     return undefined
@@ -271,10 +285,16 @@ class BalancedCall<Result> {
     observer.event('upstreamCallRetried', { service, endpoint: choice.endpoint.address, error })
   }
 
-  #expire(): void {
+  /** A later attempt has had only a part of the time. */
+  #markTimedOut(): void {
     const [first] = this.#running
     if (first !== undefined && this.#attempts === 1)
       first.isLate = !first.sending.isWaitingForCaller
+  }
+
+  #expire(): void {
+    const [first] = this.#running
+    this.#markTimedOut()
     if (this.#last?.end.kind === 'answered') return void this.#settle()
     const cause = first
       ? `${first.choice.endpoint.address}: ${this.#silenceOf(first)}`
@@ -321,6 +341,7 @@ class BalancedCall<Result> {
     const { choice, sending, beganMs, isLate } = attempt
     this.#running = this.#running.filter((other) => other !== attempt)
     const tookMs = sending.isWaitingForCaller ? 0 : this.#nowMs() - beganMs
+    if (!isLate) choice.release?.ignore?.()
     choice.finish(isLate ? 'failed' : 'cancelled', tookMs, isLate, this.#silenceOf(attempt))
     sending.cancel(reason)
   }

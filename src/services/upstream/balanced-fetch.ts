@@ -8,7 +8,11 @@ import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import type { BodyListener, HttpClient } from '../../runtime/http/client.ts'
 import type { Choice } from '../balancing/picker.ts'
 import { headerReader } from '../health/preference.ts'
-import { type ResponseResult, resultOfHttpStatus } from '../http/response-result.ts'
+import {
+  type ResponseResult,
+  resultOfGrpcStatus,
+  resultOfHttpStatus,
+} from '../http/response-result.ts'
 import { isRpc, RpcResponse } from '../http/rpc-response.ts'
 import { balancedCall, type CallContext, type CallPlan, type CallScope } from './balanced-call.ts'
 import { type FetchRequest, isStream } from './fetch-request.ts'
@@ -56,9 +60,11 @@ function redirected(
     ?.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
   if (location === undefined || !URL.canParse(location, url)) return undefined
   const [from, to] = [new URL(url), new URL(location, url)]
-  const hosts = [from.host, request.namedHost, ...pool.listed().map(({ address }) => address)]
-  if (to.protocol !== from.protocol || !hosts.includes(to.host)) return undefined
-  const next = { ...request, target: to.pathname + to.search, isRedirected: true }
+  const named = `${to.hostname}:${to.port || (to.protocol === 'https:' ? 443 : 80)}`
+  const namedAddress = pool.listed().find(({ address }) => address.toLowerCase() === named)?.address
+  const isInService = namedAddress !== undefined || [from.host, request.namedHost].includes(to.host)
+  if (to.protocol !== from.protocol || !isInService) return undefined
+  const next = { ...request, target: to.pathname + to.search, isRedirected: true, namedAddress }
   const becomesGet =
     status === 303 ? request.method !== 'HEAD' : status < 303 && request.method === 'POST'
   if (!becomesGet) return next
@@ -85,11 +91,13 @@ function planOf(
   request: FetchRequest,
   { key, idempotent }: UpstreamCallOptions,
 ): CallPlan<Response> {
-  const { method, target: path, headers, signal } = request
+  const { method, target: path, headers, signal, namedAddress } = request
   return {
     key,
     signal,
-    prefers: preference?.({ key, method, path, header: headerReader(headers) }),
+    prefers: namedAddress
+      ? ({ address }) => address === namedAddress
+      : preference?.({ key, method, path, header: headerReader(headers) }),
     repeats: repeatsOf(request, idempotent),
     abortError: () => signal?.reason,
     begin(choice, _, ended) {
@@ -97,14 +105,9 @@ function planOf(
       const beganMs = clock.monotonicMs()
       const sending = http.send(address, request, {
         responded(value) {
-          const meaning = resultOfHttpStatus(value.status)
+          const meaning = resultOfHead(value)
           if (meaning.result === 'failed') {
-            return void ended({
-              ...meaning,
-              kind: 'answered',
-              value,
-              cause: `HTTP ${value.status}`,
-            })
+            return void ended({ ...meaning, kind: 'answered', value })
           }
           ended({ ...meaning, kind: 'streaming', value })
           return bodyListener(
@@ -136,6 +139,12 @@ function planOf(
   }
 }
 
+/** A gRPC-Web response without a message may have its status in the headers. */
+function resultOfHead({ status, headers }: Response): ResponseResult {
+  const code = status === 200 ? headers.get('grpc-status') : null
+  return code === null ? resultOfHttpStatus(status) : resultOfGrpcStatus(Number(code))
+}
+
 /** The call is in flight until its body ends, which is also where gRPC-Web and Connect streams have their status. */
 function bodyListener(
   choice: Choice,
@@ -148,12 +157,13 @@ function bodyListener(
     rpc = new RpcResponse(...head)
     return rpc
   }
+  choice.responded?.()
   choice.release?.count?.(tookMs)
   return {
     inspect: hasRpcStatus ? inspect : undefined,
     ended(failure) {
-      const { result, isError } = rpc?.result ?? meaning
-      choice.finish(failure ? 'failed' : result, tookMs, isError, failure?.message)
+      const { result, isError, cause } = rpc?.result ?? meaning
+      choice.finish(failure ? 'failed' : result, tookMs, isError, failure?.message ?? cause)
     },
   }
 }

@@ -25,6 +25,8 @@ type Meaning = ResponseResult & Pick<AttemptEnd<never>, 'kind'>
 interface ClientError {
   readonly address?: string
   readonly code?: string | number
+  readonly message?: string
+  readonly request?: { readonly _redirectCount?: number }
   readonly syscall?: string
   readonly port?: number
   readonly hostname?: string
@@ -38,6 +40,8 @@ interface ClientError {
 const answered: Meaning = { kind: 'answered', result: 'succeeded', isError: false }
 const broken: Meaning = { kind: 'broken', result: 'failed', isError: true }
 const undelivered: Meaning = { ...broken, kind: 'undelivered' }
+/** A healthy HTTP/2 server refuses streams whenever it renews a connection (RFC 9113, section 8.7). */
+const refusedStream: Meaning = { ...undelivered }
 
 export function balancedRun<Result>(
   context: CallContext,
@@ -55,7 +59,8 @@ export function balancedRun<Result>(
     prefers: context.preference?.({ key, header: headerReader(headers) }),
     repeats: idempotent ? 'concurrently' : 'never',
     abortError: (isSent) => aborted(!isSent, signal?.reason),
-    begin({ endpoint }, attempt, ended) {
+    begin(choice, attempt, ended) {
+      const { endpoint } = choice
       const { address } = endpoint
       const controller = new AbortController()
       carryDeadline(controller.signal, remainingMs)
@@ -74,7 +79,9 @@ export function balancedRun<Result>(
         .then((value) => endOfValue(throwIfRefusal(value)))
         .then(ended, (thrown: unknown) => {
           const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
-          ended({ ...meaningOf(error, address), error, cause: errorMessage(error) })
+          const meaning = meaningOf(error, address)
+          if (meaning === refusedStream) choice.finish('cancelled', 0)
+          ended({ ...meaning, error, cause: errorMessage(error) })
         })
       return {
         isSent: true,
@@ -90,7 +97,7 @@ function endOfValue<Result>(value: Result): AttemptEnd<Result> {
   const { status, headers } = (value ?? {}) as Partial<Response>
   if (typeof status !== 'number' || typeof headers?.get !== 'function')
     return { ...answered, value }
-  return { ...answered, ...resultOfHttpStatus(status), value, cause: `HTTP ${status}` }
+  return { ...answered, ...resultOfHttpStatus(status), value }
 }
 
 /** An error that shows no answer is a failure of the endpoint. Never throws. */
@@ -102,6 +109,11 @@ function meaningOf(thrown: unknown, address: string): Meaning {
     // axios also attaches the response to the error of a body that was cut off.
     if (typeof status === 'number' && status >= 300)
       return { ...answered, ...resultOfHttpStatus(status) }
+    // axios was following a redirect, so its first request has arrived.
+    if (error.request?._redirectCount) return broken
+    const { code, message } = error.cause ?? error
+    if (code === 'ERR_HTTP2_STREAM_ERROR' && message?.endsWith('NGHTTP2_REFUSED_STREAM'))
+      return refusedStream
     if (isConnectFailure(error, address) || hasNoChannel(error, address)) return undelivered
     if (typeof error.code !== 'number' || error.metadata === undefined) return broken
     // Connect reports a reset connection as `aborted`, with Node's error as the cause.

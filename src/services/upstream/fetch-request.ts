@@ -10,6 +10,8 @@ import type { RandomSource } from '../../runtime/random.ts'
 export interface FetchRequest extends OutgoingRequest {
   /** The host in the caller's URL. It only identifies redirects that stay in the service. */
   readonly namedHost: string
+  /** The endpoint that a redirect has named. */
+  readonly namedAddress?: string | undefined
   readonly redirect: string
   /** The body is that of a `Request` which was made from text, bytes or a form. */
   readonly hasFiniteStream: boolean
@@ -133,7 +135,12 @@ function bodyOf(given: unknown, random: RandomSource): readonly [Body, type?: st
   if (given instanceof ReadableStream) return [new Response(given).body ?? undefined]
   if ((given as { readableDidRead?: boolean }).readableDidRead)
     throw new TypeError('the body has already been read')
-  if (isStream(given)) return [given]
+  if (isStream(given)) {
+    // A Node stream can fail before the upload begins, which then gets the error.
+    const emitter = given as { on?(name: 'error', listener: () => void): void }
+    emitter.on?.('error', () => {})
+    return [given]
+  }
   switch (tagOf(given)) {
     case 'ArrayBuffer':
       return [new Uint8Array(given as ArrayBuffer).slice()]

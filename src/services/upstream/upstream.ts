@@ -92,7 +92,8 @@ function upstreamPart(
 ): Upstream & Part {
   const { observer } = node
   const { clock, timers, network, random } = node.runtime
-  const { idleMs = 300_000, expectContinue = false } = options
+  const { idleMs = 300_000, expectContinue = false, attemptsMax = 3 } = options
+  const continueMs = Math.min(250, options.timeoutMs / attemptsMax / 2)
   const tls = tlsOf(options)
   const subject = `the upstream "${service}"`
   const calls = trackInFlight(timers)
@@ -111,7 +112,8 @@ function upstreamPart(
   const subset = withSubset(node, source, subsetSize(node, 'upstream', service, options))
   const shared = openOnce(() => openContext(node, service, options, subset, lifecycle.signal))
   const http = openOnce(async () => {
-    if (network.httpClient !== undefined) return network.httpClient({ tls, idleMs, expectContinue })
+    if (network.httpClient !== undefined)
+      return network.httpClient({ tls, idleMs, expectContinue, continueMs })
     throw new CapabilityMissingError(
       `fetch() of ${subject} needs a runtime with an HTTP client; use run()`,
     )

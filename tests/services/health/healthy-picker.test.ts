@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { type Endpoint, endpointAt } from '../../../src/services/endpoint.ts'
+import { endpointPool } from '../../../src/services/health/endpoint-pool.ts'
 import {
   type HealthyPickerOptions,
   healthyPicker,
@@ -60,6 +61,34 @@ describe('endpoint health', () => {
       expect([picker.stateOf('a'), picks(3)]).toEqual(['healthy', 'abc'])
       expect(events).toEqual(['healthCheckFailed', 'endpointReturned'])
       picker.close()
+    }),
+  )
+
+  it('takes a slow endpoint back when the other fails its checks', () =>
+    inVirtualTime(async (_world, runtime) => {
+      let sick = ''
+      const checks = { probe: async ({ id }: Endpoint) => id !== sick, everyMs: 100 }
+      const { picker, picks, pass } = fixture(runtime, 'ab', { checks, ejectSlow: true })
+      while (picker.stateOf('a') !== 'ejected') {
+        const choice = picker.pick()
+        await pass(100)
+        choice?.finish('succeeded', choice.endpoint.id === 'a' ? 100 : 1)
+      }
+      sick = 'b'
+      await pass(500)
+      expect(picks(4)).toBe('aaaa')
+      picker.close()
+    }))
+
+  it(
+    'names the cause of an ejection by sticky calls',
+    withNode(async ({ node }) => {
+      const { runtime, observer, port } = node
+      const pool = endpointPool(roundRobin(), { runtime, observer, port, service: 's' })
+      pool.update(['a', 'b'].map(endpointAt))
+      for (let call = 0; call < 5; call++)
+        pool.pickAgain(endpointAt('a'), undefined)?.finish('failed', 1, true, 'HTTP 500')
+      expect(pool.reasonOf('a')).toContain('HTTP 500')
     }),
   )
 

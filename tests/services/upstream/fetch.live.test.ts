@@ -1,5 +1,6 @@
 import { getEventListeners, once } from 'node:events'
-import { openAsBlob, readFileSync } from 'node:fs'
+import { createReadStream, openAsBlob, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -299,4 +300,60 @@ it('a gateway route takes prefer too', async () => {
   })
   for (const tag of '001110')
     expect(await (await fetch(url, { headers: { 'x-tag': tag } })).text()).toBe(tag)
+})
+
+it('rejects if a body fails before its upload begins', async () => {
+  const { users } = upstreamTo([await backend((request) => request.resume())])
+  const body = createReadStream(new URL('./missing', import.meta.url))
+  await expect(users.fetch('/', { ...post, body })).rejects.toThrow('ENOENT')
+})
+
+it('follows a redirect to the endpoint that it names', async () => {
+  const leader = await backend(echo)
+  const follower = await backend((_, response) =>
+    response.writeHead(307, { location: `http://${leader}/` }).end(),
+  )
+  const { users } = upstreamTo([follower, leader], { prefer: ({ address }) => address !== leader })
+  expect(await (await users.fetch('/', post)).json()).toMatchObject(post)
+})
+
+it('sends the body to a server that knows no 100 Continue', async () => {
+  const address = await backend(createServer().on('checkContinue', echo))
+  const { users } = upstreamTo([address], { expectContinue: true })
+  expect(await (await users.fetch('/', post)).json()).toMatchObject(post)
+})
+
+it('ejects a server whose bodies time out, but not for an endless stream', async () => {
+  const address = await backend(({ url }, response) =>
+    response.writeHead(200, url === '/sized' ? { 'content-length': 2 } : {}).write('x'),
+  )
+  const { users, named } = upstreamTo([address, await refusing()], {
+    prefer: (one) => one.address === address,
+  })
+  for (const [ejections, path] of ['/endless', '/sized'].entries()) {
+    for (let index = 0; index < 5; index++) {
+      const controller = new AbortController()
+      const reader = (await users.fetch(path, { signal: controller.signal })).body.getReader()
+      await reader.read()
+      setImmediate(() => controller.abort(new DOMException('late', 'TimeoutError')))
+      await expect(reader.read()).rejects.toThrow('late')
+    }
+    expect(named('endpointEjected')).toHaveLength(ejections)
+  }
+})
+
+it('retries and names a gRPC-Web failure, and gives the recovered server many streams', async () => {
+  let headers: Record<string, number> = { 'grpc-status': 14 }
+  const address = await backend((_, response) => response.writeHead(200, headers).write('x'))
+  const { users, named } = upstreamTo([address, await backend(echo)], {
+    prefer: (one) => one.address === address,
+  })
+  for (let index = 0; index < 5; index++)
+    expect((await users.fetch('/')).url).not.toContain(address)
+  expect(named('endpointEjected')).toMatchObject([{ error: 'gRPC UNAVAILABLE' }])
+  headers = {}
+  await expect
+    .poll(async () => (await users.fetch('/')).url, { timeout: 60_000, interval: 300 })
+    .toContain(address)
+  expect((await users.fetch('/')).url).toContain(address)
 })

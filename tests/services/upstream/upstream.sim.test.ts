@@ -11,6 +11,12 @@ const refused = (port = 80) =>
   Promise.reject(Object.assign(new Error('refused'), { syscall: 'connect', port }))
 const frozen = () => new Promise(() => {})
 
+function abortedSoon(node, reason?: unknown) {
+  const controller = new AbortController()
+  node.runtime.timers.schedule(30, () => controller.abort(reason))
+  return { signal: controller.signal }
+}
+
 /** Each letter is an endpoint, which answers in 5 ms unless it has a fault. */
 function fleet(node, letters: string, options = {}) {
   const users = upstream(node, 'users', {
@@ -122,8 +128,53 @@ describe('upstream', () => {
     }),
   )
 
+  it.each([frozen, () => status(500)])('falls back on an ejected endpoint (%#)', (fault) =>
+    withNode(async ({ node }) => {
+      const { faults, answers } = fleet(node, 'ab')
+      faults.a = refused
+      await answers(12)
+      Object.assign(faults, { a: undefined, b: fault })
+      await Promise.all([1, 2, 3, 4].map(() => answers(1)))
+      expect(await answers(1)).toBe('a')
+    })(),
+  )
+
   it(
-    'rolls back a release that fails',
+    'does not take a server for slow because another refuses quickly',
+    withNode(async ({ node }) => {
+      const { pass, faults, answers, ejected } = fleet(node, 'ab')
+      Object.assign(faults, { a: () => status(429), b: () => pass(200) })
+      await answers(30)
+      expect(ejected).toEqual([])
+    }),
+  )
+
+  it.each([{ name: 'TimeoutError' }, { code: 'ETIMEDOUT' }, { code: 4 }])(
+    'ejects a frozen endpoint whose callers abort with %o',
+    (reason) =>
+      withNode(async ({ node }) => {
+        const { faults, answers, ejected } = fleet(node, 'ab', { ejectSlow: false })
+        faults.a = frozen
+        for (let index = 0; index < 12; index++) await answers(1, abortedSoon(node, reason))
+        expect(ejected).toEqual(['a:80'])
+      })(),
+  )
+
+  it(
+    'repeats a refused HTTP/2 stream, but no request that was redirected',
+    withNode(async ({ node }) => {
+      const { faults, answers, ejected } = fleet(node, 'ab')
+      const cause = { code: 'ERR_HTTP2_STREAM_ERROR', message: 'code NGHTTP2_REFUSED_STREAM' }
+      faults.a = () => Promise.reject(new Error('internal', { cause }))
+      expect([await answers(20, { idempotent: false }), ejected]).toEqual(['b', []])
+      faults.a = () =>
+        Promise.reject({ syscall: 'connect', port: 80, request: { _redirectCount: 1 } })
+      expect(await answers(4, { idempotent: false })).toBe('!b')
+    }),
+  )
+
+  it(
+    'rolls back a release that fails, but not for cancelled calls',
     withNode(async ({ node, another }) => {
       const hosts = ['a', 'b'].map((release) =>
         another({
@@ -143,6 +194,9 @@ describe('upstream', () => {
       for (const one of [...hosts, node]) await one.start()
       await canary.begin({ release: 'b' }, { id: 'b' })
       await pass(1_000)
+      faults.all = frozen
+      for (let index = 0; index < 200; index++) await answers(1, abortedSoon(node))
+      expect((await canary.find('b'))?.end).toBeUndefined()
       Object.assign(faults, { a: () => pass(50), b: () => status(500) })
       expect(await answers(100)).toBe('a')
       expect((await canary.find('b'))?.end?.status).toBe('rolled-back')

@@ -17,6 +17,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import { mayRetry } from '../../../resilience/retry-rule.ts'
+import { isTimeout } from '../../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -273,15 +274,6 @@ function finishAnswered(choice: Choice, { streams }: CallPlan, tookMs: number): 
     const isFault = isHoldfastError(error) && error.code !== 'deadline-exceeded'
     choice.finish(isFault ? toCallResult(error) : 'succeeded', tookMs)
   })
-}
-
-/** As from `AbortSignal.timeout`. A rollout counts such a call, and no other that its caller has cancelled. */
-function isTimeout({ reason }: AbortSignal): boolean {
-  try {
-    return reason?.name === 'TimeoutError' || reason?.code === 'deadline-exceeded'
-  } catch {
-    return false
-  }
 }
 
 /** What a failure says about the endpoint. A refusal by the application says that it works. */

@@ -19,12 +19,16 @@ import { webResponse } from './web-response.ts'
 
 interface ClientContext extends HttpClientOptions, BodyContext {
   readonly agent: ConnectionPool
+  /** The addresses that have sent `100 Continue`. */
+  readonly continuing: Set<string>
 }
+
+const continuingMax = 10_000
 
 /** @throws {ConfigurationError} the certificate or the key cannot be used. */
 export function nodeHttpClient(options: HttpClientOptions): HttpClient {
   const agent = new ConnectionPool(options.tls === undefined ? plainDialer : tlsDialer(options.tls))
-  const context: ClientContext = { ...options, agent, bodies: new Set() }
+  const context: ClientContext = { ...options, agent, bodies: new Set(), continuing: new Set() }
   return {
     send: (address, request, listener) => new SentRequest(context, address, request, listener),
     async drain(reason) {
@@ -104,7 +108,7 @@ class SentRequest implements Sending {
       else this.#fail(cause ?? new Error('the endpoint closed the connection'))
     }
     const send = (): void => {
-      if (!isWaiting() || outgoing.socket?.readyState !== 'open') return
+      if (this.isSent || !isWaiting() || outgoing.socket?.readyState !== 'open') return
       const isAtRisk = outgoing.reusedSocket && !asksFirst && method !== 'GET'
       if (isAtRisk && hasClosed(outgoing.socket)) return void outgoing.destroy()
       this.isSent = true
@@ -114,10 +118,23 @@ class SentRequest implements Sending {
     outgoing.on('error', onClose).on('close', onClose)
     outgoing.on('response', (message) => this.#receive(outgoing, message))
     if (body !== undefined) outgoing.on('socket', readAfterWriteError)
-    if (asksFirst) outgoing.once('continue', send)
+    if (asksFirst) this.#awaitContinue(outgoing, send)
     // The event loop polls between two immediates, and so sees a close that has already reached this machine.
     else if (outgoing.reusedSocket) setImmediate(() => setImmediate(send))
     else outgoing.on('socket', (socket: Socket) => socket.once(agent.connectEvent, send))
+  }
+
+  #awaitContinue(outgoing: ClientRequest, send: () => void): void {
+    const { agent, continuing, continueMs } = this.#context
+    outgoing.once('continue', () => {
+      if (continuing.size === continuingMax) continuing.clear()
+      continuing.add(this.#address)
+      send()
+    })
+    if (continuing.has(this.#address)) return
+    const wait = () => setTimeout(() => continuing.has(this.#address) || send(), continueMs).unref()
+    if (outgoing.reusedSocket) wait()
+    else outgoing.on('socket', (socket: Socket) => socket.once(agent.connectEvent, wait))
   }
 
   async #upload(

@@ -10,7 +10,7 @@ import { afterPossibleEffect } from '../../../../errors/inner-outcome.ts'
 import { DeadlineExceededError, OutcomeUnknownError } from '../../../../errors.ts'
 import type { BodyListener } from '../../../http/client.ts'
 import type { ResponseReader } from '../../../http/exchange.ts'
-import { onAbort } from '../../../lifecycle/shared-signal.ts'
+import { isTimeout, onAbort } from '../../../lifecycle/shared-signal.ts'
 import { decompress } from '../forwarded-request.ts'
 import { decodedBody } from './web-response.ts'
 
@@ -36,6 +36,7 @@ export class ResponseBody {
   #weakStream: WeakRef<ReadableStream> | undefined
   #isAwaited = false
   #isOver = false
+  #hasBytes = false
   #idle: NodeJS.Timeout | undefined
   #listener: BodyListener | undefined
   #reader: ResponseReader | undefined
@@ -65,7 +66,7 @@ export class ResponseBody {
       this.#fail(new OutcomeUnknownError(message, { cause }))
     })
     if (isEmpty) return null
-    this.#unsubscribe = signal && onAbort(signal, () => this.abort(signal.reason))
+    this.#unsubscribe = signal && onAbort(signal, () => this.#onAbort(signal))
     const stream = new ReadableStream({
       type: 'bytes',
       start: (controller) => {
@@ -89,10 +90,17 @@ export class ResponseBody {
     if (this.#isOver) listener?.ended()
   }
 
-  /** Ends the body without blaming the server. */
-  abort(reason: unknown): void {
+  /** Ends the body without blaming the server, unless there is a `failure`. */
+  abort(reason: unknown, failure?: Error): void {
     if (!this.#isOver) this.#controller?.error(afterPossibleEffect(reason))
-    this.#end()
+    this.#end(failure)
+  }
+
+  /** A timeout is the ordinary end of an endless stream. */
+  #onAbort(signal: AbortSignal): void {
+    const mayBeEndless = this.#hasBytes && this.#message.headers['content-length'] === undefined
+    const isLate = this.#isAwaited && !mayBeEndless && isTimeout(signal)
+    this.abort(signal.reason, isLate ? new Error('the response did not end in time') : undefined)
   }
 
   #fail(error: Error): void {
@@ -129,6 +137,7 @@ export class ResponseBody {
   #push(chunk: Buffer): void {
     const controller = this.#controller
     if (this.#isOver || chunk.length === 0) return
+    this.#hasBytes = true
     this.#reader?.read(chunk)
     this.#setAwaited(false)
     // A byte stream takes over the memory, which Node's buffers share.
