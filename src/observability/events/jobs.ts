@@ -78,6 +78,6 @@ export const jobs: Section = {
     'schedules {name}: {key} could not begin {id}[: {error}]; this due time is skipped',
   ),
   jobsPaused: info('{kind} {name} is paused in all processes'),
-  jobsPausedTemporarily: info('{kind} {name} is paused in all processes for at least {forMs} ms'),
+  jobsPausedTemporarily: info('{kind} {name} is paused in all processes for at least {forMs}'),
   jobsResumed: info('{kind} {name} is resumed'),
 }

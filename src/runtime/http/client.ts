@@ -17,7 +17,7 @@ export interface HttpClientOptions {
 export interface HttpClient {
   /** Calls one method of `listener`, never before it has returned, and none after `cancel`. */
   send(address: string, request: OutgoingRequest, listener: ResponseListener): Sending
-  /** Closes the response bodies that nobody reads, and resolves when the others have ended. */
+  /** Closes the response bodies that no caller reads, and resolves when the others have ended. */
   drain(reason: Error): Promise<void>
   close(reason: Error): void
 }
@@ -36,7 +36,7 @@ export interface OutgoingRequest {
 }
 
 export interface ResponseListener {
-  /** The listener is dropped after this call, so that a response which nobody holds can be collected. */
+  /** The listener is dropped after this call, so that a response which no caller holds can be collected. */
   responded(response: Response): BodyListener | undefined
   /** @param isCallersFault the request body could not be read. */
   failed(cause: unknown, isCallersFault: boolean): void

@@ -1,14 +1,6 @@
 /**
- * Defines an RPC client with one method for each procedure. It discovers the service, balances calls, and connects on
- * first use.
- *
- * A call ends by its deadline. It is retried if it was not applied, and after an unknown outcome only if the procedure
- * is `idempotent`.
- *
- * @example
- * const inventory = service('inventory', { procedures: { count: procedure<string, number>() } })
- * const stock = client(node, inventory, { timeoutMs: 2_000 })
- * console.log(await stock.count('soap'))
+ * The client of a service: an object with a method for each procedure. It finds the service through the registry, spreads
+ * its calls, and tries again what may be tried again.
  */
 
 import { ClosedError } from '../../errors.ts'
@@ -150,6 +142,18 @@ export interface ClientOptions extends HealthOptions {
 const waitForReadyMs = 1_000
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'full' } as const
 
+/**
+ * Defines an RPC client with one method for each procedure. It discovers the service, balances calls, and connects on
+ * first use.
+ *
+ * A call ends by its deadline. It is retried if it was not applied, and after an unknown outcome only if the procedure
+ * is `idempotent`.
+ *
+ * @example
+ * const inventory = service('inventory', { procedures: { count: procedure<string, number>() } })
+ * const stock = client(node, inventory, { timeoutMs: 2_000 })
+ * console.log(await stock.count('soap'))
+ */
 export function client<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,

@@ -32,7 +32,7 @@ export function Upstreams({
         name: section.slice(prefix.length),
         caller: instance,
         address,
-        state: state === 'healthy' && reason ? 'on trial' : state,
+        state: state === 'healthy' && reason ? 'recovering' : state,
         reason,
       })),
     )
