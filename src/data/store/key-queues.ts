@@ -2,6 +2,8 @@
  * Runs the calls on each key one at a time, in order. Consecutive waiting calls of one kind share a request, so that a hot key
  * does not cost a round trip for each caller.
  */
+import { OutcomeUnknownError, StoreBusyError, UnavailableError } from '../../errors.ts'
+import type { Clock } from '../../runtime/clock.ts'
 
 export interface KeyQueues {
   /**
@@ -20,7 +22,10 @@ interface Call {
   readonly result: Promise<unknown>
 }
 
-export function createKeyQueues(): KeyQueues {
+/** A call that has waited this long fails with the one before it. Otherwise each would add its timeout to the wait of the rest. */
+const outageWaitMsMax = 5_000
+
+export function createKeyQueues(clock: Clock): KeyQueues {
   const lastCalls = new Map<string, Call>()
 
   function after(previous: Call, kind: Call['kind'], work: Call['work']): Call {
@@ -28,7 +33,15 @@ export function createKeyQueues(): KeyQueues {
       call.kind = undefined
       return call.work()
     }
-    const call: Call = { kind, work, result: previous.result.then(start, start) }
+    const deadlineMs = clock.monotonicMs() + outageWaitMsMax
+    function onFailure(cause: unknown): Promise<unknown> {
+      call.kind = undefined
+      if (clock.monotonicMs() < deadlineMs) return start()
+      if (cause instanceof UnavailableError || cause instanceof StoreBusyError) throw cause
+      if (!(cause instanceof OutcomeUnknownError)) return start()
+      throw new UnavailableError(`an earlier call on the key failed: ${cause.message}`, { cause })
+    }
+    const call: Call = { kind, work, result: previous.result.then(start, onFailure) }
     return call
   }
 

@@ -113,8 +113,8 @@ function createStorePart(
   const keySubject = `key of ${subject}`
   const callSubject = `a call of ${subject}`
   const defaultTtlMs = settings.ttlMs ?? ttlMsMax
-  const queues = createKeyQueues()
-  const clears = createKeyQueues()
+  const queues = createKeyQueues(runtime.clock)
+  const clears = createKeyQueues(runtime.clock)
   const lifecycle: Lifecycle = createLifecycle(subject, {
     drain: (drainMs) =>
       settledWithin(

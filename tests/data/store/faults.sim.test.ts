@@ -1,9 +1,10 @@
 /** Three processes with three callers each append to one list and take each other's codes, while they and the engine fail. */
 import { expect, it } from 'vitest'
 import { type Store, store } from '../../../src/data/index.ts'
-import { outcomeOf } from '../../../src/errors.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../src/errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { expectClean, simulate } from '../../../src/testing/index.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 import { times } from './fixture.ts'
@@ -63,3 +64,17 @@ it('KV-1, KV-2: no update is lost or applied twice, and no value is taken twice'
     expect.arrayContaining(['a conflict', 'a code was taken', 'a call failed']),
   )
 })
+
+it(
+  'the calls on a key do not each wait for a timeout of the engine',
+  withNode(async ({ node }) => {
+    const records = await node.port('records')
+    async function put() {
+      await sleep(node.runtime.timers, 6_000)
+      throw new OutcomeUnknownError('no reply')
+    }
+    const codes = store({ ...node, port: async () => ({ ...records, entries: { put } }) }, 'codes')
+    const outcomes = await times(3, () => codes.add('ann', 1).catch(outcomeOf))
+    expect(outcomes).toEqual(['unknown', 'not-applied', 'not-applied'])
+  }),
+)
