@@ -1,6 +1,6 @@
 /**
  * The index from an owner to their sessions: one record for each pair. An entry is written before its session and outlives
- * it, so the index may name sessions that have ended, but omits none.
+ * it, so the index may name sessions that have ended, but omits none. Its value is the session's identifier.
  */
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { decodeRecord, digest, ownersOf, type SessionRecord } from './session-record.ts'
@@ -10,8 +10,8 @@ export interface OwnerIndex {
   covers(record: SessionRecord, untilMs: number): boolean
   /** Writes the entries of a session that has this long to live. @returns what the session must record. */
   add(key: string, record: SessionRecord, ttlMs: number): Promise<SessionRecord['indexed']>
-  /** The keys of the sessions that an owner may have. */
-  keysOf(owner: string): Promise<readonly string[]>
+  /** The keys of the sessions that an owner may have, or only of those that may have this identifier. */
+  keysOf(owner: string, identifier?: string): Promise<readonly string[]>
 }
 
 const pageSize = 50
@@ -19,6 +19,8 @@ const backfillPageSize = 500
 /** An entry outlives its session by this much, so that few writes of a session also extend it. */
 const marginMs = 6 * 3_600_000
 const backfilledKey = 'backfilled'
+/** A session of 0.4 has no identifier until its next use. Its key stands in for one. */
+const unidentified = '0'
 
 export function createOwnerIndex(
   name: string,
@@ -31,7 +33,12 @@ export function createOwnerIndex(
   async function writeEntries(key: string, record: SessionRecord, ttlMs: number): Promise<void> {
     const records = await storage()
     for (const owner of ownersOf(record)) {
-      const entry = { space, key: prefixOf(owner) + key, value: '0', expiresInMs: ttlMs }
+      const entry = {
+        space,
+        key: prefixOf(owner) + key,
+        value: record.identifier ?? unidentified,
+        expiresInMs: ttlMs,
+      }
       let expected: bigint | 'absent' = 'absent'
       while ((await records.put({ ...entry, expected })) === undefined)
         expected = (await records.get(space, entry.key))?.version ?? 'absent'
@@ -62,13 +69,18 @@ export function createOwnerIndex(
       // The other half allows for clock skew.
       return { owners: ownersOf(record), untilMs: record.usedMs + ttlMs + marginMs / 2 }
     },
-    async keysOf(owner) {
+    async keysOf(owner, identifier) {
       const records = await storage()
       await backfill(records)
       const prefix = prefixOf(owner)
       const keys: string[] = []
-      for await (const page of pages(records, space, prefix, pageSize))
-        keys.push(...page.map(({ key }) => key.slice(prefix.length)))
+      for await (const page of pages(records, space, prefix, pageSize)) {
+        for (const entry of page) {
+          const key = entry.key.slice(prefix.length)
+          if (identifier === key || identifier === entry.value) return [key]
+          if (identifier === undefined || entry.value === unidentified) keys.push(key)
+        }
+      }
       return keys
     },
   }

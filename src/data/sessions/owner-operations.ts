@@ -43,7 +43,7 @@ export function createOwnerOperations<Data>(
       const owner = requireOwner('end', input)
       requireText('identifier of a session', identifier, 200)
       return context.serialize(identifier, async () => {
-        const found = (await records.ownedBy(owner)).find(
+        const found = (await records.ownedBy(owner, identifier)).find(
           ({ key, record }) => identifier === record.identifier || identifier === key,
         )
         if (found === undefined) return false

@@ -43,7 +43,8 @@ interface LiveSession {
 }
 
 export interface SessionRecords {
-  ownedBy(owner: string): Promise<readonly LiveSession[]>
+  /** @param identifier skips the sessions that are known to have another. */
+  ownedBy(owner: string, identifier?: string): Promise<readonly LiveSession[]>
   find(claims: Claims): Promise<SessionLookup | RefusalReason>
   /** Resolves with `false` on a conflict. */
   put(handle: string, record: SessionRecord, expected: bigint | 'absent'): Promise<boolean>
@@ -113,13 +114,13 @@ export function createSessionRecords(
     return { key, record, version }
   }
 
-  async function ownedBy(owner: string): Promise<readonly LiveSession[]> {
+  async function ownedBy(owner: string, identifier?: string): Promise<readonly LiveSession[]> {
     if (index === undefined) {
       throw new CapabilityMissingError(
         `the store of the sessions "${name}" cannot list them; use deleteAll, or the store central()`,
       )
     }
-    const keys = await index.keysOf(owner)
+    const keys = await index.keysOf(owner, identifier)
     const found: (LiveSession | RefusalReason)[] = []
     for (let start = 0; start < keys.length; start += readsAtOnce)
       found.push(...(await Promise.all(keys.slice(start, start + readsAtOnce).map(readLive))))
@@ -157,8 +158,8 @@ export function createSessionRecords(
       const key = digest(handle)
       const next = { ...record, idleMs, expiresMs: expiresMs(record) }
       if (index?.covers(record, next.expiresMs) === false) {
-        next.indexed = await index.add(key, record, ttlMs(record))
         next.identifier = identifierOf(handle)
+        next.indexed = await index.add(key, next, ttlMs(record))
       }
       const write = { space, key, value: encodeRecord(next), expected }
       return (await records.put({ ...write, expiresInMs: ttlMs(record) })) !== undefined

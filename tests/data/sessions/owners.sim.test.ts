@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { central } from '../../../src/data/sessions/session-store.ts'
 import { sessions } from '../../../src/data/sessions/sessions.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
@@ -61,5 +61,20 @@ it(
     expect(await devices(logins, 'bob')).toEqual(['later'])
     await expect(old.list('ann')).rejects.toThrow('use deleteAll')
     await oldNode.stop()
+  }),
+)
+
+it(
+  'ends a session without reading the others of its owner',
+  withNode(async ({ node }) => {
+    const records = await node.port('records')
+    const get = vi.fn(records.get)
+    const options = { idleMs: 60_000, owner: () => 'ann' }
+    const logins = sessions({ ...node, port: async () => ({ ...records, get }) }, 'many', options)
+    for (let count = 0; count < 20; count += 1) await logins.create({})
+    const [{ identifier }] = await logins.list('ann')
+    get.mockClear()
+    expect(await logins.end('ann', identifier)).toBe(true)
+    expect(get.mock.calls.length).toBeLessThan(20)
   }),
 )
