@@ -45,3 +45,22 @@ it(
     expect(await inner.getMany(['key', 'brief'])).toEqual(['inner', undefined])
   }),
 )
+
+it(
+  'expressSessionStore returns promises, and a save keeps the expiry that touch gave',
+  withNode(async ({ node }) => {
+    const { clock, timers } = node.runtime
+    const store = expressSessionStore(node, 'sessions')
+    const lasting = (ms) => ({ cookie: { expires: new Date(clock.wallMs() + ms) } })
+    await store.set('a', lasting(1_000))
+    await store.touch('a', lasting(5_000))
+    await sleep(timers, 3_000)
+    const session = await store.get('a')
+    await store.set('a', Object.assign(session, { user: 'ann' }))
+    expect(await store.ids()).toEqual(['a'])
+    expect(await store.get('a')).toMatchObject({ user: 'ann' })
+    await sleep(timers, 3_000)
+    await store.set('a', session)
+    expect(await store.length()).toBe(0)
+  }),
+)
