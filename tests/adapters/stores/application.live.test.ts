@@ -76,6 +76,16 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
       expect((await get(other.express, path)).result).toBe(children[0].pid)
     })
 
+    it('a new Socket.IO namespace knows the other servers at its first call', async () => {
+      let attempts = 0
+      async function countServers() {
+        const path = `servers?namespace=new-${attempts++}`
+        await get(one.express, path)
+        return (await get(other.express, path)).result
+      }
+      await expect.poll(countServers, patiently).toBe(2)
+    }, 180_000)
+
     it('Socket.IO shares rooms, in order, with binary values and acknowledgements', {
       timeout: 180_000,
     }, async () => {

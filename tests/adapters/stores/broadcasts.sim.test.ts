@@ -23,7 +23,7 @@ async function joinChannel(node) {
   const send = (data) => channel.publish({ nsp: '/', data })
   send(undefined)
   await sleep(node.runtime.timers, 500)
-  return Object.assign(server, { send, stop: channel.stop })
+  return Object.assign(server, { channel, send, stop: channel.stop })
 }
 
 const withServers = (body) =>
@@ -75,9 +75,40 @@ it(
 it(
   'reports a message that cannot be sent, and sends the next',
   withServers(async ({ sender, receiver, pass }) => {
-    for (const value of ['x'.repeat(700_000), 1n, 'next']) sender.send(value)
+    for (const value of ['x'.repeat(32_000_000), 1n, 'next']) sender.send(value)
     await pass(1_000)
     expect(sender.events).toEqual(['broadcastsDropped', 'broadcastsDropped'])
     expect(receiver.heard).toEqual(['next'])
+  }),
+)
+
+it(
+  'delivers messages that are larger than a record',
+  withServers(async ({ sender, receiver, pass }) => {
+    const values = ['before', '😀"界'.repeat(150_000), 'x'.repeat(700_000), 'after']
+    for (const value of values) sender.send(value)
+    await pass(1_000)
+    expect(receiver.heard).toEqual(values)
+  }),
+)
+
+it(
+  'discovery waits for the replies of live servers, at first and after an outage',
+  withServers(async ({ node, sender, receiver, pass }) => {
+    receiver.channel.subscribe('/', {
+      receive: ({ data }) => data === 'hello' && receiver.send('here'),
+      close() {},
+    })
+    await (await joinChannel(node)).stop()
+    await pass(500)
+    const discover = sender.channel.discovery(() => sender.send('hello'))
+    const replies = () => Promise.race([discover().then(() => sender.heard.length), pass(3_000)])
+    expect(await replies()).toBe(1)
+    expect(discover()).toBeUndefined()
+    sender.losesReply = () => true
+    await pass(15_000)
+    expect(await replies()).toBeUndefined()
+    sender.losesReply = () => false
+    expect(await replies()).toBe(2)
   }),
 )

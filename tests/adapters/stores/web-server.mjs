@@ -35,6 +35,7 @@ const routes = {
     await once(process, 'message')
     request.session.user = 'late'
   },
+  servers: (request) => io.of(request.query.namespace).adapter.serverCount(),
   cached: (request) => cache.wrap(request.query.key, () => process.pid, 600_000),
 }
 const answer = async (request) => ({ result: await routes[request.params.route](request) })

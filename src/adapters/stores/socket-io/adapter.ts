@@ -2,11 +2,12 @@
  * A Socket.IO adapter. Socket.IO's own base class implements the protocol between servers; this supplies the transport.
  */
 import type { Adapter, BroadcastOptions, ClusterMessage, ClusterResponse } from 'socket.io-adapter'
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import { requireNode, requireText } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
 import { loadPackage } from '../packages.ts'
-import { createChannel } from './channel.ts'
+import { type Channel, createChannel } from './channel.ts'
 
 interface Namespace {
   readonly name: string
@@ -29,10 +30,10 @@ interface Namespace {
 export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapter {
   requireNode(node)
   requireText('name of the Socket.IO adapter', name, 60)
-  const { ClusterAdapterWithHeartbeat, MessageType } = loadPackage('socket.io-adapter')
+  const { MessageType } = loadPackage('socket.io-adapter')
   const channel = node.part('socket-io', name, {}, () => createChannel(node, name))
 
-  return class HoldfastAdapter extends ClusterAdapterWithHeartbeat {
+  return class HoldfastAdapter extends withDiscovery(node, channel) {
     #unsubscribe: (() => void) | undefined
 
     constructor(namespace: Namespace) {
@@ -83,6 +84,52 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
       return { ...options, flags: { ...flags, local: true } }
     }
   }
+}
+
+const discoveryTimeoutMs = 10_000
+
+/** A base class whose calls to all servers first wait until it knows them. */
+function withDiscovery(node: HoldfastNode, channel: Channel) {
+  const { Adapter: LocalAdapter, ClusterAdapterWithHeartbeat } = loadPackage('socket.io-adapter')
+
+  abstract class DiscoveringAdapter extends ClusterAdapterWithHeartbeat {
+    #isClosed = false
+    readonly #discover = channel.discovery(() => this.#isClosed || this.init())
+
+    override close(): void {
+      this.#isClosed = true
+      super.close()
+    }
+    /** It must not reject: a broadcast with acknowledgements has its own timeout, and no handler for that. */
+    override async serverCount(): Promise<number> {
+      await this.#discover()
+      return super.serverCount()
+    }
+    override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
+      if (options.flags?.local || this.#isClosed)
+        return LocalAdapter.prototype.fetchSockets.call(this, options)
+      const error = this.#discover() && (await this.#discoveryError(options.flags?.timeout))
+      if (error) throw error
+      return super.fetchSockets(options)
+    }
+    override async serverSideEmit(packet: unknown[]): Promise<void> {
+      const acknowledge = packet.at(-1)
+      if (typeof acknowledge === 'function' && this.#discover()) {
+        const error = await this.#discoveryError()
+        if (error) return acknowledge(error, [])
+      }
+      return super.serverSideEmit(packet)
+    }
+
+    async #discoveryError(timeoutMs = discoveryTimeoutMs): Promise<Error | undefined> {
+      await settledWithin(node.runtime.timers, timeoutMs, this.serverCount())
+      return (
+        this.#discover() &&
+        new UnavailableError(`the other Socket.IO servers were not reached within ${timeoutMs} ms`)
+      )
+    }
+  }
+  return DiscoveringAdapter
 }
 
 function requireNoRecovery(namespace: Namespace): Namespace {

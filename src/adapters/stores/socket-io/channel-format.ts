@@ -1,12 +1,19 @@
 /**
  * A broadcast channel in records. A sender writes numbered batches, each a JSON array of messages, and then the last
- * number to its head record. Receivers watch the heads. No record has two writers.
+ * number to its head record. Receivers watch the heads. No record has two writers. The number is negative once the sender is
+ * stopping. A message that does not fit a batch is split, and each batch is then a `Fragment`.
  *
  * It does not use a log, because on Postgres any open transaction that has written holds back the readers of all logs.
  */
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { RetryOptions } from '../../../runtime/lifecycle/retry-loop.ts'
+
+export interface Fragment {
+  readonly index: number
+  readonly count: number
+  readonly text: string
+}
 
 export const batchTtlMs = 60_000
 /** A head outlives its batches, so a receiver may forget a sender whose head is gone. */

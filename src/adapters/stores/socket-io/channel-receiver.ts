@@ -1,51 +1,50 @@
 /**
  * Reads the batches of every other sender of a broadcast channel: in that sender's order, and at most once.
  */
+import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
-import { batchKey, batchSpace, headSpace, retryOptions } from './channel-format.ts'
+import { batchKey, batchSpace, type Fragment, headSpace, retryOptions } from './channel-format.ts'
 
 export interface ReceiverOptions {
   readonly ownId: string
   readonly signal: AbortSignal
   onBatch(text: string): void
+  /** Gets the other senders' heads at each poll. */
+  onHeads(heads: ReadonlyMap<string, number>): void
 }
 
 /** Some engines and connection poolers have no notifications. */
 const pollEveryMs = 100
 const headPageSize = 1_000
 const batchPageSize = 50
+const needsSecrets = 'another server encrypts its messages; this process needs the option secrets'
 
 /** Receives until the signal aborts. Resolves once every later message will be received. */
 export function startChannelReceiver(
   node: HoldfastNode,
   name: string,
-  { ownId, signal, onBatch }: ReceiverOptions,
+  { ownId, signal, onBatch, onHeads }: ReceiverOptions,
 ): Promise<void> {
   const wake = notifier(node.runtime.timers)
   /** The last batch that was read of each sender. */
   const cursors = new Map<string, number>()
+  const fragments = new Map<string, string[]>()
   let unwatch: (() => void) | undefined
-
-  async function readHeads(records: RecordStore): Promise<Map<string, number>> {
-    const heads = new Map<string, number>()
-    for (let start = {}; ; ) {
-      const page = await records.list(headSpace(name), { ...start, limit: headPageSize })
-      for (const { key, value } of page) if (key !== ownId) heads.set(key, Number(value))
-      if (page.length < headPageSize) return heads
-      start = { after: page.at(-1)?.key }
-    }
-  }
 
   function advance(sender: string, sequence: number, readCount: 0 | 1): void {
     const batches = sequence - (cursors.get(sender) ?? sequence) - readCount
-    if (batches > 0) node.observer.event('broadcastsMissed', { name, batches })
+    if (batches > 0) {
+      node.observer.event('broadcastsMissed', { name, batches })
+      fragments.delete(sender)
+    }
     cursors.set(sender, sequence)
   }
 
   async function readPage(records: RecordStore, sender: string, head: number): Promise<void> {
+    if (Number.isNaN(head)) throw new ConfigurationError(needsSecrets)
     const cursor = cursors.get(sender) ?? 0
     if (cursor >= head) return
     const limit = Math.min(batchPageSize, head - cursor)
@@ -54,18 +53,21 @@ export function startChannelReceiver(
     if (batches.length === 0) advance(sender, head, 0)
     for (const { key, value } of batches) {
       advance(sender, Number(key.slice(sender.length + 1)), 1)
-      onBatch(value)
+      onBatch(value.startsWith('{') ? reassemble(fragments, sender, JSON.parse(value)) : value)
     }
   }
 
   async function poll(): Promise<number> {
     const records = await node.port('records')
-    const heads = await readHeads(records)
+    const heads = await readHeads(records, name, ownId)
+    onHeads(heads)
+    for (const [sender, head] of heads) heads.set(sender, Math.abs(head))
     if (unwatch === undefined) {
       for (const [sender, head] of heads) cursors.set(sender, head)
       unwatch = records.watch(headSpace(name), () => wake.notify())
     }
-    for (const sender of cursors.keys()) if (!heads.has(sender)) cursors.delete(sender)
+    for (const bySender of [cursors, fragments])
+      for (const sender of bySender.keys()) if (!heads.has(sender)) bySender.delete(sender)
     const reads = [...heads].map(([sender, head]) => readPage(records, sender, head))
     // A retry must not overlap a read that is still running.
     await Promise.allSettled(reads)
@@ -84,4 +86,30 @@ export function startChannelReceiver(
       resolve()
     })
   })
+}
+
+/** @returns a batch with the message that this fragment completes, or an empty one. */
+function reassemble(
+  fragments: Map<string, string[]>,
+  sender: string,
+  { index, count, text }: Fragment,
+): string {
+  const texts = [...(fragments.get(sender) ?? []), text]
+  if (index < count - 1) fragments.set(sender, texts)
+  else fragments.delete(sender)
+  return texts.length === count ? `[${texts.join('')}]` : '[]'
+}
+
+async function readHeads(
+  records: RecordStore,
+  name: string,
+  ownId: string,
+): Promise<Map<string, number>> {
+  const heads = new Map<string, number>()
+  for (let start = {}; ; ) {
+    const page = await records.list(headSpace(name), { ...start, limit: headPageSize })
+    for (const { key, value } of page) if (key !== ownId) heads.set(key, Number(value))
+    if (page.length < headPageSize) return heads
+    start = { after: page.at(-1)?.key }
+  }
 }

@@ -9,6 +9,7 @@ import {
   batchKey,
   batchSpace,
   batchTtlMs,
+  type Fragment,
   headSpace,
   headTtlMs,
   retryOptions,
@@ -18,13 +19,14 @@ export interface ChannelSender {
   readonly id: string
   /** Queues a message, which is JSON text. It throws if the message or the queue is too large. */
   send(message: string): void
-  /** Resolves when the queue is empty, or the signal has aborted. */
-  flushed(): Promise<void>
+  /** Marks the sender as stopping. Resolves when the queue is empty, or the signal has aborted. */
+  close(): Promise<void>
   unsentCount(): number
 }
 
 interface Batch {
   readonly messages: string[]
+  readonly fragment?: Fragment
   sizeBytes: number
   isClosed: boolean
 }
@@ -32,6 +34,39 @@ interface Batch {
 /** It fits a record on every engine, also when encrypted. */
 const batchBytesMax = 700_000
 const queuedBytesMax = 32_000_000
+/** A character of JSON text takes at most three bytes in a JSON string. */
+const fragmentLength = 200_000
+
+function split(message: string): Batch[] {
+  const count = Math.ceil(message.length / fragmentLength)
+  return Array.from({ length: count }, (_, index) => {
+    const text = message.slice(index * fragmentLength, (index + 1) * fragmentLength)
+    const messages = index === count - 1 ? [message] : []
+    return {
+      messages,
+      fragment: { index, count, text },
+      sizeBytes: Buffer.byteLength(text),
+      isClosed: true,
+    }
+  })
+}
+
+function enqueue(batches: Batch[], message: string): void {
+  const sizeBytes = Buffer.byteLength(message) + 1
+  if (sizeBytes > queuedBytesMax) {
+    throw new InvalidArgumentError(
+      `a message between Socket.IO servers has ${sizeBytes} bytes; expected at most ${queuedBytesMax}`,
+    )
+  }
+  const last = batches.at(-1)
+  if (last !== undefined && !last.isClosed && last.sizeBytes + sizeBytes <= batchBytesMax) {
+    last.messages.push(message)
+    last.sizeBytes += sizeBytes
+  } else if (batches.reduce((sum, batch) => sum + batch.sizeBytes, sizeBytes) > queuedBytesMax) {
+    throw new StoreBusyError(`over ${queuedBytesMax} bytes of messages would wait for the engine`)
+  } else if (sizeBytes > batchBytesMax) batches.push(...split(message))
+  else batches.push({ messages: [message], sizeBytes, isClosed: false })
+}
 
 /** @param ready nothing is written before it resolves, so that the process receives the responses to its messages. */
 export function createChannelSender(
@@ -44,12 +79,14 @@ export function createChannelSender(
   const retry = retryOptions(node, `sender of Socket.IO adapter "${name}"`, signal)
   const batches: Batch[] = []
   let sequence = 1
+  let isStopping = false
   let headVersion: bigint | undefined
   let flushing: Promise<void> | undefined
 
   async function writeHead(records: RecordStore): Promise<void> {
     const space = headSpace(name)
-    const head = { space, key: id, value: String(sequence), expiresInMs: headTtlMs, wakes: true }
+    const value = String(isStopping ? -sequence : sequence)
+    const head = { space, key: id, value, expiresInMs: headTtlMs, wakes: true }
     do {
       const expected = headVersion ?? (await records.get(space, id))?.version ?? 'absent'
       headVersion = await records.put({ ...head, expected })
@@ -63,7 +100,7 @@ export function createChannelSender(
       space: batchSpace(name),
       key: batchKey(id, sequence),
       expected: 'absent',
-      value: `[${batch.messages.join()}]`,
+      value: batch.fragment ? JSON.stringify(batch.fragment) : `[${batch.messages.join()}]`,
       expiresInMs: batchTtlMs,
     })
     await writeHead(records)
@@ -87,23 +124,18 @@ export function createChannelSender(
 
   return {
     id,
-    flushed: async () => flushing,
+    async close() {
+      isStopping = true
+      if (sequence === 1 && flushing === undefined) return
+      if (batches.at(-1)?.isClosed !== false)
+        batches.push({ messages: [], sizeBytes: 0, isClosed: false })
+      flushing ??= flush()
+      await flushing
+    },
     unsentCount: () => batches.reduce((sum, batch) => sum + batch.messages.length, 0),
     send(message) {
       signal.throwIfAborted()
-      const sizeBytes = Buffer.byteLength(message) + 1
-      if (sizeBytes > batchBytesMax) {
-        throw new InvalidArgumentError(
-          `a message between Socket.IO servers has ${sizeBytes} bytes; expected at most ${batchBytesMax}`,
-        )
-      }
-      const last = batches.at(-1)
-      if (last !== undefined && !last.isClosed && last.sizeBytes + sizeBytes <= batchBytesMax) {
-        last.messages.push(message)
-        last.sizeBytes += sizeBytes
-      } else if (batches.reduce((sum, batch) => sum + batch.sizeBytes, 0) < queuedBytesMax) {
-        batches.push({ messages: [message], sizeBytes, isClosed: false })
-      } else throw new StoreBusyError(`${queuedBytesMax} bytes of messages wait for the engine`)
+      enqueue(batches, message)
       flushing ??= flush()
     },
   }

@@ -6,6 +6,7 @@ import { errorFields } from '../../../errors/describe-error.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
+import { type ChannelPeers, createChannelPeers, type PeerMessage } from './channel-peers.ts'
 import { startChannelReceiver } from './channel-receiver.ts'
 import { createChannelSender } from './channel-sender.ts'
 import { decodeMessages, encodeMessage } from './message-text.ts'
@@ -15,7 +16,7 @@ export interface Subscriber {
   close(): void
 }
 
-export interface Channel extends Part {
+export interface Channel extends Part, Pick<ChannelPeers, 'discovery'> {
   /** Subscribes to the messages of a Socket.IO namespace. @returns a function that unsubscribes. */
   subscribe(namespace: string, subscriber: Subscriber): () => void
   /** Queues a message. It logs a refusal, because Socket.IO has no way to return one. */
@@ -29,22 +30,43 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
     async drain(drainMs, reason) {
       // Tells the other servers not to wait for this one's responses.
       for (const group of subscribers.values()) for (const one of group) one.close()
-      await settledWithin(runtime.timers, drainMs, sender.flushed())
+      await settledWithin(runtime.timers, drainMs, sender.close())
       if (sender.unsentCount() > 0) reportDropped(sender.unsentCount(), reason)
     },
   })
   let receiving: Promise<void> | undefined
   const sender = createChannelSender(node, name, signal, () => {
-    receiving ??= startChannelReceiver(node, name, { ownId: sender.id, signal, onBatch: deliver })
+    receiving ??= startChannelReceiver(node, name, {
+      ownId: sender.id,
+      signal,
+      onBatch: deliver,
+      onHeads: peers.onHeads,
+    })
     return receiving
   })
+  const peers = createChannelPeers(runtime, sender.id, signal, publish)
+
+  function publish(message: ClusterMessage | ClusterResponse | PeerMessage): void {
+    try {
+      const text = encodeMessage(message)
+      sender.send(text)
+      const hasLocalPeer = 'nsp' in message && (subscribers.get(message.nsp)?.size ?? 0) > 1
+      if (hasLocalPeer) queueMicrotask(() => deliver(`[${text}]`))
+    } catch (error) {
+      reportDropped(1, error)
+    }
+  }
 
   function reportDropped(messages: number, error: unknown): void {
     observer.event('broadcastsDropped', { name, messages, ...errorFields(error) })
   }
 
   function deliver(batch: string): void {
-    for (const message of decodeMessages<ClusterMessage>(batch)) {
+    for (const message of decodeMessages<ClusterMessage | PeerMessage>(batch)) {
+      if (!('nsp' in message)) {
+        if (!signal.aborted) peers.receive(message)
+        continue
+      }
       for (const subscriber of subscribers.get(message.nsp) ?? []) {
         try {
           subscriber.receive(message)
@@ -65,15 +87,7 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
         if (group.delete(subscriber) && group.size === 0) subscribers.delete(namespace)
       }
     },
-    publish(message) {
-      try {
-        const text = encodeMessage(message)
-        sender.send(text)
-        const hasLocalPeer = (subscribers.get(message.nsp)?.size ?? 0) > 1
-        if (hasLocalPeer) queueMicrotask(() => deliver(`[${text}]`))
-      } catch (error) {
-        reportDropped(1, error)
-      }
-    },
+    publish,
+    discovery: peers.discovery,
   }
 }
