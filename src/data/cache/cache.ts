@@ -185,7 +185,8 @@ function createCachePart<Value>(
   const storeTimeoutMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
   const openStore = coherent?.open ?? replicatedStoreOpener(node, settings, storeTimeoutMs)
   const cleanup = createCleanup(context, settings.entriesMax)
-  const shared = createSharedTier(context, storeTimeoutMs, near?.invalidate, cleanup, openStore)
+  const sharedOptions = { timeoutMs: storeTimeoutMs, hasLoad: settings.load !== undefined }
+  const shared = createSharedTier(context, sharedOptions, near?.invalidate, cleanup, openStore)
   const tags = createTags(context, shared, storeTimeoutMs)
   const catchUp = (): Promise<void> => outbox.catchUp()
   const source = createSource(context, settings, entries.values, drop, catchUp)

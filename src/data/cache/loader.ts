@@ -56,6 +56,8 @@ interface LoaderParts<Value> {
 const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
 /** After a failed refresh, no process refreshes that key for this long. */
 const failedPauseMs = 1_000
+/** A waiter that has seen this many unusable entries loads without the lease, which a busy process could keep taking. */
+const unusableMax = 3
 
 export function createLoader<Value>(
   { node, name, stopped, counters, tick, pause }: CacheContext,
@@ -79,6 +81,7 @@ export function createLoader<Value>(
     key: string,
     lease: FillRight | undefined,
     signal: AbortSignal,
+    isRefresh = false,
   ): Promise<LoadResult> {
     const position = lease && (await tags.position())
     let tagKeys: readonly string[] = []
@@ -104,7 +107,10 @@ export function createLoader<Value>(
       if (lease && tagKeys.length > 0) {
         text = withTags(await tags.versions(tagKeys, retainMs))
         if (await tags.mayBeDeletedSince(position, tagKeys)) {
-          await release(lease)
+          // A version that no tag has makes this a miss, which shows the waiters that a load was discarded.
+          const discarded = withTags([[tagKeys[0] as string, random.id('cache-tag')]])
+          if (isRefresh) await release(lease)
+          else await shared.execute((store) => store.fill(lease, discarded, timeoutMs))
           return { text, endsMs: 0, currentAt: loadedAt }
         }
       }
@@ -140,6 +146,7 @@ export function createLoader<Value>(
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
     let unusable: string | undefined
+    let unusableCount = 0
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
       const [currentAt, requestedMs] = [tick(), clock.monotonicMs()]
       const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
@@ -149,8 +156,9 @@ export function createLoader<Value>(
         await release(right)
         return { text, endsMs: requestedMs + leftMs, currentAt }
       }
+      if (text !== undefined && text !== unusable) unusableCount += 1
       unusable = text
-      if (right || !response) {
+      if (right || !response || unusableCount >= unusableMax) {
         return loadAndFill(key, right, signal).catch(async (error: unknown) => {
           await release(right)
           throw error
@@ -172,7 +180,7 @@ export function createLoader<Value>(
   ): Promise<void> {
     const { right } = await shared.read(storedKey, { ttlMs: timeoutMs, staleMs })
     if (!right) return pause(pollBackoff.capMs)
-    await loadAndFill(key, right, signal).catch(async (error: unknown) => {
+    await loadAndFill(key, right, signal, true).catch(async (error: unknown) => {
       if (!stopped.aborted) {
         observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })
         await pause(failedPauseMs)

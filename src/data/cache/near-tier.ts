@@ -2,6 +2,7 @@
  * The in-process tier of a cache. Entries expire on access, without timers. An invalidation can overtake a read of the same
  * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
  */
+import type { Timer } from '../../runtime/clock.ts'
 import type { CacheContext } from './context.ts'
 import { tagPrefix } from './entries/keys.ts'
 import { tagVersionsOf } from './entry.ts'
@@ -31,13 +32,16 @@ const tombstoneOf = (key: string): number => hashKey(key) & (tombstonesMax - 1)
 const tagSlotsMax = 16_384
 const tagSlotOf = (key: string): number => hashKey(key) & (tagSlotsMax - 1)
 
+/** A process whose timers have not run for this long was paused, and has not followed the invalidations. */
+const pauseMaxMs = 3_000
+
 export function createNearTier<Value>(
-  { node, counters, tick }: CacheContext,
+  { node, counters, tick, stopped }: CacheContext,
   eviction: Eviction,
   decode: (text: string) => Promise<Value>,
   isReadable?: (key: string) => boolean,
 ): NearTier<Value> {
-  const { clock } = node.runtime
+  const { clock, timers } = node.runtime
   const entries = createBoundedMap<NearEntry<Value>>(eviction, () => {
     counters.forUpdate().evictions += 1
   })
@@ -45,12 +49,30 @@ export function createNearTier<Value>(
   let tagTombstones: Float64Array | undefined
   const hasDeletedTag = ({ tagSlots, requestedAt }: NearEntry<Value>) =>
     tagSlots?.some((slot) => requestedAt < (tagTombstones?.[slot] ?? 0))
+  let trustedUntilMs = Number.POSITIVE_INFINITY
+  let timer: Timer | undefined
+  function clear(): void {
+    tombstones.fill(tick())
+    if (entries.size > 0) entries.clear()
+  }
+  function watchForPause(): void {
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= trustedUntilMs) clear()
+    trustedUntilMs = nowMs + pauseMaxMs
+    timer = timers.schedule(pauseMaxMs / 3, watchForPause, { background: true })
+  }
+  // A coherent tier has leases instead.
+  if (!isReadable) watchForPause()
+  stopped.addEventListener('abort', () => timer?.cancel(), { once: true })
   return {
     size: () => entries.size,
     get(key) {
       const entry = entries.get(key)
       if (entry === undefined || isReadable?.(key) === false) return undefined
-      if (clock.monotonicMs() >= entry.untilMs || (tagTombstones && hasDeletedTag(entry)))
+      if (
+        clock.monotonicMs() >= Math.min(entry.untilMs, trustedUntilMs) ||
+        (tagTombstones && hasDeletedTag(entry))
+      )
         return void entries.delete(key)
       counters.forUpdate().nearHits += 1
       return typeof entry.result === 'string' ? decode(entry.result) : entry.result
@@ -69,11 +91,7 @@ export function createNearTier<Value>(
       })
     },
     invalidate(keys) {
-      if (keys === 'all') {
-        tombstones.fill(tick())
-        if (entries.size > 0) entries.clear()
-        return
-      }
+      if (keys === 'all') return clear()
       for (const key of keys) {
         if (key.startsWith(tagPrefix)) {
           tagTombstones ??= new Float64Array(tagSlotsMax)

@@ -28,7 +28,7 @@ const pendingDropsMax = 10_000
 /** @param onChange receives the notifications of the store's `watch`. */
 export function createSharedTier(
   { node, name, stopped, pause }: CacheContext,
-  timeoutMs: number,
+  { timeoutMs, hasLoad }: { readonly timeoutMs: number; readonly hasLoad: boolean },
   onChange: Parameters<CacheStore['watch']>[1] | undefined,
   cleanup: Pick<Cleanup, 'start'>,
   openStore: () => Promise<CacheStore> = () => node.port('cache'),
@@ -40,9 +40,10 @@ export function createSharedTier(
   let store: CacheStore | undefined
   let outage: { readonly error: UnavailableError; retryAtMs: number } | undefined
 
-  async function open(): Promise<CacheStore> {
+  /** @param canBypass the caller can use the source, so it does not wait for the tables beyond its time limit. */
+  async function open(canBypass = false): Promise<CacheStore> {
     const opened = await openStore()
-    if (opened.prepare) await opened.prepare()
+    if (opened.prepare && !canBypass) await opened.prepare()
     stopped.throwIfAborted()
     if (!store) cleanup.start(opened)
     if (!store && onChange)
@@ -52,9 +53,10 @@ export function createSharedTier(
   }
   async function execute<Result>(
     operation: (store: CacheStore) => Promise<Result>,
+    canBypass = false,
   ): Promise<Result> {
     try {
-      const target = store ?? (await open())
+      const target = store ?? (await open(canBypass))
       const result = await timeout.execute(() => operation(target))
       if (outage) observer.event('cacheFound', { cache: name })
       outage = undefined
@@ -89,7 +91,7 @@ export function createSharedTier(
       if (nowMs < outage.retryAtMs) return Promise.reject(outage.error)
       outage.retryAtMs = nowMs + pauseMs
     }
-    return execute(operation)
+    return execute(operation, hasLoad)
   }
   async function readAll(target: CacheStore, keys: readonly string[]) {
     if (!target.readAll) return Promise.all(keys.map((key) => target.read(name, key)))

@@ -31,7 +31,8 @@ async function fixtureOf(world: World, runtime: HoldfastNode['runtime'], isBasic
   const counted = Object.entries(isBasic ? basic : real).map(([name, member]) => [
     name,
     typeof member === 'function'
-      ? (...values: unknown[]) => calls.push(name) && member(...values)
+      ? (...values: unknown[]) =>
+          calls.push(name === 'read' && values[2] ? 'claim' : name) && member(...values)
       : member,
   ])
   const open = async () => ({ cache: Object.fromEntries(counted) as CacheStore, async close() {} })
@@ -173,7 +174,7 @@ it(
     await one.set('a', 1)
     await one.delete('a')
     await one.get('a')
-    expect(calls).toEqual(['readAll', 'put', 'drop', 'read', 'read', 'fill'])
+    expect(calls).toEqual(['readAll', 'put', 'drop', 'read', 'claim', 'fill'])
   }),
 )
 
@@ -270,3 +271,54 @@ it.each([{ coherence: 'mesi' as const }, { members: ['a', 'b'], copies: 2, near 
       await Promise.all(nodes.map((node) => node.stop()))
     }),
 )
+
+it(
+  'concurrent sets create a new tag once',
+  withCaches(async ({ rows, calls }) => {
+    const [one, keys] = [rows(), keysOf(50)]
+    await Promise.all(keys.map((key) => one.set(key, key, { tags: ['t'] })))
+    expect(calls.filter((name) => name === 'claim')).toHaveLength(1)
+    expect(await one.getAll(keys)).toEqual(keys)
+  }),
+)
+
+it(
+  'a tag that is deleted during every load starves no process',
+  withCaches(async ({ rows, load, pass, runtime: { clock } }) => {
+    const [one, two] = [rows({ load }), rows({ load })]
+    const delays: Promise<number>[] = []
+    for (let round = 0; round < 50; round += 1) {
+      const beganMs = clock.monotonicMs()
+      for (const each of [one, two])
+        delays.push(each.get('tagged').then(() => clock.monotonicMs() - beganMs))
+      await one.deleteTag('t')
+      await pass(400)
+    }
+    expect(Math.max(...(await Promise.all(delays)))).toBeLessThan(9_000)
+  }),
+)
+
+it('a process that was paused does not trust its near tier', () =>
+  inVirtualTime(async (world, runtime) => {
+    let pausedMs = 0
+    const clock = { ...runtime.clock, monotonicMs: () => runtime.clock.monotonicMs() + pausedMs }
+    await using node = world.node({ ...runtime, clock }, { otherwise: sqlite('/test.db') })
+    const rows = cache(node, 'rows', { freshMs: 60_000, near, load: () => 1 })
+    for (const key of ['first', 'a', 'a'])
+      await rows.get(key).then(() => sleep(runtime.timers, 5_000))
+    expect(rows.stats().nearHits).toBe(1)
+    pausedMs = 3_000
+    await rows.get('a')
+    expect(rows.stats().nearHits).toBe(1)
+  }))
+
+it('get loads while the store hangs in the creation of its tables', () =>
+  inVirtualTime(async (world, runtime) => {
+    const hang = () => new Promise(() => {})
+    const store = { prepare: hang, read: hang } as unknown as CacheStore
+    const open = async () => ({ cache: store, async close() {} })
+    await using node = world.node(runtime, {
+      cache: { name: 'hung', offers: { cache: true }, open },
+    })
+    expect(await cache(node, 'rows', { freshMs: 60_000, load: () => 1 }).get('a')).toBe(1)
+  }))

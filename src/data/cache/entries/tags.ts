@@ -30,6 +30,8 @@ export interface Tags {
 /** In a store without a usable log, every deletion drops this version, which serves as the position. */
 const anyTagKey = `${reservedPrefix}any-tag`
 const hourMs = 3_600_000
+/** Writes of versions are not batched. The others wait here, where the time limit of a call does not run. */
+const renewalsMax = 16
 const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
 
 /** @param leaseMs the time limit of a call to the store. */
@@ -42,23 +44,40 @@ export function createTags(
   const logSpace = reservedPrefix + name
   /** An old position is safe, so it is read again only after a use of tags. Loads without tags then pay nothing. */
   let position: Promise<string | undefined> | undefined
+  const renewals = new Map<string, Promise<string>>()
+  const lanes: Promise<unknown>[] = []
+  let renewalCount = 0
 
   async function versionOf(key: string, retainMs: number): Promise<string> {
     const staleMs = Math.min(retainMs + leaseMs, retainMaxMs - hourMs)
+    for (let round = 1; ; round += 1) {
+      const { value, leftMs } = await shared.execute((store) => store.read(name, key))
+      if (value !== undefined && leftMs > staleMs) return value
+      if (round > 3 || !renewals.has(key)) break
+      // Its result may predate a deletion that this caller has seen, or expire too soon, so the version is read again.
+      await renewals.get(key)
+    }
+    const lane = renewalCount++ % renewalsMax
+    const begin = () => renew(key, staleMs).finally(() => renewals.delete(key))
+    const renewal = lanes[lane]?.then(begin, begin) ?? begin()
+    lanes[lane] = renewal
+    renewals.set(key, renewal)
+    return renewal
+  }
+
+  async function renew(key: string, staleMs: number): Promise<string> {
     const deadlineMs = clock.monotonicMs() + 3 * leaseMs + 2_000
-    for (let round = 0; clock.monotonicMs() < deadlineMs; round += 1) {
-      const claim = round === 0 ? undefined : { ttlMs: leaseMs, staleMs }
-      const { value, leftMs, right } = await shared.execute((store) => store.read(name, key, claim))
+    for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
+      const { value, leftMs, right } = await shared.read(key, { ttlMs: leaseMs, staleMs })
       if (right) {
         // A deletion revokes the lease, so this cannot restore a deleted version.
         const version = value ?? random.id('cache-tag')
         const keepMs = Math.min(2 * staleMs, retainMaxMs)
         if (await shared.execute((store) => store.fill(right, version, keepMs))) return version
       } else if (value !== undefined && leftMs > staleMs) return value
-      if (claim)
-        await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), {
-          signal: stopped,
-        })
+      await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), {
+        signal: stopped,
+      })
     }
     throw new StoreBusyError(`other writers kept a tag of the cache "${name}" busy; retry the call`)
   }

@@ -82,6 +82,13 @@ export function mysqlCache(
   }
   const selectKeys = async (text: string, ...values: MysqlValue[]) =>
     (await query(text, ...values)).map(({ name }) => String(name))
+  const sweep = async () =>
+    Number((await call('holdfast_cache_sweep', deletesMax))[0]?.swept) === deletesMax
+  let inserts = 0
+  /** Writers sweep too, from their first row on, because a process may not live until its periodic sweep. That reports failures. */
+  function countInsert(): void {
+    if (inserts++ % (deletesMax / 2) === 0) sweep().catch(() => {})
+  }
 
   async function write(space: string, changes: readonly Change[], logSteps: number) {
     const lists = [
@@ -93,6 +100,7 @@ export function mysqlCache(
     return changes.map(({ key }) => toCacheResult(taken.find(({ name }) => name === key)))
   }
   function change(space: string, request: Change): Promise<CacheAnswer> {
+    if (request.put) countInsert()
     const writer =
       writers.get(space) ??
       createBatcher<Change, CacheAnswer>({
@@ -121,8 +129,7 @@ export function mysqlCache(
         ),
       resetLog: (space) => write(space, [], 2),
     }),
-    sweep: async () =>
-      Number((await call('holdfast_cache_sweep', deletesMax))[0]?.swept) === deletesMax,
+    sweep,
     async readMany(keys) {
       await ensureTables()
       const asked = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
@@ -131,6 +138,7 @@ export function mysqlCache(
       return keys.map((_, index) => toCacheResult(found.get(index + 1)))
     },
     async claim({ space, key }, { ttlMs, staleMs }) {
+      countInsert()
       const token = random.id('cache-right')
       const [row] = await call('holdfast_cache_claim', scope(space), key, token, ttlMs, staleMs)
       return {
