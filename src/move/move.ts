@@ -2,6 +2,7 @@
  * Moves a namespace from one engine to another: checks, marks both sides so that no node starts, copies, compares, and opens the
  * target. Every step is safe to repeat, so the same call continues after a crash.
  */
+
 import { errorMessage } from '../errors/describe-error.ts'
 import {
   ConfigurationError,
@@ -21,6 +22,7 @@ import {
   type Leftover,
   markerLeftovers,
   numbersPerMs,
+  ratesLeftover,
   stepRecordsLeftover,
 } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -40,7 +42,8 @@ import { type Claim, createClaim, waitForIdleMark } from './claim.ts'
 import { compareAll, type KindSummary } from './compare.ts'
 import { copyAdditions, copyAll } from './copy.ts'
 import { copyMarkers } from './markers.ts'
-import { type Plan, planMove, portsIn } from './plan.ts'
+import { type Plan, planMove } from './plan.ts'
+import { copyRates, hasOldRates, hasRates } from './rates.ts'
 import {
   type Checkpoint,
   kindsOf,
@@ -144,8 +147,10 @@ async function moveBetween(
   }
   const { offers } = target.driver
   const copied = [...Object.values(markerLeftovers), ports.includes('jobs') && stepRecordsLeftover]
-  const leftovers = (await source.leftovers()).filter(
-    ({ what }) => target.database === undefined || !copied.includes(what),
+  const leftovers = (await source.leftovers()).filter(({ what }) =>
+    what === ratesLeftover.what
+      ? !ports.includes('rates')
+      : target.database === undefined || !copied.includes(what),
   )
   return {
     ports,
@@ -165,7 +170,8 @@ const sameStoreError = (): Error =>
 async function checkData(move: Move, targetMark: MoveMark): Promise<readonly string[]> {
   const { replace = false, ports } = move.options
   move.progress('checking both sides')
-  await requireSourceData(move)
+  if (!(move.ports.includes('rates') && (await hasRates(move.source))))
+    await requireSourceData(move)
   const replaced = await requireEmptyTarget(move, replace)
   await requireUnambiguousNames(move)
   if (replace && ports === undefined) await requireOnlyOldCopy(move, targetMark)
@@ -282,6 +288,7 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
     highest: String(highest),
     gap: String(gap),
     mustClear: options.replace ?? false,
+    mustClearRates: hasOldRates(claim.mark().ports.rates, options.replace ?? false),
   }
   await claim.update((mark) => {
     const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
@@ -334,6 +341,12 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     return claim.confirm()
   })
   const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
+  if (move.ports.includes('rates')) {
+    progress('copying rate limits')
+    await copyRates(move, checkpoint.mustClearRates ?? false, claim.confirm)
+  }
+  // Entries from an earlier use of the target have missed every invalidation since.
+  if (options.ports === undefined || options.replace) await target.clearCache?.()
 
   const { summaries, difference } = await compareAll(move, createCounter('compared'))
   if (difference !== undefined) {
@@ -358,37 +371,4 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
   }))
   await markSource(move, 'left')
   return summaries
-}
-
-/** Lets nodes work on the source of a move again. @returns the ports that were locked, and where they went. */
-export async function unlockSource(
-  options: Pick<MoveOptions, 'runtime' | 'namespace' | 'from' | 'ports'>,
-): Promise<readonly (PortMark & { readonly port: MovablePort })[]> {
-  const source = await openStore('the source', options.from, options)
-  try {
-    const text = await source.readMark()
-    const mark = parseMark(text)
-    const [incomplete] = portsIn(mark, 'arriving')
-    if (incomplete) {
-      throw new ConfigurationError(
-        `${source.title} is the target of an unfinished move from ${mark.ports[incomplete]?.peer}, and its data is incomplete; finish that move, or unlock its source`,
-      )
-    }
-    // An unfinished move is given up as a whole.
-    const left = portsIn(mark, 'left').filter((port) => options.ports?.includes(port) ?? true)
-    const locked = [...portsIn(mark, 'leaving'), ...left]
-    if (locked.length === 0) return []
-    const opened = locked.map((port) => [port, { ...mark.ports[port], state: 'open' }])
-    await source.prepare([])
-    const next = JSON.stringify({
-      ...mark,
-      ports: { ...mark.ports, ...Object.fromEntries(opened) },
-    })
-    if (!(await source.swapMark(text, next))) {
-      throw new StoreBusyError(`a "holdfast move" has just changed ${source.title}; run this again`)
-    }
-    return locked.map((port) => ({ ...(mark.ports[port] as PortMark), port }))
-  } finally {
-    await source.close()
-  }
 }

@@ -95,7 +95,7 @@ export function planMove(input: PlanInput): Plan {
 }
 
 const hasNoDataPorts = (ports: readonly MovablePort[]): boolean =>
-  ports.every((port) => port === 'leases' || port === 'registry')
+  ports.every((port) => port === 'leases' || port === 'registry' || port === 'rates')
 
 function wantedPorts({ source, target, ports }: PlanInput): readonly MovablePort[] {
   const findLacking = (port: MovablePort): Store | undefined =>

@@ -42,6 +42,7 @@ export interface Checkpoint {
   readonly gap: string
   /** Whether the target's data must be deleted first. */
   readonly mustClear: boolean
+  readonly mustClearRates?: boolean
   /** Everything before this name is copied. */
   readonly position?: Position | undefined
 }

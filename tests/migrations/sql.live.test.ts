@@ -2,7 +2,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
 import { holdfast } from '../../src/index.ts'
-import { inbox, outbox } from '../../src/messaging/index.ts'
+import { inbox, outbox, queue } from '../../src/messaging/index.ts'
+import { storeSchemas } from '../../src/migrations/catalogue.ts'
 import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { expectedOf } from '../golden/expected.mjs'
@@ -124,6 +125,82 @@ for (const engine of sqlEngines) {
       await migrate(driver)
       await serve(driver)
     })
+
+    test('a role without DDL rights runs on the stores of 0.4, and sees blocks after the migration', async () => {
+      const database = await newDatabase()
+      const grant = () =>
+        migrate(driverAt(engine, database.url), { tables: [], grant: database.role })
+      const { migrations } = storeSchemas[engine][0]
+      const later = migrations.splice(
+        migrations.findIndex(({ name }) => /^(topic-search-path|byte-limits)$/.test(name)),
+      )
+      await grant().finally(() => migrations.push(...later))
+      const nodes = [1, 2].map(() =>
+        holdfast({
+          namespace: 'shop',
+          otherwise: driverAt(engine, database.service.url),
+          observe: [],
+        }),
+      )
+      onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
+      const [one, two] = [await nodes[0].port('rates'), await nodes[1].port('rates')]
+      const rule = {
+        key: 'ann',
+        algorithm: 'fixed-window',
+        count: 1_000_000,
+        everyMs: 1_000,
+        cost: 1,
+      }
+      const isAllowed = async () => (await one.take([rule])).allowed
+      const block = () => two.change({ kind: 'block', key: 'ann', forMs: 3_600_000 })
+      expect(await isAllowed()).toBe(true)
+      await expect(block()).rejects.toThrow('holdfast migrate')
+      const mail = queue(nodes[0], 'mail')
+      const received = new Promise((resolve) =>
+        mail.consume(async () => resolve(true), { concurrency: 1 }),
+      )
+      await nodes[0].start()
+      await mail.send('hello')
+      await received
+      await grant()
+      await block()
+      await expect.poll(isAllowed, { timeout: 30_000 }).toBe(false)
+    })
+
+    if (engine === 'postgres') {
+      test('blocks and resets commit synchronously, although their function turns that off', async () => {
+        const { url, sql } = await newDatabase()
+        const driver = driverAt(engine, `${url}?options=-c synchronous_commit=local`)
+        await using node = holdfast({ namespace: 'shop', otherwise: driver, observe: [] })
+        const rates = await node.port('rates')
+        await sql(`CREATE TABLE commits (id serial, mode text);
+          CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            INSERT INTO commits (mode) VALUES (current_setting('synchronous_commit')); RETURN NULL; END $$;
+          CREATE CONSTRAINT TRIGGER note AFTER INSERT OR DELETE ON holdfast_rate INITIALLY DEFERRED
+            FOR EACH ROW EXECUTE FUNCTION note()`)
+        await rates.change({ kind: 'block', key: 'ann', forMs: 3_600_000 })
+        await rates.change({ kind: 'reset', key: 'ann' })
+        await rates.count({ kind: 'hit', key: 'ann', windowMs: 3_600_000 })
+        const rows = await sql('SELECT mode FROM commits ORDER BY id')
+        expect(rows.map(({ mode }) => mode)).toEqual(['local', 'local', 'off'])
+      })
+    } else {
+      test('the first write to a cache deletes the expired entries of earlier processes', async () => {
+        const { url, sql } = await newDatabase()
+        await using node = holdfast({
+          namespace: 'shop',
+          cache: driverAt(engine, url),
+          observe: [],
+        })
+        const store = await node.port('cache')
+        await store.prepare()
+        await sql("INSERT INTO holdfast_cache (space, name, row_ends) VALUES ('old', 'old', 1)")
+        await store.put('rows', 'new', '1', 3_600_000)
+        await expect
+          .poll(() => sql('SELECT name FROM holdfast_cache'), { timeout: 30_000 })
+          .toEqual([{ name: 'new' }])
+      })
+    }
 
     test('a role without DDL rights is told the command, and works once it has run', async () => {
       const database = await newDatabase()

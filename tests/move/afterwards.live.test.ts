@@ -1,4 +1,5 @@
 /** What nodes find on both sides after a move, and what the command says. */
+
 import { execFile } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import { test } from 'vitest'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { expectRecords, golden, namespace as oldNamespace } from '../golden/0.1/fixture.ts'
 import { project, runSql } from '../golden/stores.mjs'
+import { expectLimitsMove } from './rates.ts'
 import { command, move, storeFactory, suiteOn, withNode, wordsOf } from './stores.ts'
 
 const newStore = storeFactory()
@@ -56,6 +58,16 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
       }
     })
   }
+
+  test('limits and blocks go on, and going back revives no block or cache entry', async ({
+    expect,
+  }) => {
+    await expectLimitsMove(expect, [
+      await newStore('sqlite'),
+      await newStore('redis'),
+      await newStore('postgres'),
+    ])
+  })
 
   test('counters, their remembered ids and sequences go on, and records expire', async ({
     expect,

@@ -1,9 +1,11 @@
 /** Every pair of engines, sources of earlier releases, and real kills. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { describe, test } from 'vitest'
 import { crashEverywhere, expectFilled, fill } from './crashes.ts'
 import { expectProgramsGoOn } from './programs.ts'
+import { expectLimitsMove } from './rates.ts'
 import {
   cli,
   command,
@@ -113,3 +115,15 @@ suiteOn(kinds, 'holdfast move', () => {
     }
   })
 })
+
+for (const route of [
+  ['mariadb', 'mysql'],
+  ['redis-cluster', 'postgres-schema'],
+  ['postgres', 'redis'],
+] as const) {
+  suiteOn(route, `rate limits between ${route.join(' and ')}`, () => {
+    test('move there and back', async ({ expect }) => {
+      await expectLimitsMove(expect, await Promise.all(route.map(newStore)))
+    })
+  })
+}

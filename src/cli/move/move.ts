@@ -1,9 +1,11 @@
 /**
  * `holdfast move`: finds the two stores, and prints the progress and the summary.
  */
+
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
-import { moveNamespace, unlockSource } from '../../move/move.ts'
+import { moveNamespace } from '../../move/move.ts'
+import { unlockSource } from '../../move/unlock.ts'
 import type { MovablePort } from '../../ports/transfer/move-mark.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { withProgress } from '../progress.ts'

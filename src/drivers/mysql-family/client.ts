@@ -39,6 +39,8 @@ export interface MysqlConnectionOptions {
   readonly product?: Product
   /** Brings the schema up to date, before the first query or call. */
   readonly prepare?: (server: ServerKind) => Promise<unknown>
+  /** Asked after `prepare`, for each call. */
+  readonly fallback?: () => CallFallback | undefined
   /** Created after `prepare`, for a store that is used without the driver. */
   readonly tables?: readonly string[]
   /** A statement without a response for this long is cancelled. Default: 5_000. */
@@ -50,6 +52,11 @@ export interface MysqlConnectionOptions {
 }
 
 export type MysqlValue = string | number | bigint | null
+
+type Call = [procedure: string, values: readonly MysqlValue[]]
+
+/** Replaces a call whose procedure does not exist yet. */
+export type CallFallback = (...call: Call) => Promise<Call>
 
 /** @throws {UnavailableError} the statement had no effect. @throws {OutcomeUnknownError} it may have. */
 export interface MysqlStatements {
@@ -168,7 +175,9 @@ export function createMysqlConnection(
         execute({ ...statementOptions, kind: text, isAtomic: true }, text, values) as Promise<
           readonly Row[]
         >,
-      async call(procedure, values) {
+      async call(...call) {
+        await ensureReady()
+        const [procedure, values] = (await options.fallback?.()?.(...call)) ?? call
         const result = await execute(
           { ...statementOptions, kind: procedure },
           `call ${procedure}(${values.map(() => '?')})`,

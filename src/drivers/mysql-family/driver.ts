@@ -9,7 +9,6 @@ import { type MigrateOption, migrateOption } from '../../ports/options/migrate-o
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
@@ -18,7 +17,7 @@ import { publishPool } from '../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { mysqlBranches } from './branches.ts'
 import { mysqlCache } from './cache/cache.ts'
-import { createMysqlConnection, type Mysql2Pool } from './client.ts'
+import { type CallFallback, createMysqlConnection, type Mysql2Pool } from './client.ts'
 import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
 import { mysqlJobs } from './jobs/jobs.ts'
 import { mysqlLeases } from './leases.ts'
@@ -31,6 +30,7 @@ import { diagnoseServer } from './server/diagnose.ts'
 import { type Product, toMysqlError } from './server/errors.ts'
 import { readMoveMarker, requireNotMoved } from './server/move-marker.ts'
 import { corePool } from './server/mysql2.ts'
+import { ensureStoreSchema } from './server/pending-migrations.ts'
 import { createUrlPool } from './server/url-pool.ts'
 
 const knownOptions = optionNames<MigrateOption>({ migrate: true })
@@ -95,18 +95,18 @@ export function createMysql2Driver(
       const { pool, release } = await retain(timers)
       const { outages, close: closeOutages } = driverOutages(context)
       let wasDown = false
+      let fallback: CallFallback | undefined
       const connection = createMysqlConnection(pool, {
         runtime,
         product,
         outages,
         context,
+        fallback: () => fallback,
         async prepare(kind) {
           if (wasDown) await requireNotMoved(database, context)
-          await ensureSchema(
-            context,
-            database,
-            kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
-          )
+          const schema = kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema
+          const { query } = connection
+          fallback = await ensureStoreSchema(context, database, schema, { driver: name, query })
         },
       })
       const database: DatabaseStore = { ...mysqlDatabase(connection.connections), migrate }

@@ -4,7 +4,15 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 
-export const movablePorts = ['jobs', 'queues', 'logs', 'records', 'leases', 'registry'] as const
+export const movablePorts = [
+  'jobs',
+  'queues',
+  'logs',
+  'records',
+  'leases',
+  'registry',
+  'rates',
+] as const
 export type MovablePort = (typeof movablePorts)[number]
 
 export interface MoveMark {

@@ -15,6 +15,7 @@ export interface Transfer {
   readonly collections: Collections
   /** On SQL engines, for the tables that commit with the user's own. It needs `prepare`. */
   readonly database?: DatabaseStore
+  readonly rates?: RateTransfer
   /** Equal for two addresses of one store. */
   readonly identity: string
   /** The largest text that it can store, where that is less than another engine may hold. */
@@ -47,6 +48,8 @@ export interface Transfer {
   swapMark(expected: string | undefined, next: string): Promise<boolean>
   /** Deletes the namespace's data of this kind. Safe to repeat after a crash. */
   clear(kind: CollectionKind): Promise<void>
+  /** Deletes the namespace's cache entries. */
+  clearCache?(): Promise<void>
   close(): Promise<void>
 }
 
@@ -102,5 +105,29 @@ export interface RememberedAddition {
   /** The result of `additionDigest`. */
   readonly digest: string
   readonly answer: string
+  readonly expiresAtMs: number
+}
+
+export const ratesLeftover: Omit<Leftover, 'count'> = {
+  what: 'counts and blocks of rate limits',
+  consequence: 'keep this store as the engine of the port `rates`, or move that port too',
+}
+
+export interface RateTransfer {
+  /** It may include items that have expired. */
+  read(after: string | undefined): Promise<TransferPage<RateItem>>
+  /** Stores items with distinct keys. Where a key exists, the later expiry wins. */
+  write(items: readonly RateItem[]): Promise<void>
+  clear(): Promise<void>
+}
+
+/** A stored limit, block or hit counter. A frozen counter has the end of its window in `previous`. */
+export interface RateItem {
+  readonly kind: 'bucket' | 'window' | 'block' | 'counter'
+  readonly key: string
+  readonly atMs: number
+  readonly used: number
+  readonly previous: number
+  readonly everyMs: number
   readonly expiresAtMs: number
 }

@@ -126,12 +126,12 @@ export function mysqlLogEntries({
       queryPosition(log, atStatement, (id) => [id, partition, timeMs * 1_000, id, partition]),
     async sweep(log) {
       for (let hasMore = true; hasMore; ) {
-        const [[row]] = await connection.sized([`log ${log}`], (bytes) =>
+        const [rows] = await connection.sized([`log ${log}`], (bytes) =>
           logs.use(log, (handle) =>
-            handle.call<[[{ more: number }]]>(connection, 'sweep_v2', bytes),
+            handle.call<[[{ more: number }]?]>(connection, 'sweep_v2', bytes),
           ),
         )
-        hasMore = Number(row.more) === 1
+        hasMore = Number(rows?.[0].more) === 1
       }
     },
   }

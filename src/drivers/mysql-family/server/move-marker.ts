@@ -14,7 +14,7 @@ export async function readMoveMarker(
   database: DatabaseStore,
   { namespace, ports }: DriverContext,
 ): Promise<string | undefined> {
-  if (ports?.every((port) => ['database', 'rates', 'cache'].includes(port))) return undefined
+  if (ports?.every((port) => ['database', 'cache'].includes(port))) return undefined
   const text = `select value from holdfast_record where space = ? and name = 'move'`
   try {
     const [row] = (await database.run({ text, values: [scopeOf(namespace, '')] })).rows

@@ -1,14 +1,16 @@
 /**
  * Opens a MariaDB or MySQL database for `holdfast move`.
  */
+
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
-import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
+import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { createMysqlConnection, type Mysql2Pool } from '../client.ts'
@@ -152,6 +154,8 @@ export async function mysqlTransfer(
       )
       if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlJobSchemas[server])
     },
+    rates: sqlRates(store),
+    clearCache: () => clearSqlCache(store),
     clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

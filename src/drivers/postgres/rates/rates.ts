@@ -1,6 +1,6 @@
 /**
  * `RateStore` on Postgres, with one row for each limit that has not fully refilled. The requests of one event loop tick are
- * one statement, which is committed asynchronously.
+ * one statement, which is committed asynchronously unless it changes a block.
  */
 
 import { ConfigurationError } from '../../../errors.ts'
@@ -12,6 +12,7 @@ import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/ra
 import { capacityOf } from '../../shared/rates/remaining.ts'
 import {
   blockKeyOf,
+  changesBlock,
   lastResults,
   type RateStep,
   type StepResult,
@@ -27,6 +28,20 @@ const capabilities: RateCapabilities = {
 const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
 const applyStatement = `select holdfast_rate_apply(${withLockTimeout('$1::text::jsonb', '$2')})::text as answer`
+/** Resets the setting that the function has turned off. */
+const syncedStatement = `with applied as materialized (${applyStatement})
+select answer, set_config('synchronous_commit', null, true) from applied`
+
+const questions = withLockTimeout('$1::text::json', '$2')
+const takeStatement = `select holdfast_rate_take_v4(${questions}, $3::text::json)::text as answer`
+const isMigrated = `coalesce(has_function_privilege(to_regproc('holdfast_rate_take_v4'), 'execute'), false)`
+
+/** Returns no row once the migration of blocks has run, because these functions would ignore them. */
+function earlierTakeStatement(pending: readonly string[]): string {
+  const earlier = pending.includes('rate-changes') ? 'holdfast_rate_take' : 'holdfast_rate_take_v2'
+  const take = pending.includes('saved-rates') ? earlier : 'holdfast_rate_take_v3'
+  return `select json_build_array(${take}(${questions}))::text as answer where not ${isMigrated}`
+}
 
 interface RateOptions {
   readonly namespace: string
@@ -40,13 +55,7 @@ export function postgresRates(
   connection: PostgresConnection,
   { namespace, timers, pending = [] }: RateOptions,
 ): RateStore {
-  const earlier = pending.includes('rate-changes') ? 'holdfast_rate_take' : 'holdfast_rate_take_v2'
-  const take = pending.includes('saved-rates') ? earlier : 'holdfast_rate_take_v3'
-  const hasSteps = !pending.includes('rate-steps')
-  const questions = withLockTimeout('$1::text::json', '$2')
-  const takeStatement = hasSteps
-    ? `select holdfast_rate_take_v4(${questions}, $3::text::json)::text as answer`
-    : `select json_build_array(${take}(${questions}))::text as answer`
+  let hasSteps = !pending.includes('rate-steps')
   const encodeLimit = (limit: RateAsk, index: number): object => {
     const { key, algorithm, count, everyMs, cost } = limit
     const identity = { n: index, k: scopeOf(namespace, key), a: algorithmCodes[algorithm] }
@@ -58,8 +67,14 @@ export function postgresRates(
       .flat()
       .map(({ key }) => [scopeOf(namespace, key), scopeOf(namespace, blockKeyOf(key))])
     const values = [json, lockTimeoutMs]
-    if (hasSteps) values.push(JSON.stringify(Object.fromEntries(blockKeys)))
-    const [row] = await connection.query<{ answer: string }>(takeStatement, values)
+    let [row] = hasSteps
+      ? []
+      : await connection.query<{ answer: string }>(earlierTakeStatement(pending), values)
+    if (row === undefined) {
+      hasSteps = true
+      values.push(JSON.stringify(Object.fromEntries(blockKeys)))
+      row = (await connection.query<{ answer: string }>(takeStatement, values))[0]
+    }
     const [[nowMs, results], blocks] = JSON.parse(row?.answer ?? '[[0,[]]]') as [
       Reply,
       Record<string, number> | null,
@@ -73,15 +88,17 @@ export function postgresRates(
     })
   }
   async function apply(requests: readonly (readonly RateStep[])[], lockTimeoutMs: number) {
-    if (!hasSteps) {
+    if (!hasSteps && (await connection.query(`select 1 where ${isMigrated}`)).length === 0) {
       throw new ConfigurationError(
-        'refunds, resets, blocks and rate limit stores need the migration stores/rate-steps. Run "holdfast migrate" as the owner of the tables, and restart this process',
+        'refunds, resets, blocks and rate limit stores need the migration stores/rate-steps. Run "holdfast migrate" as the owner of the tables',
       )
     }
+    hasSteps = true
+    const statement = requests.some(changesBlock) ? syncedStatement : applyStatement
     const steps = requests
       .flat()
       .map(([kind, key, ...numbers]) => [kind, scopeOf(namespace, key), ...numbers])
-    const [row] = await connection.query<{ answer: string }>(applyStatement, [
+    const [row] = await connection.query<{ answer: string }>(statement, [
       JSON.stringify(steps),
       lockTimeoutMs,
     ])

@@ -1,14 +1,16 @@
 /**
  * Opens a Postgres database for `holdfast move`.
  */
+
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
+import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { createPostgresConnection, type PostgresConnection } from '../client.ts'
@@ -103,6 +105,8 @@ export async function postgresTransfer(
       await ensureSchema(context, database, postgresStoreSchema)
       if (kinds.includes('jobs')) await ensureSchema(context, database, postgresJobSchema)
     },
+    rates: sqlRates(store),
+    clearCache: () => clearSqlCache(store),
     clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

@@ -1,11 +1,17 @@
 /**
  * Opens a Redis server or a Redis Cluster for `holdfast move`.
  */
+
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { CollectionKind, Leftover, Transfer } from '../../../ports/transfer/transfer.ts'
-import { historyLeftover, leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
+import {
+  historyLeftover,
+  leftoversCountedMax,
+  ratesLeftover,
+} from '../../../ports/transfer/transfer.ts'
 import { runMigrations } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
+import { deleteMatching } from '../cache/delete-matching.ts'
 import type { RedisConnection } from '../client.ts'
 import { isClusterClient } from '../cluster/clients.ts'
 import { createKeyPrefixes } from '../jobs/jobs.ts'
@@ -23,6 +29,7 @@ import { createMigrationTarget } from '../server/migrations.ts'
 import { findServerError } from '../server/preflight.ts'
 import { redisActivity } from './activity.ts'
 import { redisCollections } from './index.ts'
+import { redisRateItems } from './rates.ts'
 import { readClock, redisRecordItems } from './records.ts'
 import { scanKeys } from './scan.ts'
 
@@ -90,6 +97,8 @@ export function redisTransfer(
         },
         swapMark: async (expected, next) =>
           (await connection.script(swapScript, markerKey, [expected ?? '', next])) === 1,
+        rates: redisRateItems(connection, namespace),
+        clearCache: () => deleteMatching(connection, `${cachePrefix(connection, namespace)}*`),
         clear: (kind) => clearCollection(connection, namespace, kind),
         close: async () => unprefixed.close(),
       }
@@ -115,17 +124,20 @@ async function readHighestNumber(
   return highest
 }
 
+const cachePrefix = ({ isCluster }: RedisConnection, namespace: string): string =>
+  `holdfast:cache:${isCluster ? '{' : ''}${scopeOf(namespace, '')}`
+
 async function findLeftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
   const patterns = {
     [historyLeftover.what]: `${escapeGlob(createKeyPrefixes(namespace)(''))}history:*`,
-    'cache entries': `holdfast:cache:{${escapeGlob(scopeOf(namespace, ''))}*`,
-    'counts of rate limits': `{${escapeGlob(namespace)}:rates}:*`,
+    'cache entries': `${escapeGlob(cachePrefix(connection, namespace))}*`,
+    [ratesLeftover.what]: `{${escapeGlob(namespace)}:rates}:*`,
   }
   const results: Leftover[] = []
   for (const [what, pattern] of Object.entries(patterns)) {
     let count = 0
     for await (const keys of scanKeys(connection, pattern)) count += keys.length
-    const base = what === historyLeftover.what ? historyLeftover : { what }
+    const base = [historyLeftover, ratesLeftover].find((one) => one.what === what) ?? { what }
     if (count > 0) results.push({ ...base, count: Math.min(count, leftoversCountedMax) })
   }
   return results

@@ -28,6 +28,18 @@ export const noCounter: StepResult = [0, 0, -1]
 
 export const blockKeyOf = (key: string): string => `%b/${key}`
 
+const counterPrefix = '%h/'
+
+/** @returns `undefined` for the key of a limit. */
+export function reservedKindOf(key: string): 'block' | 'counter' | undefined {
+  if (key.startsWith(blockKeyOf(''))) return 'block'
+  return key.startsWith(counterPrefix) ? 'counter' : undefined
+}
+
+/** A lost count allows one burst, but a lost block or reset can matter for years, so their commit is synced. */
+export const changesBlock = (steps: readonly RateStep[]): boolean =>
+  steps.some(([, key]) => reservedKindOf(key) === 'block')
+
 export function changeSteps(change: RateChange): RateStep[] {
   const { kind, key } = change
   requireOneOf('kind', kind, ['refund', 'block', 'reset'])
@@ -44,7 +56,7 @@ export function changeSteps(change: RateChange): RateStep[] {
 export function counterStep(request: HitRequest): RateStep {
   requireOneOf('kind', request.kind, ['hit', 'undo', 'read', 'clear'])
   requireName('key', request.key, 400)
-  const key = `%h/${request.key}`
+  const key = counterPrefix + request.key
   if (request.kind !== 'hit') return [request.kind, key, 0, 0, 0]
   const { windowMs, penalty } = request
   requireInteger('windowMs', windowMs, 0, rateDurationMaxMs)

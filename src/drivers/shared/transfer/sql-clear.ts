@@ -48,16 +48,6 @@ export async function clearSql(
   jobDeletions: Deletions,
 ): Promise<void> {
   const { dialect, namespace } = store
-  async function remove(name: string, condition: string, values: readonly Value[]): Promise<void> {
-    const table = `holdfast_${name}`
-    if (!(await store.has(table))) return
-    const text = {
-      sqlite: `delete from ${table} where ${condition}`,
-      mysql: `delete from ${table} where ${condition} limit ${rowsMax}`,
-      postgres: `delete from ${table} where ctid = any(array(select ctid from ${table} where ${condition} limit ${rowsMax}))`,
-    }[dialect]
-    for (let removed = rowsMax; removed >= rowsMax; ) removed = await store.change(text, values)
-  }
   if (kind === 'records') {
     // The move marker is kept. The remembered ids on MariaDB have no namespace, and stay until they expire.
     const tables = {
@@ -67,7 +57,7 @@ export async function clearSql(
     }
     const values = [...prefixRange(scopeOf(namespace, '')), scopeOf(namespace, joinedNamesSpace)]
     for (const table of tables[dialect])
-      await remove(table, 'space > ? and space < ? and space <> ?', values)
+      await deleteRows(store, table, 'space > ? and space < ? and space <> ?', values)
     return
   }
   const [table, id, deletions] = (
@@ -84,6 +74,29 @@ export async function clearSql(
   const isForeign = await loadForeignTest(store)
   for (const row of names) {
     if (isForeign(kind, String(row.name).slice(namespace.length + 1))) continue
-    for (const [name, condition] of deletions) await remove(name, condition, [row.id as Value])
+    for (const [name, condition] of deletions)
+      await deleteRows(store, name, condition, [row.id as Value])
   }
+}
+
+export async function deleteRows(
+  store: SqlStore,
+  name: string,
+  condition: string,
+  values: readonly Value[],
+): Promise<void> {
+  const table = `holdfast_${name}`
+  if (!(await store.has(table))) return
+  const text = {
+    sqlite: `delete from ${table} where ${condition}`,
+    mysql: `delete from ${table} where ${condition} limit ${rowsMax}`,
+    postgres: `delete from ${table} where ctid = any(array(select ctid from ${table} where ${condition} limit ${rowsMax}))`,
+  }[store.dialect]
+  for (let removed = rowsMax; removed >= rowsMax; ) removed = await store.change(text, values)
+}
+
+export function clearSqlCache(store: SqlStore): Promise<void> {
+  const space = store.dialect === 'postgres' ? 'space collate "C"' : 'space'
+  const range = prefixRange(scopeOf(store.namespace, ''))
+  return deleteRows(store, 'cache', `${space} >= ? and ${space} < ?`, range)
 }

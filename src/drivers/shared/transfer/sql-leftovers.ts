@@ -7,6 +7,7 @@ import {
   type Leftover,
   leftoversCountedMax,
   markerLeftovers,
+  ratesLeftover,
   stepRecordsLeftover,
 } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
@@ -75,8 +76,7 @@ export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]
     consequence: 'index the documents again, or keep this store as the engine of the port `search`',
   })
   await count('cache', 'space', scope, { what: 'cache entries' })
-  const rates = { what: 'counts of rate limits' }
-  if (dialect === 'sqlite') await count('rate', 'namespace', exactRange, rates)
-  else await count('rate', dialect === 'mysql' ? 'name' : 'key', scope, rates)
+  if (dialect === 'sqlite') await count('rate', 'namespace', exactRange, ratesLeftover)
+  else await count('rate', dialect === 'mysql' ? 'name' : 'key', scope, ratesLeftover)
   return leftovers
 }

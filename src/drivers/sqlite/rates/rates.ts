@@ -1,13 +1,13 @@
 /**
  * `RateStore` in one SQLite file, with one row for each limit that has not fully refilled. Each request is one statement.
- * Those of one event loop tick share a commit, which is not synced.
+ * Those of one event loop tick share a commit, which is synced only if it changes a block.
  */
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf, type RateState } from '../../shared/rates/remaining.ts'
-import { blockKeyOf, noCounter, type StepResult } from '../../shared/rates/steps.ts'
+import { blockKeyOf, changesBlock, noCounter, type StepResult } from '../../shared/rates/steps.ts'
 import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { advanceCounter, createDueClock, now } from '../due-clock.ts'
 import { stepStatements } from './steps.ts'
@@ -96,7 +96,8 @@ export function sqliteRates(
       )
       const cleanup = { sql: DELETE_EXPIRED, parameters: [2 * requests.length] }
       const statements = [advanceCounter(readClock()), cleanup, ...groups.flat()]
-      const results = (await file.run({ statements, durability: 'relaxed' })).results.slice(2)
+      const durability = requests.some(changesBlock) ? 'full' : 'relaxed'
+      const results = (await file.run({ statements, durability })).results.slice(2)
       return groups.map(({ length }): StepResult => {
         const row = results
           .splice(0, length)

@@ -1,12 +1,14 @@
 /**
  * Opens a SQLite file for `holdfast move`.
  */
+
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
-import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
+import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, type SqlStore } from '../../shared/transfer/sql-store.ts'
 import { databaseFromFile } from '../database.ts'
@@ -60,6 +62,8 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
       await ensureSchema(context, database, sqliteStoreSchema)
       if (kinds.includes('jobs')) await ensureSchema(context, database, sqliteJobSchema)
     },
+    rates: sqlRates(store),
+    clearCache: () => clearSqlCache(store),
     clear: (kind) => clearSql(store, kind, jobDeletions),
     close: file.close,
   }
