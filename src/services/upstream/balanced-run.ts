@@ -42,6 +42,8 @@ const broken: Meaning = { kind: 'broken', result: 'failed', isError: true }
 const undelivered: Meaning = { ...broken, kind: 'undelivered' }
 /** A healthy HTTP/2 server refuses streams whenever it renews a connection (RFC 9113, section 8.7). */
 const refusedStream: Meaning = { ...undelivered }
+/** grpc-js and Connect can report a server that dies as `CANCELLED`. Only the text differs from a cancellation by the caller. */
+const resetAsCancelled = /^1 CANCELLED: Call cancelled$|^\[canceled\] http\/2 stream closed/
 
 export function balancedRun<Result>(
   context: CallContext,
@@ -118,6 +120,7 @@ function meaningOf(thrown: unknown, address: string): Meaning {
     if (typeof error.code !== 'number' || error.metadata === undefined) return broken
     // Connect reports a reset connection as `aborted`, with Node's error as the cause.
     if (typeof error.cause?.code === 'string') return broken
+    if (resetAsCancelled.test(error.message ?? '')) return broken
     return { ...answered, ...resultOfGrpcStatus(error.code) }
   } catch {
     return broken

@@ -128,6 +128,18 @@ describe('upstream', () => {
     }),
   )
 
+  it.each([
+    ['1 CANCELLED: Call cancelled', 'b'],
+    ['[canceled] http/2 stream closed with error code CANCEL (0x8)', 'b'],
+    ['1 CANCELLED: Cancelled on client', '!b'],
+  ])('tells a dead server from a cancellation: %s', (message, expected) =>
+    withNode(async ({ node }) => {
+      const { faults, answers } = fleet(node, 'ab')
+      faults.a = () => Promise.reject(Object.assign(new Error(message), { code: 1, metadata: {} }))
+      expect(await answers(4)).toBe(expected)
+    })(),
+  )
+
   it.each([frozen, () => status(500)])('falls back on an ejected endpoint (%#)', (fault) =>
     withNode(async ({ node }) => {
       const { faults, answers } = fleet(node, 'ab')
