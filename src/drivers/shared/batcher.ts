@@ -2,7 +2,7 @@
  * Group commit for requests to an engine. The requests of one event loop tick are sent together, so that many callers share
  * one round trip and one commit.
  */
-import { isHoldfastError } from '../../errors.ts'
+import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 
 export interface BatcherOptions<Request, Response> {
   /** The most requests in a batch. Smaller batches let client and server work at the same time. */
@@ -13,6 +13,11 @@ export interface BatcherOptions<Request, Response> {
   keyOf?(request: Request): string
   /** A batch is full once its total weight reaches `max`. */
   readonly weight?: { of(request: Request): number; readonly max: number }
+  /**
+   * If set, the waiting requests fail unsent once this many batches in a row have found the engine unavailable. Otherwise a
+   * backlog takes one timeout for each of its batches.
+   */
+  readonly failuresMax?: number
   /** Calls `flush` at the end of this event loop tick. */
   defer(flush: () => void): void
   /** Responds in the order of the requests. A response that is a promise settles by itself, and does not hold up the next batch. */
@@ -37,12 +42,13 @@ interface PendingRequest<Request, Response> {
 export function createBatcher<Request, Response>(
   options: BatcherOptions<Request, Response>,
 ): (request: Request) => Promise<Response> {
-  const { sizeMax, inFlightMax, keyOf, weight, defer, send, sendAlone } = options
+  const { sizeMax, inFlightMax, keyOf, weight, failuresMax, defer, send, sendAlone } = options
   let pending: PendingRequest<Request, Response>[] = []
   let inFlight = 0
   let isDeferred = false
   /** The number of requests since the batcher was last idle. */
   let burst = 0
+  let failures = 0
 
   function nextBatch(): PendingRequest<Request, Response>[] {
     if (!keyOf && !weight) return pending.splice(0, sizeMax)
@@ -74,11 +80,32 @@ export function createBatcher<Request, Response>(
     try {
       const responses = await send(batch.map(({ request }) => request))
       for (const [index, entry] of batch.entries()) entry.resolve(responses[index] as Response)
+      if (failuresMax) Promise.resolve(responses[0]).then(resetFailures, countFailure)
     } catch (error) {
       for (const entry of batch) entry.reject(error)
+      countFailure(error)
     } finally {
       onSettled()
     }
+  }
+
+  function resetFailures(): void {
+    failures = 0
+  }
+
+  function countFailure(cause: unknown): void {
+    if (
+      !failuresMax ||
+      !(cause instanceof UnavailableError || cause instanceof OutcomeUnknownError)
+    )
+      return
+    failures += 1
+    if (failures < failuresMax) return
+    resetFailures()
+    const error = new UnavailableError(`the requests before this one failed: ${cause.message}`, {
+      cause,
+    })
+    for (const entry of pending.splice(0)) entry.reject(error)
   }
 
   function onSettled(): void {

@@ -1,6 +1,7 @@
 /** Three processes with three callers each append to one list and take each other's codes, while they and the engine fail. */
 import { expect, it } from 'vitest'
 import { type Store, store } from '../../../src/data/index.ts'
+import { batchedEntries } from '../../../src/drivers/shared/entries/batched-entries.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../../src/errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { expectClean, simulate } from '../../../src/testing/index.ts'
@@ -76,5 +77,21 @@ it(
     const codes = store({ ...node, port: async () => ({ ...records, entries: { put } }) }, 'codes')
     const outcomes = await times(3, () => codes.add('ann', 1).catch(outcomeOf))
     expect(outcomes).toEqual(['unknown', 'not-applied', 'not-applied'])
+  }),
+)
+
+it(
+  'a backlog of batches fails unsent in an outage',
+  withNode(async ({ node }) => {
+    const fail = () => Promise.reject(new OutcomeUnknownError('no reply'))
+    const { get, put } = batchedEntries(
+      node.runtime.timers,
+      { sizeMax: 1, inFlightMax: 1 },
+      () => ({ read: fail, write: fail }),
+    )
+    for (const call of [(key) => get('s', key, false), (key) => put('s', { key, value: '1' })]) {
+      const outcomes = await times(20, (index) => call(String(index)).catch(outcomeOf))
+      expect([outcomes[0], outcomes.at(-1)]).toEqual(['unknown', 'not-applied'])
+    }
   }),
 )

@@ -37,7 +37,7 @@ export function batchedEntries(
     sizeMax = limits.sizeMax,
   ) {
     const sendAlone = async (request: Request) => (await send([request]))[0] as Response
-    return createBatcher({ ...limits, sizeMax, defer, send, sendAlone })
+    return createBatcher({ ...limits, sizeMax, failuresMax: 3, defer, send, sendAlone })
   }
 
   function createBatchers({ read, write }: EntryBatches) {
