@@ -18,8 +18,8 @@ async function get(port, path, cookie = '') {
   return { ...(await response.json()), cookie: response.headers.get('set-cookie')?.split(';')[0] }
 }
 
-function member(port, room) {
-  const socket = io(`http://127.0.0.1:${port}`, {
+function member(port, room, namespace = '') {
+  const socket = io(`http://127.0.0.1:${port}/${namespace}`, {
     auth: { room },
     transports: ['websocket'],
     forceNew: true,
@@ -84,6 +84,22 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
         return (await get(other.express, path)).result
       }
       await expect.poll(countServers, patiently).toBe(2)
+    }, 180_000)
+
+    it('a closed Socket.IO namespace fetches and emits, but no longer counts as a server', async () => {
+      let attempts = 0
+      async function close() {
+        const namespace = `closed-${attempts++}`
+        const call = async ({ express }, route) =>
+          (await get(express, `${route}?namespace=${namespace}`)).result
+        await call(one, 'servers')
+        const { socket, heard } = member(one.express, 'a', namespace)
+        await once(socket, 'connect')
+        const found = await call(other, 'close')
+        if (heard.length === 0) await once(socket, 'said')
+        return { found, servers: await call(one, 'servers') }
+      }
+      await expect.poll(close, patiently).toEqual({ found: [1, 1], servers: 1 })
     }, 180_000)
 
     it('Socket.IO shares rooms, in order, with binary values and acknowledgements', {

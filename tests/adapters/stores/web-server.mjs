@@ -36,6 +36,14 @@ const routes = {
     request.session.user = 'late'
   },
   servers: (request) => io.of(request.query.namespace).adapter.serverCount(),
+  async close(request) {
+    const namespace = io.of(request.query.namespace)
+    const before = namespace.fetchSockets()
+    void namespace.adapter.close()
+    const found = await Promise.allSettled([before, namespace.fetchSockets()])
+    namespace.emit('said', 'closed')
+    return found.map(({ value }) => value?.length)
+  },
   cached: (request) => cache.wrap(request.query.key, () => process.pid, 600_000),
 }
 const answer = async (request) => ({ result: await routes[request.params.route](request) })

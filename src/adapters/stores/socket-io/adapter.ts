@@ -34,7 +34,9 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
   const channel = node.part('socket-io', name, {}, () => createChannel(node, name))
 
   return class HoldfastAdapter extends withDiscovery(node, channel) {
-    #unsubscribe: (() => void) | undefined
+    readonly #unsubscribe: () => void
+    readonly #fetches = new Set<Promise<unknown>>()
+    #closing: Promise<void> | undefined
 
     constructor(namespace: Namespace) {
       super(requireNoRecovery(namespace), {})
@@ -45,18 +47,30 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
       // Older releases of Socket.IO never call it.
       this.init()
     }
-    override close(): void {
-      if (this.#unsubscribe === undefined) return
-      super.close()
-      this.#unsubscribe()
-      this.#unsubscribe = undefined
+    override close(): Promise<void> {
+      this.#closing ??= Promise.allSettled(this.#fetches).then(() => {
+        super.close()
+        this.#unsubscribe()
+      })
+      return this.#closing
+    }
+    /** Listeners of `disconnect` call it while their namespace or server closes, or afterwards. */
+    override fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
+      if (this.#closing && !channel.stopping.aborted && !options.flags?.local) {
+        const temporary = new HoldfastAdapter(this.nsp)
+        return temporary.fetchSockets(options).finally(() => temporary.close())
+      }
+      const fetching = super.fetchSockets(options)
+      this.#fetches.add(fetching)
+      return fetching.finally(() => this.#fetches.delete(fetching))
     }
     protected async doPublish(message: ClusterMessage | ClusterResponse): Promise<string> {
-      channel.publish(message)
+      // The other servers would take a message with this id as a sign of life, and wait for its responses again.
+      channel.publish(this.isClosed ? { ...message, uid: '' } : message)
       return ''
     }
     protected async doPublishResponse(_requester: string, reply: ClusterResponse): Promise<void> {
-      channel.publish(reply)
+      await this.doPublish(reply)
     }
     override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
       return super.broadcast(packet, this.#forward(MessageType.BROADCAST, options, { packet }))
@@ -93,12 +107,12 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
   const { Adapter: LocalAdapter, ClusterAdapterWithHeartbeat } = loadPackage('socket.io-adapter')
 
   abstract class DiscoveringAdapter extends ClusterAdapterWithHeartbeat {
-    #isClosed = false
-    readonly #discover = channel.discovery(() => this.#isClosed || this.init())
+    isClosed = false
+    readonly #discover = channel.discovery(() => this.isClosed || this.init())
 
     override close(): void {
-      this.#isClosed = true
       super.close()
+      this.isClosed = true
     }
     /** It must not reject: a broadcast with acknowledgements has its own timeout, and no handler for that. */
     override async serverCount(): Promise<number> {
@@ -106,7 +120,7 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
       return super.serverCount()
     }
     override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
-      if (options.flags?.local || this.#isClosed)
+      if (options.flags?.local || this.isClosed)
         return LocalAdapter.prototype.fetchSockets.call(this, options)
       const error = this.#discover() && (await this.#discoveryError(options.flags?.timeout))
       if (error) throw error

@@ -13,10 +13,11 @@ import { decodeMessages, encodeMessage } from './message-text.ts'
 
 export interface Subscriber {
   receive(message: ClusterMessage): void
-  close(): void
+  close(): Promise<void>
 }
 
 export interface Channel extends Part, Pick<ChannelPeers, 'discovery'> {
+  readonly stopping: AbortSignal
   /** Subscribes to the messages of a Socket.IO namespace. @returns a function that unsubscribes. */
   subscribe(namespace: string, subscriber: Subscriber): () => void
   /** Queues a message. It logs a refusal, because Socket.IO has no way to return one. */
@@ -26,11 +27,13 @@ export interface Channel extends Part, Pick<ChannelPeers, 'discovery'> {
 export function createChannel(node: HoldfastNode, name: string): Channel {
   const { observer, runtime } = node
   const subscribers = new Map<string, Set<Subscriber>>()
-  const { running, signal } = createLifecycle(`Socket.IO adapter "${name}"`, {
+  const { running, signal, stopping } = createLifecycle(`Socket.IO adapter "${name}"`, {
     async drain(drainMs, reason) {
       // Tells the other servers not to wait for this one's responses.
-      for (const group of subscribers.values()) for (const one of group) one.close()
-      await settledWithin(runtime.timers, drainMs, sender.close())
+      const closing = [...subscribers.values()].flatMap((group) =>
+        [...group].map((one) => one.close()),
+      )
+      await settledWithin(runtime.timers, drainMs, Promise.all(closing).then(sender.close))
       if (sender.unsentCount() > 0) reportDropped(sender.unsentCount(), reason)
     },
   })
@@ -50,7 +53,9 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
     try {
       const text = encodeMessage(message)
       sender.send(text)
-      const hasLocalPeer = 'nsp' in message && (subscribers.get(message.nsp)?.size ?? 0) > 1
+      // A message with an empty id is from an adapter that has unsubscribed.
+      const hasLocalPeer =
+        'nsp' in message && (subscribers.get(message.nsp)?.size ?? 0) > (message.uid === '' ? 0 : 1)
       if (hasLocalPeer) queueMicrotask(() => deliver(`[${text}]`))
     } catch (error) {
       reportDropped(1, error)
@@ -79,6 +84,7 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
 
   return {
     ...running,
+    stopping,
     start: async () => void (await node.port('records')),
     subscribe(namespace, subscriber) {
       const group = subscribers.get(namespace) ?? new Set()
