@@ -72,7 +72,7 @@ function discoveryPart(
   node: HoldfastNode,
   name: string,
   { from, file }: DiscoveryOptions,
-): Endpoints & Part & Pick<FollowedEndpoints, 'recheck'> {
+): Endpoints & Part & Pick<FollowedEndpoints, 'recheck'> & { readonly service: string } {
   const part = observedPart<readonly Endpoint[], StateSource<readonly Endpoint[]> & EndpointSource>(
     node,
     {
@@ -92,5 +92,5 @@ function discoveryPart(
       },
     },
   )
-  return Object.assign(part, { recheck: () => part.source?.recheck?.() })
+  return Object.assign(part, { service: name, recheck: () => part.source?.recheck?.() })
 }

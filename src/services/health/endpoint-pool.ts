@@ -21,12 +21,16 @@ export interface EndpointPool extends ReleasePicker {
   states(): readonly EndpointView[]
 }
 
-export type EndpointPoolOptions = HealthyPickerOptions & CallerNode
+export type EndpointPoolOptions = HealthyPickerOptions &
+  CallerNode & {
+    /** The name under which the endpoints are registered and rolled out. Default `service`. */
+    readonly registeredAs?: string | undefined
+  }
 
 const shownMax = 100
 
 export function endpointPool(balancer: Balancer, options: EndpointPoolOptions): EndpointPool {
-  const picker = releasePicker(options, options.service, () =>
+  const picker = releasePicker(options, options.registeredAs ?? options.service, () =>
     healthyPicker(balancer.picker(options.runtime), options),
   )
   function viewOf({ id, instance, address }: Endpoint): EndpointView {

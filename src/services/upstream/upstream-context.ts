@@ -33,6 +33,7 @@ export async function openContext(
     observer,
     port,
     service,
+    registeredAs: (options.endpoints as { readonly service?: string } | undefined)?.service,
     slowStartMs,
     panicShare,
     checks: healthChecks(runtime, {}, health, probes),

@@ -63,7 +63,7 @@ export interface Upstream extends Running {
  * Defines a load-balancing client for an existing HTTP or gRPC service. It ejects failing and slow endpoints, and retries on
  * another one within a budget. A call is repeated only if it was not delivered, or is idempotent.
  *
- * @param name The name of the service in discovery, rollouts, metrics and the console.
+ * @param name The name of the service in metrics and the console. Without `endpoints`, also in discovery and rollouts.
  * @example
  * const users = upstream(node, 'users', { endpoints: discovery(node, 'users'), timeoutMs: 2_000 })
  * const response = await users.fetch('/users/7')

@@ -212,6 +212,12 @@ describe('upstream', () => {
       Object.assign(faults, { a: () => pass(50), b: () => status(500) })
       expect(await answers(100)).toBe('a')
       expect((await canary.find('b'))?.end?.status).toBe('rolled-back')
+      const reports = upstream(node, 'reports', {
+        endpoints: services.discovery(node, 'users'),
+        timeoutMs: 900,
+      })
+      for (let index = 0; index < 20; index++)
+        expect(await reports.run(({ address }) => address)).toBe('a:80')
       for (const host of hosts) await host.stop()
     }),
   )
