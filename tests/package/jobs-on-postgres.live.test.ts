@@ -43,7 +43,7 @@ const redeployed = `
   await node.stop()`
 
 const needed = [
-  /^jobs\/(index|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
+  /^jobs\/(index|all-jobs|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
   /^drivers\/postgres\/(client|connection|database|driver|index|jobs|positions|server)\b/,
   /^drivers\/shared\/(batcher|connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
   /^(errors|codecs|node|ports|runtime(?!\/nodejs\/sqlite))\b/,
@@ -59,10 +59,10 @@ const ofOtherFeatures = [
   /^jobs\/workflow\/(children\/(cancel-job|child-client)|continuation\/(current-input|message-ids|replace-run|run-version))\./,
   /^jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|repairs|stored-error)\./,
   /^jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
-  /^primitives\/cron\/(clock-gaps|cron-dialects|due-times)\./,
+  /^primitives\/cron\/(bounds|clock-gaps|control|cron-dialects|due-times)\./,
   // A port can be opened long after the start, when the files may be gone. The driver also checks these tables when it opens.
-  /^drivers\/postgres\/(advisory|cache|(shared-)?lease|logs|migrations|queue|rates|record|registry|search\/(migrations|tables))/,
-  /^drivers\/shared\/(cache|lease|logs|polling|pull-consumer|(sql-)?queue|rates|record|registry|session-keep-alive)/,
+  /^drivers\/postgres\/(advisory|cache|entries|(shared-)?lease|logs|migrations|queue|rates|record|registry|search\/(migrations|tables))/,
+  /^drivers\/shared\/(cache|entries|lease|logs|polling|pull-consumer|(sql-)?queue|rates|record|registry|session-keep-alive)/,
   // `branches()` and `logicalDecoding()` are synchronous.
   /^drivers\/((postgres|shared)\/branches\/|postgres\/decoding\/logical-decoding)/,
 ]

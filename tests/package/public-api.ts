@@ -318,6 +318,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       'HoldfastError',
       'isHoldfastError',
       'isRefusal',
+      'quiesce',
       'outcomeOf',
       'NodeRefusedError',
       'WorkerHost',

@@ -1,6 +1,7 @@
 /**
  * The table of sessions and of the adapters for web frameworks, for `public-api.ts`.
  */
+import 'express-session'
 import * as express from '../../src/adapters/express/index.ts'
 import * as fastify from '../../src/adapters/fastify/index.ts'
 import * as hono from '../../src/adapters/hono/index.ts'
@@ -135,7 +136,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     'sessions().end': row(logins.end, () => [owner, text()]),
     keyvStore: row(stores.keyvStore, () => [only(node), storeName()]),
     fastifySessionStore: row(stores.fastifySessionStore, sessionStore),
-    expressSessionStore: row(stores.expressSessionStore, () => sessionStore().map(wrongOnly)),
+    expressSessionStore: row(stores.expressSessionStore, sessionStore),
     socketIoAdapter: row(stores.socketIoAdapter, () => [only(node), name()].map(wrongOnly)),
   }
   return { calls, objects: { 'sessions()': logins, 'cronCoordinator()': coordinator } }
