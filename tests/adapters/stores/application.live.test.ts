@@ -99,7 +99,7 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
         if (heard.length === 0) await once(socket, 'said')
         return { found, servers: await call(one, 'servers') }
       }
-      await expect.poll(close, patiently).toEqual({ found: [1, 1], servers: 1 })
+      await expect.poll(close, patiently).toEqual({ found: [1, 1, 1], servers: 1 })
     }, 180_000)
 
     it('Socket.IO shares rooms, in order, with binary values and acknowledgements', {

@@ -40,7 +40,11 @@ const routes = {
     const namespace = io.of(request.query.namespace)
     const before = namespace.fetchSockets()
     void namespace.adapter.close()
-    const found = await Promise.allSettled([before, namespace.fetchSockets()])
+    const found = await Promise.allSettled([
+      before,
+      namespace.fetchSockets(),
+      namespace.fetchSockets(),
+    ])
     namespace.emit('said', 'closed')
     return found.map(({ value }) => value?.length)
   },

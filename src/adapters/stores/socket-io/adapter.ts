@@ -37,6 +37,8 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
     readonly #unsubscribe: () => void
     readonly #fetches = new Set<Promise<unknown>>()
     #closing: Promise<void> | undefined
+    /** Serves all concurrent fetches after `close`. */
+    #temporary: HoldfastAdapter | undefined
 
     constructor(namespace: Namespace) {
       super(requireNoRecovery(namespace), {})
@@ -57,8 +59,13 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
     /** Listeners of `disconnect` call it while their namespace or server closes, or afterwards. */
     override fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
       if (this.#closing && !channel.stopping.aborted && !options.flags?.local) {
-        const temporary = new HoldfastAdapter(this.nsp)
-        return temporary.fetchSockets(options).finally(() => temporary.close())
+        this.#temporary ??= new HoldfastAdapter(this.nsp)
+        const temporary = this.#temporary
+        return temporary.fetchSockets(options).finally(() => {
+          if (temporary.#fetches.size > 0) return
+          if (this.#temporary === temporary) this.#temporary = undefined
+          return temporary.close()
+        })
       }
       const fetching = super.fetchSockets(options)
       this.#fetches.add(fetching)
