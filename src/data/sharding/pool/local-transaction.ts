@@ -169,6 +169,13 @@ export class LocalTransaction {
     }
   }
 
+  /** If it fails, so does the transaction's next statement or commit, and the connection is closed. */
+  async restore(text: string): Promise<void> {
+    await this.run(text).catch((error: unknown) => {
+      this.failure ??= lostError(this.shard.name, error)
+    })
+  }
+
   beforeRelease(restore: () => Promise<unknown>): void {
     this.#restores.push(restore)
   }

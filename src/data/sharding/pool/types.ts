@@ -32,6 +32,8 @@ export type ReadShards = <Result>(
 export interface WriteTarget {
   readonly keys: readonly CanonicalKey[]
   readonly send: Send
+  /** Runs the text when the work has ended, even by an error. Migrations lack it. */
+  readonly restoreWith?: (text: string) => void
 }
 
 /** The databases as one statement sees them, inside or outside a transaction. */

@@ -64,10 +64,68 @@ export function duplicateCases(fixture: PoolFixture): void {
     expect(await same(errorsOf(fixture, texts), [], atomic)).toHaveLength(10)
     await refused(
       isPostgres
-        ? `${insert(24, 20)} ON CONFLICT (id) DO NOTHING`
+        ? `${insert(24, 20)}, (25, 'x') ON CONFLICT (id) DO NOTHING`
         : rename(one, 20).replace('users', 'IGNORE users'),
       /another key/,
     )
+  })
+}
+
+export function storedValueCases(fixture: PoolFixture): void {
+  const isPostgres = fixture.engine === 'postgres'
+  const codesOf = (statements: readonly (string | [string, unknown[]])[]) => async (pool) => {
+    const codes: unknown[] = []
+    for (const statement of statements)
+      await pool.query(...[statement].flat()).catch(({ code }) => codes.push({ statement, code }))
+    return codes
+  }
+  const failures = (...statements) => fixture.same(codesOf(statements), [], fixture.atomic)
+  async function addUnique(table: string, type: string) {
+    await failures(
+      `ALTER TABLE ${table} ADD code ${type}`,
+      `CREATE UNIQUE INDEX by_code ON ${table} (code)`,
+    )
+    onTestFinished(() => failures(`ALTER TABLE ${table} DROP COLUMN code`))
+  }
+
+  it('compares rounded values, and the other rows of all keys that it updates', async () => {
+    await addUnique('orders', 'decimal(4, 1)')
+    const [[one], [other]] = [fixture.usersIn.a, fixture.usersIn.b]
+    const insert = 'INSERT INTO orders (id, user_id, code, cents) VALUES'
+    const failed = await failures(
+      `${insert} (600, ${one}, 1, -1), (612, ${one}, 2, -2), (624, ${other}, 3, -3)`,
+      `${insert} (636, ${other}, 1.01, -4)`,
+      'UPDATE orders SET code = code - 2 WHERE id IN (612, 624)',
+      'UPDATE orders SET code = code - 1 WHERE id >= 600',
+    )
+    expect(failed).toHaveLength(2)
+  })
+
+  it.runIf(isPostgres)('rejects a duplicate only if the statement would store it', async () => {
+    await addUnique('users', 'varchar(2)')
+    const [[one], [other]] = [fixture.usersIn.a, fixture.usersIn.b]
+    const insert = (id) => `INSERT INTO users AS u (id, email, code) VALUES (${id}, '', 'ab')`
+    const upsert = (id, set) => `${insert(id)} ON CONFLICT (id) DO UPDATE SET ${set}`
+    const failed = await failures(
+      `UPDATE users SET code = 'ab' WHERE id = ${one}`,
+      `UPDATE users SET code = 'abc' WHERE id = ${other}`,
+      ["UPDATE users SET code = 'x' || $1 WHERE id = $1", [other]],
+      upsert(40, "name = 'new'"),
+      upsert(other, "name = 'old'"),
+      upsert(other, "code = 'c'"),
+      upsert(other, 'code = excluded.code'),
+      upsert(other, "code = 'ab' WHERE u.name = 'new'"),
+      ...range(4, 41).map(
+        (id) => `WITH added AS (${insert(id)} RETURNING id) SELECT id FROM added`,
+      ),
+    )
+    expect(failed).toHaveLength(7)
+  })
+
+  it.runIf(isPostgres)('finds a Date that two new rows share', async () => {
+    await addUnique('users', 'timestamptz')
+    const text = "INSERT INTO users (id, email, code) VALUES (50, '', $1), ($2, '', $1)"
+    expect(await failures(...range(4, 51).map((id) => [text, [new Date(0), id]]))).toHaveLength(4)
   })
 }
 
@@ -84,6 +142,31 @@ export function clockCases(fixture: PoolFixture): void {
     expect(await distinct('SELECT name FROM users')).toBe(2)
     expect(await distinct(`SELECT concat(${now}) AS name FROM users`)).toBe(1)
   })
+
+  it.runIf(fixture.engine !== 'postgres')('leaves the clocks running, also after an error', () =>
+    fixture.withConnection(fixture.atomic, async (connection) => {
+      const times = async () => {
+        const all: unknown[] = []
+        for (const [id] of [fixture.usersIn.a, fixture.usersIn.b])
+          all.push(
+            (await rowsOf(connection, `SELECT concat(now(6)) AS t FROM users WHERE id = ${id}`))[0]
+              .t,
+          )
+        return all
+      }
+      const expectRunning = async () => {
+        const [before, after] = [await times(), await times()]
+        expect(after.filter((time, at) => time === before[at])).toEqual([])
+      }
+      await connection.query('BEGIN')
+      await connection.query('UPDATE users SET name = now()')
+      await expectRunning()
+      await expect(connection.query('UPDATE users SET name = repeat(now(), 9)')).rejects.toThrow(
+        /too long/,
+      )
+      await expectRunning()
+    }),
+  )
 }
 
 export function resourceCases(fixture: PoolFixture): void {

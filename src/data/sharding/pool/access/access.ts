@@ -169,9 +169,11 @@ export class StatementAccess implements ShardAccess {
         transaction.context.engine === 'mysql' && this.session.transaction ? [...groups.keys()] : []
       for (const local of undoable) await local.run('SAVEPOINT holdfast_statement')
       let hasFailed = false
+      const restores: (() => Promise<void>)[] = []
       const targets = [...groups].map(
         ([local, keys]): WriteTarget => ({
           keys,
+          restoreWith: (text) => restores.push(() => local.restore(text)),
           send: (request) =>
             local.use((tx) =>
               hasFailed
@@ -198,6 +200,8 @@ export class StatementAccess implements ShardAccess {
           })
         }
         throw error
+      } finally {
+        await Promise.all(restores.map((restore) => restore()))
       }
     })
 

@@ -8,19 +8,27 @@ import { isClock } from '../../../sql/volatile.ts'
 import type { WriteTarget } from '../../pool/types.ts'
 import { type RoutedCall, textRows } from '../call.ts'
 import { insertAt, replace } from '../physical.ts'
+import { isDefault } from './new-rows.ts'
 
-/** MariaDB runs the comments with an M, and MySQL reads the hint. Both also apply to defaults and triggers. */
-async function mysqlEdits({ access, plan }: RoutedCall, write: Write, send: Send): Promise<Edit[]> {
-  const text = "SELECT CONCAT(@@timestamp) FROM DUAL /*M! WHERE @@secure_timestamp = 'NO' */"
-  const [[seconds] = []] = textRows(access, await send({ text, values: [] }))
+/** The time also applies to defaults and triggers. Only MariaDB runs the comments with an M. */
+async function mysqlEdits(
+  { access, plan }: RoutedCall,
+  write: Write,
+  targets: readonly WriteTarget[],
+): Promise<Edit[]> {
+  const { send, restoreWith } = targets.at(-1) as WriteTarget
+  if (!restoreWith) return []
+  const text =
+    "SELECT CONCAT(@@timestamp) /*M! , 'yes' FROM DUAL WHERE @@secure_timestamp = 'NO' */"
+  const [[seconds, isMariadb] = []] = textRows(access, await send({ text, values: [] }))
+  if (isMariadb) return [insertAt(0, `/*M! SET STATEMENT timestamp = ${seconds} FOR */ `)]
   const start = write.with?.end ?? write.start
   const [keyword, hints] = /^\s*\w+(\s*\/\*\+)?/.exec(plan.statement.text.slice(start)) ?? []
   if (!seconds || !keyword) return []
+  // After the hint, MySQL assigns the old value to the variable, which stops the connection's clock.
+  for (const target of targets) target.restoreWith?.('SET timestamp = DEFAULT')
   const hint = ` SET_VAR(timestamp = ${seconds}) `
-  return [
-    insertAt(0, `/*M! SET STATEMENT timestamp = ${seconds} FOR */ `),
-    insertAt(start + keyword.length, hints ? hint : ` /*+${hint}*/ `),
-  ]
+  return [insertAt(start + keyword.length, hints ? hint : ` /*+${hint}*/ `)]
 }
 
 async function postgresEdits(
@@ -54,8 +62,12 @@ export function clockEdits(
   const calls = descendants(write).filter(isClock)
   const hasDefault = catalog.timestamped.has(write.table.name.name)
   if (!isPostgres)
-    return calls[0] || (hasDefault && write.kind !== 'delete') ? mysqlEdits(call, write, send) : []
+    return calls[0] || (hasDefault && write.kind !== 'delete')
+      ? mysqlEdits(call, write, targets)
+      : []
   // Postgres cannot be told the time. Defaults and the transaction's other statements would disagree with a literal.
-  const isShared = !call.access.isAutocommit || (hasDefault && write.kind === 'insert')
+  const usesDefaults =
+    write.kind === 'insert' || write.assignments.some(({ value }) => isDefault(value))
+  const isShared = !call.access.isAutocommit || (hasDefault && usesDefaults)
   return calls[0] && targets[1] && !isShared ? postgresEdits(call, write, calls, send) : []
 }

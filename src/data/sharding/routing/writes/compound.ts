@@ -10,6 +10,7 @@ import { requireSameKeys } from './assignments.ts'
 import { otherKeysRefusal, targetOf } from './find-keys.ts'
 import { checkUpsert, findStray } from './insert.ts'
 import { placeRows } from './new-rows.ts'
+import { requireUniqueInsert } from './unique-insert.ts'
 
 export async function executeCompound(call: RoutedCall): Promise<SqlResult> {
   const { access, plan, request } = call
@@ -22,6 +23,11 @@ export async function executeCompound(call: RoutedCall): Promise<SqlResult> {
     if (write.kind === 'insert') {
       const placed = await placeRows(call, write)
       if (placed) await checkUpsert(call, write, placed)
+      // Another write to the table may free the value.
+      const isOnly = [...plan.targets.keys()].every(
+        (other) => other === write || targetOf(plan, other).table !== target.table,
+      )
+      if (placed && isOnly) await requireUniqueInsert(call, write, placed)
       own = placed?.rows.map(({ key }) => key)
       names.set(write.table, [...new Set(placed?.rows.map(({ table }) => table))])
     } else requireSameKeys(call, write, own ?? [], tableKeysOf(plan.schema, target, values))

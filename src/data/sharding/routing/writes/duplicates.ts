@@ -4,32 +4,32 @@
  */
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
-import type { Insert, Item, UpdateOrDelete } from '../../../sql/syntax/tree.ts'
+import type { Item, UpdateOrDelete } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
 import { isVolatile } from '../../../sql/volatile.ts'
 import type { QueryColumn, UniqueIndex } from '../../query/logical-catalog.ts'
 import { catalogOf } from '../../query/query-catalog.ts'
 import type { ShardView } from '../../router.ts'
 import { type CanonicalKey, canonicalKey, keySeparator, keyText } from '../../shard-key.ts'
-import { insertedColumns } from '../analysis/conditions.ts'
 import {
   compose,
   type Parts,
   queryPrimaries,
   type RoutedCall,
   separated,
+  type TextRow,
   textRows,
 } from '../call.ts'
 import { columnsSql, heldSql, type Naming, tableEdits } from '../physical.ts'
 import type { Plan, TableUse } from '../plan.ts'
 import { amongSql, literalSql } from '../schema.ts'
-import { constantOf, distinctKeys, type Keys } from '../values.ts'
-import { comparisonsPerQuery, conflictRefusal, keysOf } from './conflicts.ts'
+import { distinctKeys } from '../values.ts'
+import { comparisonsPerQuery, keysOf } from './conflicts.ts'
 import { rowsOf, targetOf } from './find-keys.ts'
-import { isDefault, type NewRows } from './new-rows.ts'
+import { isDefault } from './new-rows.ts'
 
 /** What one row gets in the columns of an index. */
-interface Entry {
+export interface Entry {
   /** Its shard key and table key. */
   readonly place: CanonicalKey
   readonly values: readonly Parts[]
@@ -41,7 +41,7 @@ interface Entry {
 const entriesPerQuery = 500
 const indexFreshMs = 1_000
 
-function indexesOf({ schema }: Plan, { table, shards }: TableUse): UniqueIndex[] {
+export function indexesOf({ schema }: Plan, { table, shards }: TableUse): UniqueIndex[] {
   const { catalog, fold, router } = schema
   if (router.set.guard === false) return []
   return (catalog.secondaryUniques.get(table) ?? []).filter(({ columns }) => {
@@ -62,7 +62,7 @@ function indexesOf({ schema }: Plan, { table, shards }: TableUse): UniqueIndex[]
 }
 
 /** Whether a query can compute it beforehand, with the same result and no effect. */
-function isPredictable(
+export function isPredictable(
   { schema }: Plan,
   cell: Item | undefined,
   mayRead: (column: string) => boolean,
@@ -85,13 +85,18 @@ function isPredictable(
 const isBinary = ({ schema }: Plan, { type }: QueryColumn) =>
   !schema.isPostgres && /^\w*(binary|blob)\b/.test(type)
 
-/** MySQL would compare a text column with a number as numbers. */
-function storedSql({ schema }: Plan, column: QueryColumn, value: Item | string): Parts {
-  if (schema.isPostgres) return ['(', value, `)::${column.declaredType}`]
+/** What the column would store, such as a rounded number. */
+export function storedSql({ schema }: Plan, column: QueryColumn, value: Item | string): Parts {
+  // A cast would cut a text that an assignment rejects.
+  if (schema.isPostgres)
+    return ['(', value, `)::${column.declaredType.replace(/^(character varying)\(\d+\)/, '$1')}`]
+  const [rounding] = /^(date|datetime|timestamp|decimal)\b(\(.*\))?/.exec(column.type) ?? []
+  if (rounding) return ['CAST(', value, ` AS ${rounding.replace('timestamp', 'datetime')})`]
+  // MySQL would compare a text column with a number as numbers.
   return [/^\w*(char|text|binary|blob)\b/.test(column.type) ? 'CONCAT(' : '(', value, ')']
 }
 
-function findRepeated({ columns }: UniqueIndex, entries: readonly Entry[]): Entry['texts'] {
+export function findRepeated({ columns }: UniqueIndex, entries: readonly Entry[]): Entry['texts'] {
   const places = new Map<string, string>()
   return entries.find(({ texts, place }) => {
     if (!texts) return false
@@ -103,13 +108,30 @@ function findRepeated({ columns }: UniqueIndex, entries: readonly Entry[]): Entr
   })?.texts
 }
 
-/** @param ignored the places whose rows the statement may change, or checks by itself. */
-async function findStored(
+/** A condition that the row is in the place of the entry whose values it has. The index itself decides about that row. */
+function ownPlaceSql(
+  { schema }: Plan,
+  place: string,
+  compared: readonly string[],
+  entries: readonly Entry[],
+): Parts {
+  const places = distinctKeys(entries.map((entry) => [keyText(entry.place)]))
+  if (places.length < 2) return [amongSql(schema, [place], places)]
+  const tuples = entries.map((entry) => [
+    '(',
+    ...separated(entry.values, ', '),
+    `, ${literalSql(schema, keyText(entry.place))})`,
+  ])
+  return [`(${compared}, ${place}) IN (`, ...separated(tuples, ', '), ')']
+}
+
+/** @param areNew no entry can belong to a stored row, which allows a shorter query. */
+export async function findStored(
   { access, plan, request }: RoutedCall,
   { table, shards }: TableUse,
   { columns }: UniqueIndex,
   entries: readonly Entry[],
-  ignored: Keys,
+  areNew = false,
 ): Promise<Entry['texts']> {
   const { schema } = plan
   const qualified = (name: string) => `holdfast_row.${schema.quote(name)}`
@@ -122,21 +144,18 @@ async function findStored(
     : 'all'
   const size = Math.min(entriesPerQuery, Math.ceil(comparisonsPerQuery / tables.length))
   for (let at = 0; at < entries.length; at += size) {
-    const tuples = entries
-      .slice(at, at + size)
-      .map(({ values }) => ['(', ...separated(values, ', '), ')'])
+    const batch = entries.slice(at, at + size)
+    const tuples = batch.map(({ values }) => ['(', ...separated(values, ', '), ')'])
     function select(view: ShardView) {
       const place = view.shard.dialect.keyText(keysOf(plan, table).map(qualified))
-      const own = amongSql(
-        schema,
-        [place],
-        ignored.map((key) => [keyText(key)]),
-      )
+      const own = ownPlaceSql(plan, place, compared, areNew ? [] : batch)
       const held = view.isMoving ? ` AND ${heldSql(plan, view, shardKey.map(qualified))}` : ''
       const branches = tables.map((name) => [
         `SELECT ${outputs} FROM ${schema.quote(name)} AS holdfast_row WHERE (${compared}) IN (`,
         ...separated(tuples, ', '),
-        `) AND NOT (${own})${held}`,
+        ') AND (',
+        ...own,
+        `) IS NOT TRUE${held}`,
       ])
       const parts = [...separated(branches, ' UNION ALL '), ' LIMIT 1']
       return {
@@ -151,14 +170,18 @@ async function findStored(
 }
 
 /** Another process may have dropped the index since the catalog was read. */
-async function wasDropped({ access }: RoutedCall, { table }: TableUse, { name }: UniqueIndex) {
+export async function wasDropped(
+  { access }: RoutedCall,
+  { table }: TableUse,
+  { name }: UniqueIndex,
+): Promise<boolean> {
   const { current } = catalogOf(access.router)
   const catalog = await access.readPrimary('any', (targets) => current(targets, indexFreshMs))
   return !catalog.secondaryUniques.get(table)?.some((index) => index.name === name)
 }
 
 /** ORMs parse these fields and messages. */
-function duplicateError(
+export function duplicateError(
   { schema }: Plan,
   table: string,
   { name, columns }: UniqueIndex,
@@ -181,64 +204,17 @@ function duplicateError(
   })
 }
 
-export async function requireUniqueInsert(
-  call: RoutedCall,
-  insert: Insert,
-  { rows }: NewRows,
-): Promise<void> {
-  const { plan, request } = call
-  const { conflict } = insert
-  // `conflicts.ts` checks the indexes on which an upsert can conflict.
-  if (conflict?.target.length === 0) return
-  const arbiter = conflict?.target.map((node) => node.kind === 'column' && node.path.at(-1)?.name)
-  const target = targetOf(plan, insert)
-  for (const index of indexesOf(plan, target)) {
-    const { columns } = index
-    if (arbiter?.every((name) => columns.some((column) => column.name === name))) continue
-    const inserted = insertedColumns(plan.schema, insert)
-    const entries = rows.flatMap(({ row, key, tableKey }): Entry[] => {
-      const cells = columns.map(({ name }) => row?.cells[inserted.indexOf(plan.schema.fold(name))])
-      if (!cells.every((cell) => isPredictable(plan, cell, () => false))) return []
-      const constants = cells.map(
-        ({ expression }) => constantOf(expression, request.values, 'text') ?? null,
-      )
-      if (constants.includes(null)) return []
-      const isPlain = constants.every((constant) => !/symbol|object/.test(typeof constant))
-      const values = columns.map((column, at) => storedSql(plan, column, cells[at] as Item))
-      return [
-        {
-          place: [...key, ...tableKey],
-          values,
-          texts: isPlain ? constants.map(String) : undefined,
-        },
-      ]
-    })
-    const places = distinctKeys(entries.map(({ place }) => place))
-    const ignored = conflict || places.length === 1 ? places : []
-    const texts =
-      findRepeated(index, entries) ?? (await findStored(call, target, index, entries, ignored))
-    if (!texts || (await wasDropped(call, target, index))) continue
-    if (conflict)
-      throw conflictRefusal(
-        plan,
-        insert,
-        `has the same ${columns.map(({ name }) => name)} as a row of another key`,
-      )
-    throw duplicateError(plan, target.table, index, texts)
-  }
-}
-
-/** Selects the old and new values of the statement's rows, and returns the new ones that differ. */
-async function changedEntries(
+/** Selects the place, the new values and the old values of the statement's rows. */
+async function selectChanges(
   call: RoutedCall,
   tree: UpdateOrDelete,
   naming: Naming,
   { columns }: UniqueIndex,
   cells: readonly (Item | undefined)[],
-): Promise<Entry[]> {
+): Promise<TextRow[]> {
   const { access, plan } = call
   const { table, reference } = targetOf(plan, tree)
-  const { set, kinds, tableKinds } = access.router
+  const { set } = access.router
   const probe: Naming = { ...naming, probe: 'plain' }
   const named = (names: readonly string[]) => columnsSql(plan, reference, names, probe)
   const outputs = [cells, []].flatMap((given, side) =>
@@ -261,11 +237,18 @@ async function changedEntries(
     ' LIMIT ',
     tree.limit ?? `${set.rowsMax + 1}`,
   ]
+  // Postgres takes the type of a parameter from its first use, and reads the WHERE of an UPDATE before its SET.
+  const typing =
+    plan.schema.isPostgres && tree.where
+      ? ['CASE WHEN false AND (', tree.where, ") THEN '' ELSE '' END || "]
+      : []
   const select = (view: ShardView) =>
     compose(
       call,
       [
-        `SELECT ${view.shard.dialect.keyText(named(keysOf(plan, table)))} AS holdfast_place`,
+        'SELECT ',
+        ...typing,
+        `${view.shard.dialect.keyText(named(keysOf(plan, table)))} AS holdfast_place`,
         ...rest,
       ],
       tableEdits(plan, { ...probe, view }),
@@ -279,10 +262,23 @@ async function changedEntries(
       `The UPDATE sets unique values in more than ${set.rowsMax} rows, which other shards must be asked for`,
       'Update them in batches, or raise rowsMax',
     )
+  return rows
+}
+
+const isUnchanged = (both: TextRow): boolean =>
+  both.slice(both.length / 2).every((old, at) => old === both[at])
+
+function changedEntries(
+  { access, plan }: RoutedCall,
+  { table }: TableUse,
+  { columns }: UniqueIndex,
+  rows: readonly TextRow[],
+): Entry[] {
+  const { kinds, tableKinds } = access.router
   return rows.flatMap(([key, ...both]) => {
     const texts = both.slice(0, columns.length)
     if (!texts.every((text) => text !== null)) return []
-    if (texts.every((text, at) => text === both[columns.length + at])) return []
+    if (isUnchanged(both)) return []
     const values = columns.map((column, at) => [
       isBinary(plan, column) ? `UNHEX('${texts[at]}')` : literalSql(plan.schema, texts[at] ?? ''),
     ])
@@ -318,16 +314,21 @@ export async function requireUniqueUpdate(
         (read) => isPostgres || read === name || !assigned.has(read),
       )
     if (changed.length === 0 || !changed.every(isKnown)) continue
-    const entries = await changedEntries(
+    const rows = await selectChanges(
       call,
       tree,
       naming,
       index,
       names.map((name) => assigned.get(name)),
     )
-    const places = distinctKeys(entries.map(({ place }) => place))
-    const texts =
-      findRepeated(index, entries) ?? (await findStored(call, target, index, entries, places))
+    const entries = changedEntries(call, target, index, rows)
+    const freed = new Set(
+      rows.flatMap(([, ...both]) =>
+        isUnchanged(both) ? [] : JSON.stringify(both.slice(names.length)),
+      ),
+    )
+    const added = entries.filter(({ texts }) => !freed.has(JSON.stringify(texts)))
+    const texts = findRepeated(index, entries) ?? (await findStored(call, target, index, added))
     if (!texts || (await wasDropped(call, target, index))) continue
     if (/\bignore\b/i.test(plan.statement.text.slice(tree.start, tree.table.start)))
       throw unsupportedSql(

@@ -18,10 +18,10 @@ import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
 import { globalUniques, requireLocalConflicts } from './conflicts.ts'
-import { requireUniqueInsert } from './duplicates.ts'
 import { otherKeysRefusal, requireRepeatable, targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
 import { redirectUpsert } from './redirected-upsert.ts'
+import { requireUniqueInsert } from './unique-insert.ts'
 
 interface Batch {
   readonly send: Send
