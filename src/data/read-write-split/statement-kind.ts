@@ -49,6 +49,7 @@ export function kindOfCommand(
   // On Postgres, these end with the transaction.
   if (/^\s*(set\s+constraints|lock\b(?!.*\b(read|write|instance)\b))[^;]*$/is.test(text))
     return 'write'
+  if (/^\s*(declare(?!.*\bhold\b)|fetch|move|close)\b[^;]*;?\s*$/is.test(text)) return 'write'
   // On MySQL, these can assign variables.
   if (/^(call|do)$/i.test(keyword) && /[(,\s]@[\w`]/.test(text)) return 'stateful'
   return statelessCommands.test(keyword) && !isTemporary(text) ? 'write' : 'stateful'

@@ -83,6 +83,11 @@ export async function expectPoolSplitting(pair) {
     await eventually(() => look(client)).toEqual([onReplica, '1'])
   }
   expect(await firstRow(client, `SELECT ${sql.port} FROM notes FOR UPDATE`)).toEqual([onPrimary])
+  if (pair.primary.dialect === 'postgres') {
+    // The cursor ends with its transaction, so the next reads use the replica again.
+    for (const text of ['BEGIN', 'DECLARE c CURSOR FOR SELECT 1', 'FETCH c', 'CLOSE c', 'COMMIT'])
+      await client.query(text)
+  }
   const [setZone, readZone, zone] = sql.zone
   await client.query(setZone)
   await eventually(() => firstRow(client, `SELECT ${sql.port}, ${readZone}`)).toEqual([
