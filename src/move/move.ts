@@ -341,9 +341,10 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     return claim.confirm()
   })
   const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
+  let rates = 0
   if (move.ports.includes('rates')) {
     progress('copying rate limits')
-    await copyRates(move, checkpoint.mustClearRates ?? false, claim.confirm)
+    rates = await copyRates(move, checkpoint.mustClearRates ?? false, claim.confirm)
   }
   // Entries from an earlier use of the target have missed every invalidation since.
   if (options.ports === undefined || options.replace) await target.clearCache?.()
@@ -370,5 +371,5 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     run: undefined,
   }))
   await markSource(move, 'left')
-  return summaries
+  return rates > 0 ? [...summaries, { kind: 'rates', names: rates, counts: {} }] : summaries
 }

@@ -16,13 +16,14 @@ export async function hasRates({ rates }: Store): Promise<boolean> {
   return false
 }
 
-/** There is no checkpoint, so a crash repeats all of it. */
+/** There is no checkpoint, so a crash repeats all of it. @returns the number of keys. */
 export async function copyRates(
   { source, target }: { readonly source: Store; readonly target: Store },
   mustClear: boolean,
   confirm: () => Promise<void>,
-): Promise<void> {
-  if (source.rates === undefined || target.rates === undefined) return
+): Promise<number> {
+  if (source.rates === undefined || target.rates === undefined) return 0
+  let count = 0
   if (mustClear) await confirm().then(target.rates.clear)
   const nowMs = await source.nowMs()
   for await (const page of readPages(source.rates.read)) {
@@ -34,5 +35,7 @@ export async function copyRates(
       await confirm()
       await target.rates.write(items.slice(from, from + writesMax))
     }
+    count += items.length
   }
+  return count
 }

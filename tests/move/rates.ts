@@ -15,7 +15,10 @@ const ask = (key: string, algorithm = 'bucket') => ({
 
 export async function expectLimitsMove(expect: ExpectStatic, stores: readonly TestStore[]) {
   for (const [at, store] of [...stores, stores[0]].entries()) {
-    if (at > 0) await move(stores[at - 1], store, { replace: at === stores.length })
+    if (at > 0) {
+      const { summaries } = await move(stores[at - 1], store, { replace: at === stores.length })
+      expect(summaries.at(-1)).toMatchObject({ kind: 'rates', names: 6 })
+    }
     await withNode(store, async (node) => {
       const rates = await node.port('rates')
       const hit = (key, penalty?) => rates.count({ kind: 'hit', key, windowMs: everyMs, penalty })

@@ -4,7 +4,7 @@
 import type { MoveReport } from '../../move/move.ts'
 import { type Leftover, leftoversCountedMax } from '../../ports/transfer/transfer.ts'
 
-const nameLabels = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space' }
+const nameLabels = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space', rates: 'key' }
 /** The types of items that a user would count. The others are settings and bookkeeping. */
 const itemLabels: Readonly<Record<string, readonly [one: string, many: string]>> = {
   'jobs job': ['job or run', 'jobs and runs'],

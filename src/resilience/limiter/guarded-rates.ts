@@ -59,6 +59,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   const requiredTimeout = timeoutExecutor(runtime, { timeoutMs: requiredTimeoutMs })
   /** Set after a timeout of `required`, so that calls do not pile up behind a store that hangs. */
   let stall: { readonly cause: unknown; retryAtMs: number } | undefined
+  let responses = 0
   let store: RateStore | undefined
   let failure: { readonly end: 'away' | 'overloaded'; retryAtMs: number } | undefined
 
@@ -105,17 +106,21 @@ function ratesPart(node: HoldfastNode): GuardedRates {
       stall.retryAtMs = nowMs + outageRetryMs
     }
     let opened = store
+    const responsesBefore = responses
     try {
       opened ??= await open()
       const result = await requiredTimeout.execute(call.bind(undefined, opened))
       health.recovered()
       stall = undefined
+      responses += 1
       return result
     } catch (cause) {
       if (signal.aborted || outcomeOf(cause) === 'invalid') throw cause
       health.failed(cause)
       const isTimeout = isHoldfastError(cause) && cause.code === 'deadline-exceeded'
-      stall = isTimeout ? { cause, retryAtMs: clock.monotonicMs() + outageRetryMs } : undefined
+      // If other calls got a response meanwhile, only this key is stuck, as behind a row lock.
+      const isSilent = isTimeout && responses === responsesBefore
+      stall = isSilent ? { cause, retryAtMs: clock.monotonicMs() + outageRetryMs } : undefined
       throw isTimeout && opened === undefined ? notResponding(cause) : cause
     }
   }

@@ -137,3 +137,17 @@ it(
     expect((await one.take('ann')).counted).toBe(true)
   }),
 )
+
+it('a timeout of one key does not stop the calls of others', () =>
+  inVirtualTime(async (world, runtime) => {
+    const change = async ({ key }) => key.endsWith('locked') && new Promise(() => {})
+    const open = async () => ({ rates: { change }, async close() {} })
+    await using node = world.node(runtime, {
+      rates: { name: 'locking', offers: { rates: true }, open },
+    })
+    const logins = limiter(node, 'login', { rate: bucket, outage: 'refuse' })
+    const stuck = logins.reset('locked')
+    await logins.reset('ann')
+    await expect(stuck).rejects.toMatchObject({ code: 'deadline-exceeded' })
+    await logins.reset('ann')
+  }))
