@@ -1,5 +1,5 @@
 /**
- * Writes `exports` and `typesVersions` into package.json from the entry points in `layers.mjs`; with `--check` only says whether
+ * Writes `exports`, `typesVersions` and `sideEffects` into package.json from the entry points in `layers.mjs`; with `--check` only says whether
  * they are up to date and built.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -39,12 +39,18 @@ const typesVersions = {
   ),
 }
 
+/**
+ * No module has side effects. But in a one-file bundle, rolldown 1.0.0-rc.17 drops an entry point that only re-exports, and with it
+ * the initialization of its chunks. It reads this manifest, while esbuild and webpack read that of `dist/esm`.
+ */
+const sideEffects = entries.map(({ file }) => `./dist/esm/${chunkName(file)}.js`)
+
 const filesOf = (entry) =>
   typeof entry === 'string' ? [entry] : Object.values(entry).flatMap(filesOf)
 
 const path = join(root, 'package.json')
 const text = readFileSync(path, 'utf8')
-const updated = `${JSON.stringify({ ...JSON.parse(text), exports, typesVersions }, null, 2)}\n`
+const updated = `${JSON.stringify({ ...JSON.parse(text), exports, typesVersions, sideEffects }, null, 2)}\n`
 if (process.argv.includes('--check')) {
   // `build.mjs --if-stale` leaves the CommonJS build out.
   const stamp = join(root, 'dist/.built')

@@ -13,6 +13,7 @@ import type { Events, HoldfastNode } from '../ports/node.ts'
 import { checkOptionNames } from '../ports/options/option-names.ts'
 import { keyring } from '../primitives/encryption/keyring.ts'
 import type { Runtime, Timer } from '../runtime/index.ts'
+import { lazyModule } from '../runtime/lazy-module.ts'
 import { sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
 import { isProduction } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
@@ -32,6 +33,8 @@ import {
   markWorking,
   type ProcessNode,
 } from './singleton/process-nodes.ts'
+
+const loadStartRetry = lazyModule(() => import('./singleton/start-retry.ts'))
 
 /** The node warns if its consumers have waited this long for `start()`. */
 const startReminderMs = 10_000
@@ -158,13 +161,15 @@ function createNode(options: HoldfastOptions): ProcessNode {
 
 function createParts(
   { singleton }: HoldfastOptions,
-  { timers }: Runtime,
+  runtime: Runtime,
   observer: Observer,
   ports: PortOpener,
 ): PartRegistry {
   const kept = new Set<string>()
   const context: SingletonContext = {
-    timers,
+    timers: runtime.timers,
+    retryStart: async (...values) =>
+      (await loadStartRetry()).retryStart({ runtime, observer }, ...values),
     onStopFailed: (part, error) =>
       observer.event('partStopFailed', { part, ...errorFields(error) }),
     onKept(part, difference) {

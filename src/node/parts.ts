@@ -44,6 +44,11 @@ export interface StopFailure {
 export interface SingletonContext extends ReplacementContext {
   /** A definition with other options was not applied. */
   onKept(key: string, difference: string): void
+  retryStart(
+    key: string,
+    signal: AbortSignal,
+    start: (failures: number) => Promise<void>,
+  ): Promise<void>
 }
 
 /** The limit for each kind. Names should be constants in code; values from data belong in keys. */
@@ -86,10 +91,21 @@ export function createPartRegistry(
     signal.addEventListener('abort', unregister, { once: true })
     // A signal may be shared, and outlive the part.
     if (singleton) unlisten.set(entry, () => signal.removeEventListener('abort', unregister))
-    if (!starting) return
-    entry.start().catch((error: unknown) => {
-      // A start that shutdown interrupts is not a failure.
-      if (!stopped) onStartFailed(key, error)
+    if (starting) startLate(entry, key)
+  }
+
+  function startLate(entry: Entry, key: string): void {
+    const first = entry.start()
+    const isWanted = (): boolean => !stopped && (!singleton || entries.get(key) === entry)
+    async function attempt(failures: number): Promise<void> {
+      if (isWanted()) await (failures === 0 ? first : entry.start())
+    }
+    const started = singleton
+      ? first.catch(() => singleton.retryStart(key, entry.part.signal, attempt))
+      : first
+    started.catch((error: unknown) => {
+      // A start that a shutdown or a replacement interrupts is not a failure.
+      if (isWanted()) onStartFailed(key, error)
     })
   }
 

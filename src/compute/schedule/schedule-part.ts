@@ -49,10 +49,11 @@ export function createSchedulePart(
   let claim: CronClaim | undefined
   let record: ScheduleRecord | undefined
   let hadRuns = false
+  /** A later definition starts the runs. This one polls until its own have ended, because only it can abort them. */
+  let isRetired = false
   const lifecycle = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
-      pollingEnded.abort(reason)
-      hadRuns = runs !== undefined && !runs.isIdle()
+      hadRuns ||= runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.
       if (polling) await settledWithin(timers, Math.max(drainMs, lastWriteMs), polling)
       if (!runs || !claim) return
@@ -73,8 +74,7 @@ export function createSchedulePart(
       await settledWithin(timers, lastWriteMs, record.wakeOthers())
     },
   })
-  const pollingEnded = new AbortController()
-  const { signal } = pollingEnded
+  const signal = lifecycle.stopping
   const polls = trackOutage(node, {
     task: `schedule "${name}"`,
     fields: { name },
@@ -83,7 +83,7 @@ export function createSchedulePart(
   })
 
   async function loop(poll: () => Promise<number>): Promise<void> {
-    while (!signal.aborted) {
+    while (!signal.aborted && !(isRetired && runs?.isIdle())) {
       wake.clear()
       const waitMs = await polls
         .track(poll())
@@ -109,9 +109,10 @@ export function createSchedulePart(
     trigger: () => control('run-now'),
     role: 'source',
     async quiesce() {
-      pollingEnded.abort()
+      isRetired = true
+      hadRuns = runs?.isIdle() === false
+      wake.notify()
       await polling
-      await runs?.allEnded()
     },
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])
@@ -122,7 +123,7 @@ export function createSchedulePart(
       record = openScheduleRecord(records, name, definition.line, definition.missed)
       claim = createCronClaim(node, definition, record)
       runs = createLocalRuns(node, definition, { record, leases, ended: wake.notify })
-      const poll = createPoller(node, definition, claim, runs)
+      const poll = createPoller(node, definition, { claim, record, runs }, () => isRetired)
       // Only a pause, a resume, a trigger and the shutdown of a busy process wake it.
       const unwatch = records.watch(scheduleSpace, wake.notify)
       polling = new Promise((resolve) => {
@@ -136,8 +137,8 @@ export function createSchedulePart(
 function createPoller(
   { runtime: { clock, random, probe } }: HoldfastNode,
   { name, times, missed, overlap, ttlMs }: ScheduleDefinition,
-  claim: CronClaim,
-  runs: LocalRuns,
+  { claim, record, runs }: { claim: CronClaim; record: ScheduleRecord; runs: LocalRuns },
+  isRetired: () => boolean,
 ): () => Promise<number> {
   /** A backfilled run gets a whole interval before it is replaced, although its successor is due from the start. */
   let backfill: { readonly dueMs: number; readonly untilMs: number } | undefined
@@ -155,6 +156,7 @@ function createPoller(
     for (const run of open) {
       const isProtected = run.dueMs === backfill?.dueMs && clock.monotonicMs() < backfill.untilMs
       if (!runs.has(run)) {
+        if (isRetired()) continue
         await runs.resume(run, isReplaced && missed !== 'all')
         onStarted(run.dueMs)
       } else if (isReplaced && !isProtected) {
@@ -176,7 +178,7 @@ function createPoller(
 
   return async () => {
     const nowMs = Math.floor(clock.wallMs())
-    const state = await claim.read(nowMs)
+    const state = await (isRetired() ? record : claim).read(nowMs)
     const cursorMs = cursorOf(state, nowMs)
     const due: NextDue = state.isPaused
       ? { atMs: times.next(nowMs) }
@@ -186,7 +188,7 @@ function createPoller(
       state.requestedAtMs === undefined ? undefined : Math.max(nowMs, cursorMs + 1)
     const { dueMs = requestedMs, atMs = Number.POSITIVE_INFINITY } = due
     const hasCapacity = state.open.length < (overlap === 'allow' ? openMax : 1)
-    if (dueMs !== undefined && hasCapacity) return begin(state, dueMs, nowMs)
+    if (dueMs !== undefined && hasCapacity && !isRetired()) return begin(state, dueMs, nowMs)
     await takeOver(state.open, dueMs !== undefined && overlap === 'replace')
     if (Number.isFinite(atMs)) probe.note('scheduleDue', { name, atMs })
     // Poll for the end of a blocking run, because its process may stop without starting the next.

@@ -17,7 +17,12 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { type ScheduleBounds, validateBounds, withinBounds } from '../../primitives/cron/bounds.ts'
+import {
+  type ScheduleBounds,
+  validateBounds,
+  warnIfNeverDue,
+  withinBounds,
+} from '../../primitives/cron/bounds.ts'
 import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
 import { createSchedulePart } from './schedule-part.ts'
@@ -119,6 +124,7 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
     dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`),
     line,
   )
+  warnIfNeverDue(node, times, line, { name })
   const message = describeAmbiguity(cron, timeZone)
   if (message)
     reportMisuse(node, { event: 'scheduleAmbiguous', key: name, message, fields: { name } })

@@ -19,6 +19,7 @@ import {
   passOverExcluded,
   type ScheduleBounds,
   validateBounds,
+  warnIfNeverDue,
 } from '../../primitives/cron/bounds.ts'
 import { cursorOf, isBlockedByClockSkew, rewindPosition } from '../../primitives/cron/clock-gaps.ts'
 import {
@@ -365,6 +366,8 @@ export async function storeSchedule(
     wakes: dueInMs !== 'never' && dueInMs <= Math.max(pollMs, records.capabilities.idlePollMs ?? 0),
   })
   if (version === undefined) return undefined
+  if (!previous && dueInMs === 'never')
+    warnIfNeverDue(config.node, times, timing, { name: config.name, key })
   await inherited?.forget()
   return true
 }

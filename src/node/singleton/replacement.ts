@@ -47,6 +47,7 @@ const rules = new Map<string, Rule>([
   ...each('job worker, workflow worker', { isAlwaysNew: true, starts: 'beside' }),
   ...each('consumer, group-consumer, cache journal', { isAlwaysNew: true }),
   ...each('service, configuration', { starts: 'first' }),
+  ['schedule', { starts: 'beside' }],
   ['schedules', { isAlwaysNew: true }],
   ['cache', { dependent: 'cache journal' }],
   ['client', { handle: 'methods' }],

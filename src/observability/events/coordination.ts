@@ -39,6 +39,9 @@ export const leases: Section = {
     '{name}: the function of the leader failed[: {error}]; the process resigns and becomes a candidate again',
   ),
   scheduleAmbiguous: warn('{name}: the schedule may run at other times than meant[: {message}]'),
+  scheduleNeverDue: warn(
+    '{name}: the schedule[ {key}] has no due time left, because its endAtMs is {end}',
+  ),
   scheduledRunEnded: debug('{name}: the run of {due} ended'),
   scheduledRunRepeated: warn(
     '{name}: the run of {due} was interrupted; this process repeats it with the same id',

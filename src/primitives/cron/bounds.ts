@@ -3,6 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import type { DueTimes } from './due-times.ts'
 
 export interface ScheduleBounds {
@@ -36,6 +37,17 @@ export function validateBounds(subject: string, bounds: ScheduleBounds): Schedul
   throw new InvalidArgumentError(
     `endAtMs of ${subject} is ${endAtMs}; expected at least its startAtMs, ${startAtMs}`,
   )
+}
+
+/** For a new schedule, whose end may have been given in seconds. */
+export function warnIfNeverDue(
+  { observer, runtime }: Pick<HoldfastNode, 'observer' | 'runtime'>,
+  times: DueTimes,
+  { endAtMs }: ScheduleBounds,
+  fields: { readonly name: string; readonly key?: string },
+): void {
+  if (endAtMs === undefined || times.next(Math.floor(runtime.clock.wallMs())) !== undefined) return
+  observer.event('scheduleNeverDue', { ...fields, end: new Date(endAtMs).toISOString() })
 }
 
 export const hasSameBounds = (a: ScheduleBounds, b: ScheduleBounds): boolean =>

@@ -22,7 +22,8 @@ export function applyControl<State extends Control>(
   nowMs: number,
 ): State | undefined {
   const { isPaused, requestedAtMs } = state
-  if (action === 'pause' && !isPaused) return { ...state, isPaused: true, requestedAtMs: undefined }
+  if (action === 'pause' && (!isPaused || requestedAtMs !== undefined))
+    return { ...state, isPaused: true, requestedAtMs: undefined }
   if (action === 'resume' && isPaused)
     return { ...state, isPaused: undefined, ...advancePosition(state, nowMs, nowMs) }
   if (action === 'run-now' && requestedAtMs === undefined) return { ...state, requestedAtMs: nowMs }

@@ -1,4 +1,4 @@
-import { cpSync, symlinkSync } from 'node:fs'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -10,15 +10,24 @@ const app = emptyProject()
 beforeAll(async () => {
   // Only the complete build embeds the SQLite thread.
   packedPackage()
-  await build({
-    input: join(root, 'tests/node/singleton/app.live-child.mjs'),
-    platform: 'node',
-    tsconfig: false,
-    logLevel: 'silent',
-    output: { dir: join(app.folder, 'a'), entryFileNames: 'app.js', minify: true },
-  })
+  for (const [name, codeSplitting] of [
+    ['a', true],
+    ['b', false],
+  ] as const) {
+    await build({
+      input: join(root, 'tests/node/singleton/app.live-child.mjs'),
+      platform: 'node',
+      tsconfig: false,
+      logLevel: 'silent',
+      output: {
+        dir: join(app.folder, name),
+        entryFileNames: 'app.js',
+        minify: true,
+        codeSplitting,
+      },
+    })
+  }
   app.write({ 'package.json': '{ "type": "module" }' })
-  cpSync(join(app.folder, 'a'), join(app.folder, 'b'), { recursive: true })
   symlinkSync(join(root, 'node_modules'), join(app.folder, 'node_modules'))
 }, timeout)
 afterAll(() => app.remove())

@@ -4,6 +4,7 @@ import { schedule } from '../../../src/compute/index.ts'
 import { configuration, election, lock } from '../../../src/coordination/index.ts'
 import { cache, sessions, store } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { UnavailableError } from '../../../src/errors.ts'
 import { job, schedules, workflow } from '../../../src/jobs/index.ts'
 import { queue, topic } from '../../../src/messaging/index.ts'
 import { addressOf } from '../../../src/messaging/outbox/destination.ts'
@@ -103,6 +104,55 @@ describe('a singleton node', () => {
     }),
   )
 })
+
+it(
+  'a worker that is replaced during an outage starts after it',
+  singleton(async ({ node }) => {
+    const define = (version: number) => workflow(node, 'flow', {}, () => version)
+    const flow = define(1)
+    await node.start()
+    const { port } = node
+    Object.assign(node, { port: () => Promise.reject(new UnavailableError('down')) })
+    for (const version of [2, 3]) {
+      define(version)
+      await pass(node, 20_000)
+    }
+    Object.assign(node, { port })
+    const { id } = await flow.begin(null)
+    await pass(node, 10_000)
+    expect(await flow.find(id)).toMatchObject({ result: 3 })
+    expect(await flow.workers()).toHaveLength(1)
+  }),
+)
+
+it.each([
+  ['replace', '+1 -1 +2 -2 +2'],
+  ['allow', '+1 +2 -1 +2'],
+  ['forbid', '+1 -1 +2'],
+] as const)('overlap: %s holds while a schedule is replaced', (overlap, expected) =>
+  singleton(async ({ node }) => {
+    const log: string[] = []
+    const define = (version: number) =>
+      schedule(node, 'sync', {
+        cron: '* * * * *',
+        timeZone: 'UTC',
+        overlap,
+        async run({ signal }) {
+          log.push(`+${version}`)
+          await sleep(node.runtime.timers, 100_000, { signal }).catch(() => {})
+          log.push(`-${version}`)
+        },
+      })
+    define(1)
+    await node.start()
+    while (log.length === 0) await pass(node, 1_000)
+    define(2)
+    await pass(node, 70_000)
+    expect(log.includes('+2')).toBe(overlap !== 'forbid')
+    await pass(node, 60_000)
+    expect(log.join(' ')).toBe(expected)
+  })(),
+)
 
 type Work = (input: unknown, context: { attempt: number; signal: AbortSignal }) => Promise<void>
 const one = { concurrency: 1 }

@@ -39,6 +39,13 @@ for (const [kind, define] of Object.entries(kinds)) {
     expect(runs).toHaveLength(2)
   })
 
+  test(`${kind} warns of an end in seconds`, async ({ node, nowMs }) => {
+    let warnings = 0
+    node.publications.onEvent('scheduleNeverDue', () => warnings++)
+    await define(node, [], { ...timing, endAtMs: Math.floor(nowMs() / 1_000) + 3_600 })
+    expect(warnings).toBe(1)
+  })
+
   test(`${kind} catches up only within its bounds`, async ({ deploy, pass, nowMs }) => {
     const runs = []
     const zeroMs = Math.ceil(nowMs() / minuteMs) * minuteMs
@@ -72,4 +79,17 @@ test('an interval is counted from startAtMs', async ({ node, nowMs, pass }) => {
   expect(await checks.trigger('unknown')).toBe(false)
   await expect(checks.set('a', { ...entry, endAtMs: 5 })).rejects.toThrow('endAtMs')
   await expect(checks.pause('a', { forMs: 5 })).rejects.toThrow('forMs')
+})
+
+test('a repeated pause withdraws a waiting trigger', async ({ node, pass }) => {
+  const check = job(node, 'check')
+  check.consume(() => pass(minuteMs))
+  const checks = schedules(node, 'checks', { to: check })
+  await checks.set('a', timing)
+  for (const method of ['pause', 'trigger', 'trigger', 'pause']) {
+    await checks[method]('a')
+    await pass(5_000)
+  }
+  await pass(3 * minuteMs)
+  expect(await check.count()).toBe(1)
 })
