@@ -78,14 +78,19 @@ export function requireSchema(subject: string, schema: Schema<unknown> | undefin
   )
 }
 
-/** The value that caused a `SchemaMismatchError`. It is stored outside the error, so that no log shows it. */
+/** The value that caused a `SchemaMismatchError`. It is stored in a closure, so that no log shows it. */
 export interface Mismatch {
   readonly value: unknown
   /** The application has asked for the validation itself. */
   readonly isRequested: boolean
 }
 
-const mismatches = new WeakMap<object, Mismatch>()
+/** A global symbol, because the adapter that reads it may come from another copy of the package. */
+const mismatchKey = Symbol.for('holdfast.mismatch')
+
+function setMismatch(error: object, mismatch: Mismatch): void {
+  Reflect.defineProperty(error, mismatchKey, { value: () => mismatch, configurable: true })
+}
 
 /**
  * Attaches the value to a mismatch that another process reported. It ignores other errors, and those that already have a
@@ -93,13 +98,13 @@ const mismatches = new WeakMap<object, Mismatch>()
  */
 export function recordMismatch(error: unknown, value: unknown): void {
   if (!isHoldfastError(error) || error.code !== 'schema-mismatch') return
-  if (error.outcome === 'invalid' && !mismatches.has(error)) {
-    mismatches.set(error, { value, isRequested: false })
+  if (error.outcome === 'invalid' && mismatchOf(error) === undefined) {
+    setMismatch(error, { value, isRequested: false })
   }
 }
 
 export function mismatchOf(error: object): Mismatch | undefined {
-  return mismatches.get(error)
+  return Reflect.get(error, mismatchKey)?.()
 }
 
 /**
@@ -116,7 +121,7 @@ export async function parseForApplication<Output>(
   try {
     return await parseMaybeAsync(schema, value, subject)
   } catch (error) {
-    if (isHoldfastError(error)) mismatches.set(error, { value, isRequested: true })
+    if (isHoldfastError(error)) setMismatch(error, { value, isRequested: true })
     throw error
   }
 }
@@ -167,7 +172,7 @@ function unwrapResult<Output>(
   const error = new SchemaMismatchError(`${subject} does not match its schema: ${issues[0]}`, {
     details: { issues },
   })
-  mismatches.set(error, { value, isRequested: false })
+  setMismatch(error, { value, isRequested: false })
   throw error
 }
 

@@ -13,7 +13,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
-import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -44,11 +44,12 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     async close(reason, drainMs) {
       unpublish()
       kind.handOver(reason)
-      if (runner !== undefined) await settledWithin(runtime.timers, drainMs, runner.drain())
+      if (runner !== undefined) await settledWithin(runtime.timers, drainMs, drain(runner))
       waiters.close()
     },
   })
   const shared = decisionRunnerOf(node)
+  const { quiesce, drain } = createRunnerDrain()
   const tasks = openTaskTable(definition)
   const kind: Coordinator<Stored> = {
     ...createCoordinator(definition, tasks, program, (key, result) =>
@@ -189,6 +190,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     },
     role: 'worker',
     ...lifecycle.running,
+    quiesce,
     start: async () => (await open()).start(),
   }
 }

@@ -13,6 +13,7 @@ import {
 } from '../../errors.ts'
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../runtime/backoff.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { formatReason, formatReasonWithoutStack } from '../dispatch/failure-reason.ts'
 import type { QueueIdentity } from './lazy-queue.ts'
 import { isUnreadable } from './payloads.ts'
@@ -26,7 +27,7 @@ export interface RetryPolicy {
 }
 
 const dayMs = 86_400_000
-const reported = new WeakSet<object>()
+const reported = processWide('failure.reported', () => new WeakSet<object>())
 
 /** Makes a dead letter without the event `messageFailed`, for a failure that was reported where it happened. */
 export function reportedRefusal(reason: string): Refusal {

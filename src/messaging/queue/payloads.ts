@@ -33,7 +33,7 @@ const codecMark = '+codec'
 const bytesMark = '+bytes'
 
 /** A payload as it is stored. `encode` passes one through, so a relay can forward what it could not have written. */
-export class Body {
+class StoredBody {
   readonly text: string
   readonly form: string
 
@@ -42,6 +42,10 @@ export class Body {
     this.form = form
   }
 }
+
+export type Body = StoredBody
+/** Shared, because on a singleton node the queue may come from another copy of the package. */
+export const Body: typeof StoredBody = processWide('payloads.Body', () => StoredBody)
 
 /** Selects the overload for an explicit payload type that JSON changes. */
 export type NameIfChanged<Payload> = unknown extends Payload

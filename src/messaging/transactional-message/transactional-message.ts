@@ -20,7 +20,7 @@ import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
-import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { requireIds } from '../../primitives/decision/parked-decisions.ts'
 import { isRemoteBranch } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
@@ -236,6 +236,7 @@ function createSender(
   const lifecycle = createLifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
+  const { quiesce, drain } = createRunnerDrain()
   const open = openOnce(openNow)
 
   async function openNow(): Promise<{ context: SenderContext; halves: HalfSender }> {
@@ -262,7 +263,7 @@ function createSender(
     const opened = await open.settled()
     // A `send` can leave its delivery running.
     const sending = Promise.allSettled(running).then(() => Promise.allSettled(running))
-    const ending = Promise.allSettled([sending, opened?.context.runner.drain()])
+    const ending = Promise.allSettled([sending, drain(opened?.context.runner)])
     await settledWithin(runtime.timers, drainMs, ending)
     for (const remote of remotes) remote.abort(reason)
   }
@@ -300,6 +301,7 @@ function createSender(
     },
     role: 'worker',
     ...lifecycle.running,
+    quiesce,
     async start() {
       requireDueTimes(await node.port('records'), `transactional messages ("${name}")`)
       const { context } = await open()

@@ -24,7 +24,7 @@ import { requireVersioned } from '../../ports/versioned.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
-import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import {
   listParked,
   type ParkedDecisions,
@@ -215,6 +215,7 @@ function createWebhook(
     retainMs,
   })
   const shared = decisionRunnerOf(node)
+  const { quiesce, drain } = createRunnerDrain()
   const runner = openOnce(async () => {
     const opened = await shared.runner()
     opened.add(kind)
@@ -229,7 +230,7 @@ function createWebhook(
 
   async function close(_: Error, drainMs: number): Promise<void> {
     if (runner.current !== undefined)
-      await settledWithin(runtime.timers, drainMs, runner.current.drain())
+      await settledWithin(runtime.timers, drainMs, drain(runner.current))
   }
 
   /** The receiver does not read it with our schema, so it need not match as JSON. */
@@ -295,6 +296,7 @@ function createWebhook(
     },
     role: 'worker',
     ...lifecycle.running,
+    quiesce,
     async start() {
       requireDueTimes(await node.port('records'), `webhooks ("${name}")`)
       const opened = await open()

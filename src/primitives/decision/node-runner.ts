@@ -22,6 +22,23 @@ export function decisionRunnerOf(node: HoldfastNode): NodeRunner {
   return node.part('decisions', 'decisions', {}, () => createRunnerPart(node))
 }
 
+export interface RunnerDrain {
+  /** The part's `quiesce`. */
+  quiesce(): Promise<void>
+  drain(runner: DecisionRunner | undefined): Promise<void>
+}
+
+/** For a part that drains the runner when it stops. A replaced part must not, because the node still needs the runner. */
+export function createRunnerDrain(): RunnerDrain {
+  let isReplaced = false
+  return {
+    async quiesce() {
+      isReplaced = true
+    },
+    drain: (runner) => (isReplaced || runner === undefined ? Promise.resolve() : runner.drain()),
+  }
+}
+
 function createRunnerPart(node: HoldfastNode): NodeRunner {
   const { runtime, observer } = node
   const runner = openOnce(async () =>

@@ -1,8 +1,10 @@
 /**
  * What the caller and the callee of a branch share. The header names are formats.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type { BranchRequest } from '../../primitives/remote-branch/types.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 
 /** The input of an RPC procedure that serves a branch. */
 export type BranchCall<Input = unknown> = Omit<BranchRequest<Input>, 'signal'>
@@ -16,12 +18,15 @@ export const isOversized = (text: string): boolean =>
   text.length > bodyBytesMax / 3 && new TextEncoder().encode(text).length > bodyBytesMax
 
 /** An input that is sent as it is. Parsing it would round the 64-bit integers of other languages. */
-export class JsonText {
+class RawJson {
   readonly text: string
   constructor(text: string) {
     this.text = text
   }
 }
+
+/** Shared, because on a singleton node the coordinator may come from another copy of the package. */
+export const JsonText: typeof RawJson = processWide('wire.JsonText', () => RawJson)
 
 /** `undefined` becomes an empty body. @throws {InvalidArgumentError} */
 export function toBody(input: unknown): string {

@@ -1,8 +1,11 @@
 /** A module of an application. `processes.live.test.ts` loads it in two bundles, and under a file watcher's signal. */
-import { holdfast } from 'holdfast'
+import { holdfast, refuse } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
+import { topic } from 'holdfast/messaging'
+
+export const api = { refuse, topic }
 
 export async function evaluate(handler, options) {
   const node = holdfast({ namespace: 'web', otherwise: sqlite('web.db'), ...options })

@@ -1,4 +1,4 @@
-import { symlinkSync } from 'node:fs'
+import { cpSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -10,12 +10,18 @@ const app = emptyProject()
 beforeAll(async () => {
   // Only the complete build embeds the SQLite thread.
   packedPackage()
+  symlinkSync(join(root, 'node_modules'), join(app.folder, 'node_modules'))
+  // Rolldown reads `sideEffects` of the root manifest only within `node_modules`.
+  const source = join(app.folder, 'source')
+  for (const path of ['package.json', 'dist/esm'])
+    cpSync(join(root, path), join(source, 'node_modules/holdfast', path), { recursive: true })
+  cpSync(join(root, 'tests/node/singleton/app.live-child.mjs'), join(source, 'app.mjs'))
   for (const [name, codeSplitting] of [
     ['a', true],
     ['b', false],
   ] as const) {
     await build({
-      input: join(root, 'tests/node/singleton/app.live-child.mjs'),
+      input: join(source, 'app.mjs'),
       platform: 'node',
       tsconfig: false,
       logLevel: 'silent',
@@ -28,7 +34,6 @@ beforeAll(async () => {
     })
   }
   app.write({ 'package.json': '{ "type": "module" }' })
-  symlinkSync(join(root, 'node_modules'), join(app.folder, 'node_modules'))
 }, timeout)
 afterAll(() => app.remove())
 
@@ -51,6 +56,23 @@ describe('two minified bundles, each with a copy of Holdfast', { timeout }, () =
       await second.node.stop()`)
     expect(stdout, stderr).toBe('true new new new 1\nUnavailableError true false\n')
     expect(status).toBe(0)
+  })
+
+  it('keep the payload of a dead letter', () => {
+    const { stdout, stderr } = run(`
+      const { node } = await a.evaluate(() => {}, { namespace: 'dead', singleton: true })
+      a.api.topic(node, 'events', { partitions: 1 }).group('all')
+      const events = b.api.topic(node, 'events', { partitions: 1, version: 1 })
+      const group = events.group('all')
+      group.consume(() => b.api.refuse('no'), { concurrency: 1 })
+      await events.send('ann')
+      let letter
+      while (!letter) {
+        await new Promise((resolve) => setTimeout(resolve, 50))
+        for await (letter of group.deadLetters()) console.log(letter.payload)
+      }
+      await node.stop()`)
+    expect(stdout, stderr).toBe('ann\n')
   })
 
   it('warn once without the option, unless the second node is meant', () => {

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { schedule } from '../../../src/compute/index.ts'
+import { mapReduce, schedule } from '../../../src/compute/index.ts'
 import { configuration, election, lock } from '../../../src/coordination/index.ts'
 import { cache, sessions, store } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { UnavailableError } from '../../../src/errors.ts'
 import { job, schedules, workflow } from '../../../src/jobs/index.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
+import { queue, topic, transactionalMessage, webhook } from '../../../src/messaging/index.ts'
 import { addressOf } from '../../../src/messaging/outbox/destination.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { fixedWindow, limiter } from '../../../src/resilience/index.ts'
@@ -153,6 +153,40 @@ it.each([
     expect(log.join(' ')).toBe(expected)
   })(),
 )
+
+const secrets = [`whsec_${'A'.repeat(32)}`]
+
+it.each<[string, (node: HoldfastNode) => unknown]>([
+  ['webhook', (node) => webhook(node, 'a', { secrets, schema: z.string() })],
+  [
+    'message',
+    (node) => transactionalMessage(node, 'a', { to: queue(node, 'b'), checkBack: () => 'commit' }),
+  ],
+  ['computation', (node) => mapReduce(node, 'a', { map: () => [], reduce: () => 0 })],
+])('sagas still run after a %s is replaced', (_, define) =>
+  singleton(async ({ node }) => {
+    const order = saga(node, 'order', { version: 1 }).step('a', { run() {}, compensate() {} })
+    define(node)
+    await node.start()
+    define(node)
+    await pass(node, 2_000)
+    await node.start()
+    expect(await order.run(1)).toMatchObject({ status: 'committed' })
+  })(),
+)
+
+it('copies of a module recognize the values that they pass to each other', async () => {
+  const copies = (path: string) =>
+    Promise.all(
+      ['a', 'b'].map((copy) => import(`${import.meta.dirname}/../../../src/${path}?${copy}`)),
+    )
+  const [coordinator, branch] = await copies('transactions/remote/wire.ts')
+  expect(branch.toBody).not.toBe(coordinator.toBody)
+  expect(branch.toBody(new coordinator.JsonText('1'))).toBe('1')
+  const [feature, adapter] = await copies('ports/schema.ts')
+  const mismatch = await feature.parseForApplication(z.string(), 1, 'a').catch(adapter.mismatchOf)
+  expect(mismatch).toMatchObject({ value: 1 })
+})
 
 type Work = (input: unknown, context: { attempt: number; signal: AbortSignal }) => Promise<void>
 const one = { concurrency: 1 }

@@ -1,6 +1,7 @@
 /**
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { nameCustomTypes } from './custom-types.ts'
 import { limitPrepared } from './mysql-statements.ts'
 import { withoutTrace } from './mysql-trace.ts'
@@ -39,7 +40,7 @@ const sum = (counts: readonly number[]): number => counts.reduce((total, one) =>
 
 /** Further texts run unnamed, which bounds the memory of each server connection. */
 const statementNamesMax = 1_000
-const statementNames = new Map<string, string>()
+const statementNames = processWide('clients.statementNames', () => new Map<string, string>())
 
 /** One named statement becomes several texts, and pg allows only one text for a name. */
 function statementName(text: string): string | undefined {

@@ -8,12 +8,14 @@
  * A job or message must not be visible before the other rows of its transaction. Its database is therefore always prepared, and
  * commits last. If that is the first database, it stores the decision outside the transaction.
  */
+
 import { CapabilityMissingError, ConfigurationError } from '../../../../errors.ts'
 import type { BranchId, BranchOutcome, BranchStore } from '../../../../ports/database-store.ts'
 import type { Part } from '../../../../ports/node.ts'
 import { createLifecycle } from '../../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../../runtime/lifecycle/retry-loop.ts'
+import { processWide } from '../../../../runtime/modules/process-wide.ts'
 import { sleep } from '../../../../runtime/sleep.ts'
 import { digestOf } from '../../guard/settings.ts'
 import type { Shard } from '../../shard.ts'
@@ -31,7 +33,7 @@ const prefixOf = ({ node, name }: ShardSet) => `hfs-${digestOf(`${node.namespace
 const labelOf = ({ name }: Shard) => `${name.replaceAll('/', '.')}-${digestOf(name)}`
 
 /** The transactions that this process is preparing. They are not abandoned, however slow they are. */
-export const preparing: Set<string> = new Set()
+export const preparing: Set<string> = processWide('branches.preparing', () => new Set())
 
 export const newTransactionId = (set: ShardSet): string =>
   prefixOf(set) + set.node.runtime.random.id('shard-commit')
