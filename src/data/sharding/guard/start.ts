@@ -12,6 +12,7 @@ import { readHoldings } from '../ownership.ts'
 import { createShard, type Shard } from '../shard.ts'
 import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
 import { adoptBinaryCollations } from './collations.ts'
+import { rememberCounters } from './counters.ts'
 import { installGuardIn, isGuardFull, warnUnguarded } from './install.ts'
 import { describeLocalUniqueness, readUniqueness } from './uniqueness.ts'
 
@@ -38,7 +39,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
         await installGuardIn(set, map, shard, signal)
         if (set.guard !== false && !(await isGuardFull(set, map, shard)))
           partlyGuarded.push(shard.name)
-        return [await shard.read(readUniqueness(shard, set.tables), signal)]
+        return [[shard.name, await shard.read(readUniqueness(shard, set.tables), signal)] as const]
       } catch (error) {
         if (error instanceof ConfigurationError) throw error
         if (set.guard !== false && !signal.aborted) installLater(set, shard, error, signal)
@@ -46,7 +47,9 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
       }
     }),
   )
-  for (const problem of describeLocalUniqueness(set, inspected.flat()))
+  const answers = new Map(inspected.flat())
+  rememberCounters(set, answers)
+  for (const problem of describeLocalUniqueness(set, [...answers.values()]))
     node.observer.event('shardUniquenessLimited', { name, problem })
   if (partlyGuarded.length > 0) {
     node.observer.event('shardGuardMissing', {

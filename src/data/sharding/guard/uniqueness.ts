@@ -55,16 +55,21 @@ const indexParts = {
     UNION ALL SELECT m.name, '', 1, c.name, 1, c.pk FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.name IN (${names}) AND c.pk > 0 ORDER BY at`,
 }
 
+/** Joins the columns of these tables with the sequences that fill them. */
+export const sequencesSql = (
+  names: string,
+): string => `unnest(ARRAY[${names}]) name JOIN pg_attribute ON attrelid = to_regclass(quote_ident(name)), LATERAL (
+      SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum AND deptype = 'i'
+      UNION ALL SELECT refobjid FROM pg_attrdef d JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid
+        WHERE adrelid = attrelid AND adnum = attnum AND pg_get_expr(adbin, adrelid) LIKE 'nextval(%'
+    ) used JOIN pg_sequence ON seqrelid = objid WHERE seqincrement > 0 AND (atthasdef OR attidentity <> '')`
+
 function* postgresCounters(shard: Shard, names: string): Steps<Counter[]> {
   const rows =
     yield* query(`SELECT name, attname::text AS part, seqrelid::regclass::text AS sequence, seqincrement::text AS increment, seqmax::text AS max,
       has_sequence_privilege(seqrelid, 'SELECT')::int AS readable,
       CASE WHEN has_sequence_privilege(seqrelid, 'SELECT, USAGE') THEN pg_sequence_last_value(seqrelid)::text END AS last
-    FROM unnest(ARRAY[${names}]) name JOIN pg_attribute ON attrelid = to_regclass(quote_ident(name)), LATERAL (
-      SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum AND deptype = 'i'
-      UNION ALL SELECT refobjid FROM pg_attrdef d JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid
-        WHERE adrelid = attrelid AND adnum = attnum AND pg_get_expr(adbin, adrelid) LIKE 'nextval(%'
-    ) used JOIN pg_sequence ON seqrelid = objid WHERE seqincrement > 0 AND (atthasdef OR attidentity <> '')`)
+    FROM ${sequencesSql(names)}`)
   // After RESTART WITH, only the sequence itself shows its position.
   const unused = rows.flatMap(({ last, readable, sequence }, at) =>
     last === null && Number(readable)
@@ -167,6 +172,9 @@ const tableShardsOf = ({ tableShards }: Definition, table: string) =>
 const logicalName = (definition: Definition, table: string): string =>
   tableShardsOf(definition, table)?.table ?? table
 
+export const counterId = (definition: Definition, { table, column }: Counter): string =>
+  `${logicalName(definition, table)}.${column}`
+
 const gcd = (one: bigint, other: bigint): bigint => (other === 0n ? one : gcd(other, one % other))
 
 export type CounterPair = readonly [lower: Counter, higher: Counter]
@@ -184,10 +192,7 @@ export function* rivalCounters(
         !tableShardsOf(definition, table)?.keys.includes(column),
     )
     .sort((one, other) => Number(one.next - other.next))
-  for (const group of groupBy(
-    counters,
-    ({ table, column }) => `${logicalName(definition, table)}.${column}`,
-  )) {
+  for (const group of groupBy(counters, (counter) => counterId(definition, counter))) {
     for (const [at, lower] of group.entries()) {
       for (const higher of group.slice(at + 1)) {
         const isShared = lower.shard === higher.shard && lower.name === higher.name
@@ -213,26 +218,35 @@ export function describeRivals([one, other]: CounterPair): string {
   return `${place(one)} and ${place(other)} generate the same ids; let the application supply unique ids and drop the column's counter${remedy}`
 }
 
+/** Describes each `table.column` whose counters repeat each other's ids. */
+export function repeatingCounters(
+  definition: Definition,
+  all: readonly Uniqueness[],
+): Map<string, string> {
+  const problems = new Map<string, string>()
+  for (const pair of rivalCounters(definition, all)) {
+    const id = counterId(definition, pair[0])
+    if (pair[1].next - pair[0].next < rangeMin && !problems.has(id))
+      problems.set(id, describeRivals(pair))
+  }
+  return problems
+}
+
 /** A primary key that the application fills is taken for a globally unique id. A resharding compares its values too. */
 export function describeLocalUniqueness(
   definition: Definition,
   all: readonly Uniqueness[],
 ): string[] {
-  const problems = new Map<string, string>()
-  for (const pair of rivalCounters(definition, all)) {
-    const [{ table, column, next }, higher] = pair
-    const subject = `${logicalName(definition, table)} (${column})`
-    if (higher.next - next < rangeMin && !problems.has(subject))
-      problems.set(subject, describeRivals(pair))
-  }
+  const problems = repeatingCounters(definition, all)
   for (const { table, columns, isPrimary } of all[0]?.indexes ?? []) {
     const shardKey = all.length > 1 ? (definition.tables.get(table) ?? []) : []
     const keys = new Set([...shardKey, ...(tableShardsOf(definition, table)?.keys ?? [])])
     const missing = [...keys].filter((key) => !columns.includes(key))
     const subject = `${logicalName(definition, table)} (${columns})`
-    if (isPrimary || missing.length === 0 || problems.has(subject)) continue
+    const id = `${logicalName(definition, table)}.${columns}`
+    if (isPrimary || missing.length === 0 || problems.has(id)) continue
     problems.set(
-      subject,
+      id,
       `the unique index on ${subject} holds only within one shard, because it lacks ${missing}; to rule out duplicates from concurrent writes, also insert its values into a table that is not sharded`,
     )
   }

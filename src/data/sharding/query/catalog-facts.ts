@@ -4,12 +4,13 @@
  */
 import { textOf } from '../../../primitives/join/runner.ts'
 import type { Row, Statement } from '../dialects.ts'
+import { sequencesSql } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 
 /**
  * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
  * index is a unique one with a condition or expression, or an exclusion constraint. `unique` gives a key's name as errors have it,
- * and `clock` is a table whose defaults may read the time.
+ * and `clock` is a table whose defaults may read the time. The detail of a counter is its increment.
  */
 export type Fact = readonly [
   kind:
@@ -18,6 +19,7 @@ export type Fact = readonly [
     | 'index'
     | 'unique'
     | 'clock'
+    | 'counter'
     | 'schema'
     | 'mode'
     | 'trigger'
@@ -66,6 +68,7 @@ function postgresFacts(names: string): string[] {
      WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary`,
     `${fact(`'clock', relname`)} FROM pg_class t JOIN pg_attribute ON attrelid = t.oid
      WHERE ${isOurs} AND atthasdef AND format_type(atttypid, NULL) ~ '^(time|date)'`,
+    `${fact(`'counter', name, attname, 0, seqincrement::text`)} FROM ${sequencesSql(names)}`,
     `${fact(`'schema', nspname`)} FROM pg_namespace WHERE oid IN (SELECT relnamespace FROM pg_class t WHERE ${isOurs})`,
     `${fact(`'view', relname`)} FROM pg_class t WHERE relkind IN ('v', 'm') AND ${isUsers('pg_class')}`,
     `${fact(`'view', relname`)} FROM (${partitionsSql(names)}) AS partitions`,
@@ -90,6 +93,8 @@ function mysqlFacts(names: string): string[] {
      FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0 AND seq_in_index = 1 AND index_name <> 'PRIMARY'`,
     `${fact(`'clock', table_name`)} FROM information_schema.columns
      WHERE ${isOurs} AND (LOWER(column_default) LIKE '%timestamp%' OR column_default LIKE '%now(%' OR extra LIKE '%on update%')`,
+    `${fact(`'counter', table_name, column_name, 0, @@auto_increment_increment`)}
+     FROM information_schema.columns WHERE ${isOurs} AND extra LIKE '%auto_increment%'`,
     fact(`'schema', DATABASE()`),
     ...['ANSI_QUOTES', 'NO_BACKSLASH_ESCAPES'].map(
       (mode) => `${fact(`'mode', '${mode}'`)} FROM DUAL WHERE @@sql_mode LIKE '%${mode}%'`,

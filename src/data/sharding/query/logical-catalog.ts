@@ -51,6 +51,8 @@ export interface QueryCatalog {
   /** The other indexes on which rows can conflict. An empty name stands for an expression. */
   readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
   readonly foreignKeys: readonly ForeignKey[]
+  /** The increment of each `table.column` that a sequence or AUTO_INCREMENT fills. */
+  readonly counters: ReadonlyMap<string, string>
   /** The tables whose defaults may read the time. */
   readonly timestamped: ReadonlySet<string>
   /** The SQL modes of MySQL under which a database reads quotes or backslashes differently from the parser. */
@@ -181,6 +183,13 @@ export function logicalCatalog(
     primaryKeys: new Map(described.map(({ table, primaryKey }) => [table, primaryKey])),
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
     secondaryUniques: new Map(described.map((one) => [one.table, one.secondaryUniques])),
+    counters: new Map(
+      databases
+        .flat()
+        .flatMap(([kind, name, column, , increment]) =>
+          kind === 'counter' ? [[`${logicalNames.get(name)}.${column}`, String(increment)]] : [],
+        ),
+    ),
     timestamped: new Set([...named('clock')].map((name) => logicalNames.get(name) ?? name)),
     conflictIndexes: new Map(described.map((one) => [one.table, one.conflictIndexes])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
-import { type PoolFixture, rowsOf } from './fixture.ts'
+import { type PoolFixture, range, rowsOf } from './fixture.ts'
 
 export function migrationCases(fixture: PoolFixture): void {
   it('builds empty databases once, and then runs the transaction of a runner', async () => {
@@ -76,6 +76,54 @@ export function migrationCases(fixture: PoolFixture): void {
 }
 
 export function sequenceCases(fixture: PoolFixture): void {
+  it('refuses to generate ids with a later counter until it has offsets', async () => {
+    const isPostgres = fixture.engine === 'postgres'
+    const { shop, pool, run, real, usersIn } = await fixture.open({
+      tableShards: 0,
+      schema: ['CREATE TABLE tickets (user_id int PRIMARY KEY)'],
+      shards: { tables: { tickets: 'user_id' } },
+    })
+    await shop.migrate(
+      `DROP TABLE tickets; CREATE TABLE tickets (user_id int NOT NULL, id ${isPostgres ? 'serial' : 'int AUTO_INCREMENT'} PRIMARY KEY)`,
+    )
+    const [[inA], [inB]] = [usersIn.a, usersIn.b]
+    const generate = (user) => run(pool, 'INSERT INTO tickets (user_id) VALUES (?)', [user])
+    const refusal = {
+      outcome: 'invalid',
+      message: expect.stringMatching(/tickets.id.*same ids.*offset/),
+    }
+    for (const rest of [
+      '(user_id) VALUES (1)',
+      '(user_id) SELECT 1',
+      'VALUES (1, 7), (1, DEFAULT)',
+      ...(isPostgres
+        ? ['VALUES (1)', "VALUES (1, nextval('tickets_id_seq'))"]
+        : ['VALUES (1, 0)', 'SELECT 1, NULL']),
+    ])
+      await expect(pool.query(`INSERT INTO tickets ${rest}`), rest).rejects.toMatchObject(refusal)
+
+    const connect = vi.spyOn(real.b, isPostgres ? 'connect' : 'getConnection')
+    connect.mockRejectedValue(new Error('b is down'))
+    await run(pool, 'INSERT INTO tickets VALUES (?, ?)', [inA, 50])
+    await expect(generate(inA)).rejects.toMatchObject(refusal)
+    connect.mockReset()
+
+    for (const [at, database] of [real.a, real.b].entries()) {
+      if (isPostgres)
+        await database.query(`ALTER SEQUENCE tickets_id_seq INCREMENT 2 RESTART ${101 + at}`)
+      else {
+        const offset = `SET auto_increment_increment = 2, auto_increment_offset = ${1 + at}`
+        for (const connection of await Promise.all(range(5).map(() => database.getConnection())))
+          await connection.query(offset).finally(() => connection.release())
+      }
+    }
+    for (const user of [inA, inB]) await generate(user)
+    connect.mockRejectedValue(new Error('b is down'))
+    await generate(inA)
+    connect.mockRestore()
+    expect(await rowsOf(pool, 'SELECT DISTINCT id FROM tickets')).toHaveLength(4)
+  })
+
   it.runIf(fixture.engine === 'postgres')('keeps the offsets of sequences', async () => {
     const { shop, pool } = fixture
     await pool.query('ALTER TABLE users ADD number serial UNIQUE')

@@ -2,9 +2,11 @@
  * Finds the shard key and the physical table of each row of an INSERT. The database evaluates a key that is not a plain value,
  * such as a `Date` or `gen_random_uuid()`, and the row then states the result.
  */
+import { InvalidArgumentError } from '../../../../errors.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
-import type { Edit, Insert, Item, Span, Values } from '../../../sql/syntax/tree.ts'
+import type { Edit, Insert, Item, Query, Span, Values } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
+import { findCounterProblem } from '../../guard/counters.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind, typeOfKind } from '../../shard-key.ts'
 import { tableIndex } from '../../table-shards.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
@@ -70,6 +72,7 @@ function newRow({ keyBounds, shards, table }: TableUse, parts: CanonicalKey, row
 /** @returns `undefined` if the rows come from a query that does not fix their keys. */
 export async function placeRows(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
   const placed = await findPlaces(call, insert)
+  if (call.plan.schema.catalog.counters.size > 0) await requireDistinctIds(call, insert)
   const { isPostgres, shardKey, tableKey } = call.plan.schema
   if (isPostgres || placed === undefined) return placed
   const target = targetOf(call.plan, insert)
@@ -78,6 +81,40 @@ export async function placeRows(call: RoutedCall, insert: Insert): Promise<NewRo
     await requireStoredAsGiven(call, target, name, parts)
   }
   return placed
+}
+
+/** Whether a row leaves the column at this position to its counter. On MySQL, NULL and 0 do so too. */
+function usesCounter(call: RoutedCall, source: Query | undefined, at: number): boolean {
+  if (!source || at < 0) return true
+  if (source.kind === 'set operation')
+    return [source.left, source.right].some((side) => usesCounter(call, side, at))
+  const rows = source.kind === 'values' ? source.rows : [{ cells: source.outputs }]
+  return rows.some(({ cells }) => {
+    if (cells.slice(0, at).some(({ expression }) => expression.kind === 'star')) return false
+    const cell = cells[at]
+    if (!cell || isDefault(cell)) return true
+    const { expression } = cell
+    if (call.plan.schema.isPostgres)
+      return expression.kind === 'call' && expression.name === 'nextval'
+    const value = constantOf(expression, call.request.values, 'integer')
+    return !value || value === '0'
+  })
+}
+
+async function requireDistinctIds(call: RoutedCall, insert: Insert): Promise<void> {
+  const { schema } = call.plan
+  const { router, catalog } = schema
+  if (router.set.guard === false) return
+  const { table } = targetOf(call.plan, insert)
+  for (const columns of catalog.uniqueKeys.get(table) ?? []) {
+    const id = `${table}.${columns}`
+    if (!catalog.counters.has(id)) continue
+    const at = insertedColumns(schema, insert).indexOf(schema.fold(String(columns)))
+    const problem =
+      usesCounter(call, insert.source, at) && (await findCounterProblem(router, catalog, id))
+    if (problem)
+      throw new InvalidArgumentError(`The INSERT gives no value for ${id}, and ${problem}.`)
+  }
 }
 
 async function findPlaces(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
