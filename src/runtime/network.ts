@@ -61,6 +61,11 @@ export interface Network {
    * @throws {ConfigurationError} the certificate or the key is invalid.
    */
   readonly httpClient?: (options: HttpClientOptions) => Promise<HttpClient>
+  /**
+   * Calls back when any global `fetch` of this process gets a redirect from `address`. Absent in the simulator.
+   * @returns a function that ends the watch.
+   */
+  readonly watchRedirects?: (address: string, redirected: () => void) => () => void
 }
 
 export interface HttpRequest extends ConnectOptions {

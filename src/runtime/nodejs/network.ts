@@ -27,7 +27,7 @@ const datagramBytesMax = 65_507
 
 /** It has no `resolve`, which `runtime/dns` builds on top of it. */
 export interface NodeNetwork
-  extends Required<Omit<Network, 'resolve' | 'httpUpstream' | 'httpClient'>> {
+  extends Required<Omit<Network, 'resolve' | 'httpUpstream' | 'httpClient' | 'watchRedirects'>> {
   /** Closes every listener, stream and socket that is still open. */
   close(): Promise<void>
 }

@@ -9,6 +9,7 @@ import type { Runtime } from '../runtime.ts'
 import { nodeClock, nodeTimers } from './clock.ts'
 import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
+import { watchRedirects } from './http/client/fetch-redirects.ts'
 import { nodeRandom } from './random.ts'
 import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
 import { guardTurn, nodeTasks, type TaskFailed } from './tasks.ts'
@@ -94,6 +95,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       },
       request: async (request) => (await network.load()).request(request),
       serveHttp: async (settings) => (await network.load()).serveHttp(settings),
+      watchRedirects,
       httpUpstream: async (settings) =>
         new (await import('./http/upstream.ts')).NodeUpstream(settings),
       httpClient: async (settings) =>

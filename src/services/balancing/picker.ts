@@ -47,7 +47,7 @@ export interface Choice {
     count?(tookMs: number): void
     /** Counts a call that has `succeeded` as an error of its release after all, such as a stream that broke. */
     blame(): void
-    /** Leaves the call out of the measurements. */
-    ignore?(): void
+    /** Before `finish`: the caller left without an answer, and without saying that it timed out. */
+    cancelled?(): void
   }
 }

@@ -8,6 +8,7 @@
  * goes moves the border between neighbours by one, and not everything.
  */
 import { requireInteger, requireText } from '../../ports/arguments.ts'
+import { subscribers } from '../../runtime/notifier.ts'
 import { byRelease, type Endpoint, type EndpointSource } from '../endpoint.ts'
 
 export interface SubsetOptions {
@@ -20,8 +21,24 @@ export interface SubsetOptions {
   readonly clientId: number | string
 }
 
+export interface Subset extends EndpointSource {
+  /**
+   * Adds a spare for each member that fails, and replaces spares that fail. The member stays, so that its recovery is noticed.
+   * Subscribers hear of a change before this returns.
+   */
+  replaceFailing?(isFailing: (id: string) => boolean): void
+}
+
+/** The endpoints of one release. */
+interface Group {
+  readonly members: readonly Endpoint[]
+  spares: readonly Endpoint[]
+  /** The next spare is first. */
+  readonly unused: Endpoint[]
+}
+
 /** @throws {InvalidArgumentError} */
-export function subset(source: EndpointSource, options: SubsetOptions): EndpointSource {
+export function subset(source: EndpointSource, options: SubsetOptions): Subset {
   const { size, clientId } = options
   requireInteger('size', size, 1, 10_000)
   if (typeof clientId === 'string') requireText('clientId', clientId, 200)
@@ -29,22 +46,66 @@ export function subset(source: EndpointSource, options: SubsetOptions): Endpoint
   const client = typeof clientId === 'string' ? hash(clientId, 0) : clientId
   let from: readonly Endpoint[] | undefined
   let chosen: readonly Endpoint[] = []
+  let groups: readonly Group[] = []
+  const changes = subscribers()
+
+  function groupOf(all: readonly Endpoint[]): Group {
+    const members = choose(all, size, client)
+    const taken = new Set(members)
+    const others = shuffle(all, client).filter((one) => one.weight > 0 && !taken.has(one))
+    const inUse = new Set(groups.flatMap(({ spares }) => spares.map(({ id }) => id)))
+    const spares = others.filter(({ id }) => inUse.has(id))
+    return { members, spares, unused: others.filter(({ id }) => !inUse.has(id)) }
+  }
+
+  function collect(): void {
+    const next = groups.flatMap(({ members, spares }) => [...members, ...spares])
+    const isSame =
+      next.length === chosen.length && next.every((endpoint, at) => endpoint === chosen[at])
+    if (!isSame) chosen = Object.freeze(next)
+  }
 
   return {
     endpoints() {
       const all = source.endpoints()
       if (all !== from) {
         // Else some clients would know only the canary, and others not know it.
-        const next = [...byRelease(all).values()].flatMap((same) => choose(same, size, client))
-        const isSame =
-          next.length === chosen.length && next.every((endpoint, at) => endpoint === chosen[at])
-        if (!isSame) chosen = Object.freeze(next)
+        groups = [...byRelease(all).values()].map(groupOf)
+        collect()
         from = all
       }
       return chosen
     },
-    subscribe: (changed) => source.subscribe(changed),
+    subscribe(changed) {
+      const subscriptions = [source.subscribe(changed), changes.add(changed)]
+      return () => {
+        for (const unsubscribe of subscriptions) unsubscribe()
+      }
+    },
+    replaceFailing(isFailing) {
+      for (const group of groups) {
+        if (!updateSpares(group, isFailing)) continue
+        collect()
+        changes.notify()
+      }
+    },
   }
+}
+
+/** @returns whether they changed. */
+function updateSpares(group: Group, isFailing: (id: string) => boolean): boolean {
+  const { members, spares, unused } = group
+  if (spares.length + unused.length === 0) return false
+  let needed = 0
+  for (const { id, weight } of members) if (weight === 0 || isFailing(id)) needed += 1
+  if (needed + spares.length === 0) return false
+  const working = spares.filter(({ id }) => !isFailing(id))
+  const failing = spares.filter(({ id }) => isFailing(id))
+  const added = unused.splice(0, Math.max(0, needed - working.length))
+  const ranked = [...working, ...added, ...failing]
+  group.spares = ranked.slice(0, needed)
+  unused.push(...ranked.slice(needed))
+  return added.length > 0 || ranked.length > needed
 }
 
 function choose(all: readonly Endpoint[], size: number, client: number): Endpoint[] {

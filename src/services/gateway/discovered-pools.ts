@@ -7,6 +7,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { HttpUpstream } from '../../runtime/http/exchange.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
+import type { EndpointSource } from '../endpoint.ts'
 import type { GatewayOptions } from './gateway-options.ts'
 import { healthChecks } from './health-checks.ts'
 import { type Route, tlsOf } from './route-options.ts'
@@ -31,11 +32,15 @@ export function discoveredPools(
     signal.addEventListener('abort', () => upstream?.close())
     // The program's own discovery of that name may have a file, or ask DNS.
     const discovered = (node.findPart('discovery', service) ??
-      discovery(node, service)) as Endpoints & Part
+      discovery(node, service)) as Endpoints & Part & Pick<EndpointSource, 'recheck'>
     await discovered.start?.()
     signal.throwIfAborted()
     const checks = healthChecks(runtime, route, health, upstream)
-    const pool = stickyPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
+    const pool = stickyPool(
+      balancer,
+      { runtime, observer, port, service, checks, slowStartMs },
+      discovered.recheck,
+    )
     pool.update(discovered.current())
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
       try {

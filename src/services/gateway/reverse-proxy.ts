@@ -325,6 +325,7 @@ class ProxiedRequest implements Deadline {
         (exchange.isComplete || !forwarded.isSent) &&
         hasTimedOut(runtime.clock.monotonicMs() - this.#beganMs, rpcTimeoutMs(exchange))
       if (isLate) markFailed(exchange)
+      else attempt.choice.release?.cancelled?.()
       this.#drop(attempt, isLate ? late : ignored)
     }
     this.#stop()

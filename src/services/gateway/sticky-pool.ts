@@ -27,12 +27,21 @@ export interface StickyPool extends Pick<EndpointPool, 'update' | 'pick' | 'stat
 
 const digestOf = (text: string): string => bytesToHex(sha256(utf8ToBytes(text))).slice(0, 32)
 
-export function stickyPool(balancer: Balancer, options: EndpointPoolOptions): StickyPool {
+/** @param recheck is called when a request needs another endpoint or finds none, so the list may be stale. */
+export function stickyPool(
+  balancer: Balancer,
+  options: EndpointPoolOptions,
+  recheck?: () => void,
+): StickyPool {
   const picker = endpointPool(balancer, options)
   const name = `holdfast-${digestOf(options.service).slice(0, 8)}`
   let byDigest: Map<string, Endpoint> | undefined
   return {
-    pick: picker.pick,
+    pick(tried, key, lacking, prefers) {
+      const choice = picker.pick(tried, key, lacking, prefers)
+      if (choice === undefined || tried?.size) recheck?.()
+      return choice
+    },
     close: picker.close,
     update(endpoints) {
       picker.update(endpoints)

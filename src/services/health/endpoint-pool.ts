@@ -3,6 +3,7 @@
  * then by health and preference, and the balancer chooses among the rest.
  */
 import type { Balancer } from '../balancing/balancer.ts'
+import type { Subset } from '../discovery/subset.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type ReleasePicker, releasePicker } from '../rollout/release-picker.ts'
 import type { CallerNode } from '../rollout/split-follower.ts'
@@ -25,6 +26,8 @@ export type EndpointPoolOptions = HealthyPickerOptions &
   CallerNode & {
     /** The name under which the endpoints are registered and rolled out. Default `service`. */
     readonly registeredAs?: string | undefined
+    /** The source of the endpoints, if it needs to know which of them fail. */
+    readonly subset?: Subset
   }
 
 const shownMax = 100
@@ -42,6 +45,15 @@ export function endpointPool(balancer: Balancer, options: EndpointPoolOptions): 
     const views = picker.listed().map(viewOf)
     if (views.length <= shownMax) return views
     return views.sort((a, b) => Number('reason' in b) - Number('reason' in a)).slice(0, shownMax)
+  }
+  const replaceFailing = options.subset?.replaceFailing
+  if (replaceFailing !== undefined) {
+    const { pick } = picker
+    const isFailing = (id: string): boolean => picker.reasonOf(id) !== undefined
+    picker.pick = (...call) => {
+      replaceFailing(isFailing)
+      return pick(...call)
+    }
   }
   return Object.assign(picker, { states })
 }

@@ -8,6 +8,8 @@ import { decodeRecord } from './traffic-split.ts'
 export interface Sample {
   calls: number
   errors: number
+  /** Calls that were cancelled before their answer. They are not among `calls`. Release 0.4 does not count them. */
+  cancelled?: number
   /** Calls by the bucket of their duration. Each bucket ends 9 % above the one before. */
   readonly buckets: Record<number, number>
 }
@@ -26,7 +28,7 @@ const callersMax = 1_000
 const retainMs = 86_400_000
 
 export function emptySamples(): Samples {
-  const empty = (): Sample => ({ calls: 0, errors: 0, buckets: {} })
+  const empty = (): Sample => ({ calls: 0, errors: 0, cancelled: 0, buckets: {} })
   return { next: empty(), present: empty() }
 }
 
@@ -82,6 +84,7 @@ export async function readSamples(records: RecordStore, window: string): Promise
 export function addSample(target: Sample, source: Sample): void {
   target.calls += source.calls
   target.errors += source.errors
+  target.cancelled = (target.cancelled ?? 0) + (source.cancelled ?? 0)
   for (const [bucket, count] of Object.entries(source.buckets)) {
     target.buckets[Number(bucket)] = (target.buckets[Number(bucket)] ?? 0) + count
   }

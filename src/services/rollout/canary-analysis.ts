@@ -10,7 +10,7 @@ import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 /** The measurements of one release, at one end of their confidence interval. */
 export interface Health {
   readonly calls: number
-  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals or cancellations. */
+  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations count only where the canary has clearly more of them. */
   readonly errorShare: number
   /** The 99th percentile of latency. The histogram overstates it by up to 9%. */
   readonly p99Ms: number
@@ -34,21 +34,44 @@ const conclusiveCalls = 50_000
 
 export function analyse(
   { healthy, everyMs, callsMin }: AnalysisRules,
-  { next, present }: Samples,
+  samples: Samples,
   elapsedMs: number,
 ): Verdict {
+  const { present } = samples
+  const next = canarySample(samples)
+  const atBest = canarySample(samples, zToFail)
   const calls = Math.min(next.calls, present.calls)
-  const passes = (z: number) => healthy(estimateHealth(next, z), estimateHealth(present, -z))
+  const passes = (z: number) =>
+    healthy(estimateHealth(z < 0 ? atBest : next, z), estimateHealth(present, -z))
   /** A rule may ask for more calls than there have been, which is no failure yet. */
   const passesLater = (): boolean =>
     healthy(
-      { ...estimateHealth(next, -zToFail), calls: manyCalls },
+      { ...estimateHealth(atBest, -zToFail), calls: manyCalls },
       { ...estimateHealth(present, zToFail), calls: manyCalls },
     )
   if (calls >= callsToFail && !passes(-zToFail) && !passesLater()) return 'failed'
   if (calls < callsMin) return 'too-few-calls'
   if (elapsedMs < everyMs) return 'too-early'
   return passes(calls < conclusiveCalls ? zToPass : 0) ? 'passed' : 'inconclusive'
+}
+
+/**
+ * A cancellation may be a caller's own timeout. Callers that merely lose interest do so equally on both releases, so a
+ * significant excess on the canary (two-proportion z-test) counts as errors, each as slow as the slowest call.
+ * @param z how many standard deviations of the excess are put down to chance.
+ */
+export function canarySample({ next, present }: Samples, z = 0): Sample {
+  if (!next.cancelled || present.cancelled === undefined || present.calls === 0) return next
+  const nextTotal = next.calls + next.cancelled
+  const presentTotal = present.calls + present.cancelled
+  const pooled = (next.cancelled + present.cancelled) / (nextTotal + presentTotal)
+  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / nextTotal + 1 / presentTotal))
+  const excess = next.cancelled / nextTotal - present.cancelled / presentTotal
+  if (excess <= zToFail * deviation) return next
+  const added = Math.floor((excess - z * deviation) * nextTotal)
+  const slowest = Math.max(0, ...Object.keys(next.buckets).map(Number))
+  const buckets = { ...next.buckets, [slowest]: (next.buckets[slowest] ?? 0) + added }
+  return { calls: next.calls + added, errors: next.errors + added, buckets }
 }
 
 /** @param z how many standard deviations worse than measured the estimate is. A negative value makes it better. */

@@ -146,7 +146,9 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
     if (!isBlamed) sample.errors += 1
     isBlamed = true
   }
-  function ignore(): void {
+  function cancelled(): void {
+    if (isFinished || isCounted) return
+    sample.cancelled = (sample.cancelled ?? 0) + 1
     isCounted = true
     isBlamed = true
   }
@@ -162,6 +164,6 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       count(tookMs)
       if (isError || result !== 'succeeded') blame()
     },
-    release: { isCanary, count, blame, ignore },
+    release: { isCanary, count, blame, cancelled },
   }
 }

@@ -7,6 +7,7 @@ import type { Sample, Samples } from './call-samples.ts'
 import {
   type AnalysisRules,
   analyse,
+  canarySample,
   estimateHealth,
   type Health,
   type Verdict,
@@ -74,7 +75,10 @@ export function nextTransition(
   const { next } = observation.samples
   const present = (percents[step] === 100 && before.baseline) || observation.samples.present
   const elapsedMs = next.calls === 0 ? 0 : Math.round(before.elapsedMs + observation.passedMs)
-  const measured = { next: estimateHealth(next), present: estimateHealth(present) }
+  const measured = {
+    next: estimateHealth(canarySample({ next, present })),
+    present: estimateHealth(present),
+  }
   const order = observation.requests.findLast(({ action }) => action !== 'promote')
   const isHeld = order === undefined ? before.isHeld : order.action === 'hold'
   const hasBaseline = percents[step] === 0 && present.calls >= rules.callsMin
@@ -92,7 +96,7 @@ export function nextTransition(
   }
   if (!observation.isListed) return { state: { ...state, waiting: 'no-process' } }
   // Old measurements promote nothing: the callers may have lost the store since.
-  const isFresh = hasBaseline || next.calls > (before.measured?.next.calls ?? 0)
+  const isFresh = hasBaseline || measured.next.calls > (before.measured?.next.calls ?? 0)
   const isPromoted = observation.requests.some(
     (request) => request.action === 'promote' && request.step === step,
   )

@@ -51,9 +51,10 @@ export async function followSplit(
       changed(split, samples)
     }
     const { next, present } = samples
+    const cancelled = (next.cancelled ?? 0) + (present.cancelled ?? 0)
     // An error can be counted later than its call.
     const now = {
-      counts: next.calls + next.errors + present.calls + present.errors,
+      counts: next.calls + next.errors + present.calls + present.errors + cancelled,
       atMs: clock.monotonicMs(),
     }
     if (split.canary === undefined || now.counts === reported.counts) return

@@ -16,7 +16,7 @@ import { isReachable } from '../../primitives/registration/advertised-address.ts
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
-import { subset } from '../discovery/subset.ts'
+import { type Subset, subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
 import type { Prefer } from '../health/preference.ts'
 
@@ -100,7 +100,7 @@ export function withSubset(
   node: HoldfastNode,
   source: EndpointSource,
   size: number | undefined,
-): EndpointSource {
+): Subset {
   if (size === undefined) return source
   const { process } = node.runtime.identity
   return { ...source, ...subset(source, { size, clientId: process.slice(0, 200) }) }

@@ -5,6 +5,7 @@ import { requireInteger, requireOneOf, requireOptions } from '../../ports/argume
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import type { Picker } from '../balancing/picker.ts'
+import type { Subset } from '../discovery/subset.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { ActiveChecks } from '../health/active-checks.ts'
 import { endpointPool } from '../health/endpoint-pool.ts'
@@ -34,6 +35,7 @@ export function requireHealth(service: Service<Procedures>, options: HealthOptio
 interface PickerContext {
   readonly balancer: Balancer
   readonly source: EndpointSource
+  readonly subset: Subset
   /** Aborts when the client has stopped. */
   readonly signal: AbortSignal
 }
@@ -52,6 +54,7 @@ export function clientPicker(
     port,
     service: registeredName(service),
     checks,
+    subset: options.subset,
     slowStartMs,
     panicShare,
   }

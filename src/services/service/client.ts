@@ -125,7 +125,7 @@ export interface ClientOptions extends HealthOptions {
    */
   readonly endpoints?: Endpoints | readonly string[]
   /**
-   * Subsetting: limits the processes of each release that this client connects to. It is ignored with
+   * Subsetting: limits the processes of each release that this client connects to, not counting failing ones. It is ignored with
    * `consistentHash()`, which needs all of them. 1 to 10_000.
    * @defaultValue all
    */
@@ -208,14 +208,16 @@ function clientPart<P extends Procedures>(
     },
   })
   const source = lazyEndpoints(node, name, options.endpoints, lifecycle.signal)
+  const subset = withSubset(node, source, endpointsMax)
 
   const rpc = rpcClient(runtime, service, {
-    source: withSubset(node, source, endpointsMax),
+    source: subset,
     preference: preference(observer, name, options.prefer),
     balancer: clientPicker(node, service, {
       ...options,
       balancer,
       source,
+      subset,
       signal: lifecycle.signal,
     }),
     timeoutMs,

@@ -19,7 +19,7 @@ import type { Preference } from '../health/preference.ts'
 import type { ResponseResult } from '../http/response-result.ts'
 
 export interface CallContext {
-  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
+  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random' | 'network'>
   readonly observer: Observer
   readonly service: string
   readonly pool: EndpointPool
@@ -27,7 +27,7 @@ export interface CallContext {
   readonly budget: RetryBudget
   readonly attemptsMax: number
   readonly stopped: AbortSignal
-  /** An endpoint was unreachable, so the list may be stale. */
+  /** An endpoint was unreachable or none is listed, so the list may be stale. */
   recheck(): void
 }
 
@@ -159,8 +159,9 @@ class BalancedCall<Result> {
     this.#tried = []
     if (this.#nowMs() >= this.#scope.deadlineMs) return void this.#expire()
     const choice = this.#context.pool.pick(undefined, this.#plan.key, undefined, this.#plan.prefers)
-    if (choice === undefined) this.#pauseOrGiveUp()
-    else this.#send(choice)
+    if (choice !== undefined) return void this.#send(choice)
+    this.#context.recheck()
+    this.#pauseOrGiveUp()
   }
 
   #send(choice: Choice): void {
@@ -341,7 +342,7 @@ class BalancedCall<Result> {
     const { choice, sending, beganMs, isLate } = attempt
     this.#running = this.#running.filter((other) => other !== attempt)
     const tookMs = sending.isWaitingForCaller ? 0 : this.#nowMs() - beganMs
-    if (!isLate) choice.release?.ignore?.()
+    if (!isLate) choice.release?.cancelled?.()
     choice.finish(isLate ? 'failed' : 'cancelled', tookMs, isLate, this.#silenceOf(attempt))
     sending.cancel(reason)
   }

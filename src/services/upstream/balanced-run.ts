@@ -66,6 +66,10 @@ export function balancedRun<Result>(
       const { address } = endpoint
       const controller = new AbortController()
       carryDeadline(controller.signal, remainingMs)
+      let mayBeRedirected = false
+      const unwatch = context.runtime.network.watchRedirects?.(address, () => {
+        mayBeRedirected = true
+      })
       Promise.resolve({
         address,
         endpoint,
@@ -79,16 +83,22 @@ export function balancedRun<Result>(
           return work(given)
         })
         .then((value) => endOfValue(throwIfRefusal(value)))
+        .finally(unwatch)
         .then(ended, (thrown: unknown) => {
           const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
-          const meaning = meaningOf(error, address)
+          const shown = meaningOf(error, address)
+          // The request that could not connect may have been the second one.
+          const meaning = mayBeRedirected && shown.kind === 'undelivered' ? broken : shown
           if (meaning === refusedStream) choice.finish('cancelled', 0)
           ended({ ...meaning, error, cause: errorMessage(error) })
         })
       return {
         isSent: true,
         isWaitingForCaller: false,
-        cancel: (reason) => controller.abort(reason),
+        cancel(reason) {
+          unwatch?.()
+          controller.abort(reason)
+        },
       }
     },
   })

@@ -4,7 +4,7 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
-import type { EndpointSource } from '../endpoint.ts'
+import type { Subset } from '../discovery/subset.ts'
 import { healthChecks } from '../gateway/health-checks.ts'
 import { tlsOf } from '../gateway/route-options.ts'
 import { endpointPool } from '../health/endpoint-pool.ts'
@@ -17,7 +17,7 @@ export async function openContext(
   { runtime, observer, port }: HoldfastNode,
   service: string,
   options: UpstreamOptions,
-  source: EndpointSource,
+  source: Subset,
   stopped: AbortSignal,
 ): Promise<CallContext> {
   const { balancer = powerOfTwo(), attemptsMax = 3, health, slowStartMs, panicShare } = options
@@ -34,6 +34,7 @@ export async function openContext(
     port,
     service,
     registeredAs: (options.endpoints as { readonly service?: string } | undefined)?.service,
+    subset: source,
     slowStartMs,
     panicShare,
     checks: healthChecks(runtime, {}, health, probes),

@@ -98,7 +98,14 @@ describe('a rollout counts what callers got', () => {
     calls++ % 3 === 0 ||
     new Promise((resolve) => signal.addEventListener('abort', () => resolve(1)))
   const stalls = { present: [plain, good], next: [plain, stalling] }
-  it('ignores cancellations', ends('committed', { ...stalls, abort: 'no longer needed' }))
+  it(
+    'ignores cancellations that both releases have',
+    ends('committed', { ...stalls, present: stalls.next, abort: 'no longer needed' }),
+  )
+  it(
+    'rolls back if only calls of the canary are cancelled',
+    ends('rolled-back', { ...stalls, abort: 'too late' }),
+  )
   it(
     "rolls back for a signal's timeout",
     ends('rolled-back', { ...stalls, abort: new DOMException('late', 'TimeoutError') }),

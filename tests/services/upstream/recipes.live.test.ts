@@ -1,4 +1,6 @@
 /** Runs the recipes of the guide, as they are printed, against real servers. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { create, createFileRegistry } from '@bufbuild/protobuf'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { Code, ConnectError, createClient } from '@connectrpc/connect'
@@ -107,3 +109,21 @@ it.each([
     expect(error.outcome ?? error.cause.outcome).toBe('not-applied')
   },
 )
+
+it('the global fetch in run: repeats a refused POST, but not one whose redirect is refused', async () => {
+  const arrived: string[] = []
+  const closing = createServer((_, response) => {
+    arrived.push('closing')
+    closing.close()
+    response.writeHead(303, { location: '/done', connection: 'close' }).end()
+  })
+  await once(closing.listen(0, '127.0.0.1'), 'listening')
+  const other = await backend((_, response) => response.end(String(arrived.push('other'))))
+  const post = (first: string) =>
+    upstreamTo([first, other], { prefer: ({ address }) => address === first }).users.run(
+      ({ address }) => fetch(`http://${address}`, { method: 'POST' }),
+    )
+  await expect(post(`127.0.0.1:${closing.address().port}`)).rejects.toThrow('fetch failed')
+  await post(await refusing())
+  expect(arrived).toEqual(['closing', 'other'])
+})

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { UnavailableError } from '../../../src/errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
+import { endpointAt } from '../../../src/services/endpoint.ts'
+import { stickyPool } from '../../../src/services/gateway/sticky-pool.ts'
 import * as services from '../../../src/services/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
@@ -185,41 +187,45 @@ describe('upstream', () => {
     }),
   )
 
-  it(
-    'rolls back a release that fails, but not for cancelled calls',
-    withNode(async ({ node, another }) => {
-      const hosts = ['a', 'b'].map((release) =>
-        another({
-          release,
-          runtime: { ...node.runtime, identity: { ...node.runtime.identity, process: release } },
-        }),
-      )
-      for (const host of hosts) registration(host, 'users', { address: `${host.release}:80` })
-      const canary = rollout(node, 'users', {
-        service: 'users',
-        percents: [50, 100],
-        everyMs: 2_000,
-        callsMin: 20,
-        healthy: (next) => next.errorShare < 0.1,
-      })
-      const { faults, answers, pass } = fleet(node, '', { endpoints: undefined })
-      for (const one of [...hosts, node]) await one.start()
-      await canary.begin({ release: 'b' }, { id: 'b' })
-      await pass(1_000)
-      faults.all = frozen
-      for (let index = 0; index < 200; index++) await answers(1, abortedSoon(node))
-      expect((await canary.find('b'))?.end).toBeUndefined()
-      Object.assign(faults, { a: () => pass(50), b: () => status(500) })
-      expect(await answers(100)).toBe('a')
-      expect((await canary.find('b'))?.end?.status).toBe('rolled-back')
-      const reports = upstream(node, 'reports', {
-        endpoints: services.discovery(node, 'users'),
-        timeoutMs: 900,
-      })
-      for (let index = 0; index < 20; index++)
-        expect(await reports.run(({ address }) => address)).toBe('a:80')
-      for (const host of hosts) await host.stop()
-    }),
+  it.each([() => status(500), frozen])(
+    'rolls back a release that fails or hangs, but not for calls cancelled on both (%#)',
+    (fault) =>
+      withNode(async ({ node, another }) => {
+        const hosts = ['a', 'b'].map((release) =>
+          another({
+            release,
+            runtime: { ...node.runtime, identity: { ...node.runtime.identity, process: release } },
+          }),
+        )
+        for (const host of hosts) registration(host, 'users', { address: `${host.release}:80` })
+        const canary = rollout(node, 'users', {
+          service: 'users',
+          percents: [50, 100],
+          everyMs: 2_000,
+          callsMin: 20,
+          healthy: (next) => next.errorShare < 0.1,
+        })
+        const { faults, answers, pass } = fleet(node, '', { endpoints: undefined })
+        for (const one of [...hosts, node]) await one.start()
+        await canary.begin({ release: 'b' }, { id: 'b' })
+        await pass(1_000)
+        faults.all = frozen
+        for (let index = 0; index < 200; index++) await answers(1, abortedSoon(node))
+        expect((await canary.find('b'))?.end).toBeUndefined()
+        Object.assign(faults, { a: () => pass(50), b: fault })
+        if (fault === frozen) {
+          faults.a = () => pass(20)
+          for (let index = 0; index < 300; index++) await answers(1, abortedSoon(node))
+        } else expect(await answers(100)).toBe('a')
+        expect((await canary.find('b'))?.end?.status).toBe('rolled-back')
+        const reports = upstream(node, 'reports', {
+          endpoints: services.discovery(node, 'users'),
+          timeoutMs: 900,
+        })
+        for (let index = 0; index < 20; index++)
+          expect(await reports.run(({ address }) => address)).toBe('a:80')
+        for (const host of hosts) await host.stop()
+      })(),
   )
 })
 
@@ -275,6 +281,91 @@ describe('prefer', () => {
       await hosts[0].stop()
       expect(await where(undefined, { headers: { zone: 'a' } })).toBe('b')
       await hosts[1].stop()
+    }),
+  )
+})
+
+describe('endpointsMax', () => {
+  it.each([refused, frozen])('an upstream leaves a dead subset, and returns to it (%#)', (fault) =>
+    withNode(async ({ node }) => {
+      const { answers, faults, pass } = fleet(node, 'abcdefgh', { endpointsMax: 2 })
+      const members = await answers(10)
+      const alive = [...'abcdefgh'].filter((letter) => !members.includes(letter)).slice(0, 2)
+      faults.all = fault
+      for (const letter of alive) faults[letter] = () => pass(5)
+      await answers(80)
+      expect(await answers(10)).toBe(alive.join(''))
+      faults.all = undefined
+      await pass(80_000)
+      await answers(10)
+      expect(await answers(10)).toBe(members)
+    })(),
+  )
+
+  it(
+    'a client leaves a subset that hangs',
+    withNode(async ({ node, another }) => {
+      const stock = service('stock', { procedures: { where: procedure() } })
+      let hanging: unknown
+      const hosts = ['a', 'b', 'c'].map((process) => {
+        const host = another({
+          runtime: { ...node.runtime, identity: { ...node.runtime.identity, process } },
+        })
+        serve(host, stock, {
+          where: () => (process === hanging ? sleep(node.runtime.timers, 900) : process),
+        })
+        return host
+      })
+      for (const host of hosts) await host.start()
+      const { where } = client(node, stock, {
+        timeoutMs: 500,
+        endpointsMax: 1,
+        balancer: roundRobin(),
+      })
+      hanging = await where()
+      for (let index = 0; index < 10; index++) await where().catch(() => {})
+      expect(await where()).not.toBe(hanging)
+      for (const host of hosts) await host.stop()
+    }),
+  )
+})
+
+describe('a stale list from DNS', () => {
+  it.each(['upstream', 'client'])('%s does not wait for the TTL of an empty answer', (kind) =>
+    withNode(async ({ node, another }) => {
+      let records: string[] = []
+      const network = {
+        ...node.runtime.network,
+        resolve: async () => ({ records, ttlMs: 3_600_000 }),
+      }
+      const caller = another({ runtime: { ...node.runtime, network } })
+      const endpoints = services.discovery(caller, 'users', { from: services.dns('users.test:80') })
+      const users = service('users', { procedures: { call: procedure() } })
+      const { call } =
+        kind === 'client'
+          ? client(caller, users, { endpoints, timeoutMs: 900 })
+          : fleet(caller, '', { endpoints })
+      await expect(call()).rejects.toMatchObject({ outcome: 'not-applied' })
+      records = ['127.0.0.1']
+      await sleep(node.runtime.timers, 2_000)
+      expect(endpoints.current()).toHaveLength(1)
+      await caller.stop()
+    })(),
+  )
+
+  it(
+    'the pool of a gateway asks again when it is empty or a request fails over',
+    withNode(async ({ node: { runtime, observer, port } }) => {
+      let rechecks = 0
+      const pool = stickyPool(
+        roundRobin(),
+        { runtime, observer, port, service: 'web' },
+        () => rechecks++,
+      )
+      pool.pick()
+      pool.update([endpointAt('a:80')])
+      pool.pick(new Set([pool.pick().endpoint.id]))
+      expect(rechecks).toBe(2)
     }),
   )
 })

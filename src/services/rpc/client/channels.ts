@@ -57,7 +57,11 @@ export function createChannels(runtime: Runtime, options: ChannelsOptions): Chan
   update()
 
   return {
-    pick: (exclude, key, lacking, prefers) => balancer.pick(exclude, key, lacking, prefers),
+    pick(exclude, key, lacking, prefers) {
+      const choice = balancer.pick(exclude, key, lacking, prefers)
+      if (choice === undefined) source.recheck?.()
+      return choice
+    },
     channel(endpoint) {
       if (closed) throw new ClosedError('the client was closed')
       const existing = current.get(endpoint.id)

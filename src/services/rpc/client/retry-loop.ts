@@ -142,7 +142,7 @@ export function retryLoop(
       const tookMs = clock.monotonicMs() - startedMs
       if (!isAborted(plan)) choice.finish(toCallResult(error), tookMs, isError)
       else if (hasTimedOut(tookMs, plan.deadlineMs - startedMs)) choice.finish('failed', tookMs)
-      else choice.finish('cancelled', plan.signals.some(isTimeout) ? tookMs : 0)
+      else finishAborted(choice, plan, tookMs)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
       if (outcomeOf(error) === 'unknown')
         tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
@@ -282,4 +282,9 @@ function toCallResult(error: unknown): Parameters<Choice['finish']>[0] {
   if (error.code === 'refused' || innerOutcomeOf(error) === 'invalid') return 'succeeded'
   if (error instanceof OverloadedError) return 'failed'
   return error.code === 'limit-exceeded' || error.code === 'closed' ? 'cancelled' : 'failed'
+}
+
+function finishAborted(choice: Choice, plan: CallPlan, tookMs: number): void {
+  if (!plan.signals.some(isTimeout)) choice.release?.cancelled?.()
+  choice.finish('cancelled', plan.signals.some(isTimeout) ? tookMs : 0)
 }
