@@ -38,7 +38,8 @@ function ends(status, { present, next, called = (present ?? next)[0], healthy, f
       healthy: healthy ?? ((one, other) => one.errorShare <= other.errorShare + 0.2),
     })
     await node.start()
-    const { id } = await canary.begin({ release: 'next' })
+    // The id decides which users get the canary.
+    const { id } = await canary.begin({ release: 'next' }, { id: 'next' })
     for (const [release, given] of Object.entries({ present, next })) {
       if (given === undefined) continue
       const host = another({
