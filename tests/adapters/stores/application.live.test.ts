@@ -4,8 +4,12 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Server } from 'socket.io'
+import { MessageType } from 'socket.io-adapter'
 import { io } from 'socket.io-client'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { socketIoAdapter } from '../../../src/adapters/stores/index.ts'
+import { holdfast } from '../../../src/index.ts'
 import * as servers from '../../../src/testing/engines/index.ts'
 import { engines } from '../../jobs/workflow/engines.mjs'
 
@@ -130,3 +134,28 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
     })
   })
 }
+
+it('a broadcast collects its acknowledgements while servers start and stop', async () => {
+  const sent = []
+  const channel = {
+    subscribe: () => () => {},
+    discovery: () => () => {},
+    publish: (message) => sent.push(message),
+  }
+  const node = { ...holdfast({ namespace: 'shop' }), part: () => channel }
+  const { sockets } = new Server({ adapter: socketIoAdapter(node, 'chat') })
+  onTestFinished(() => sockets.adapter.close())
+  const receive = (uid, type, data) => sockets.adapter.onMessage({ nsp: '/', uid, type, data })
+  for (const uid of ['slow', 'stopping']) receive(uid, MessageType.HEARTBEAT)
+  const votes = sockets.timeout(60_000).emitWithAck('vote')
+  const { requestId } = sent.at(-1).data
+  await new Promise(setImmediate)
+  for (const uid of ['new', 'newer'])
+    receive(uid, MessageType.BROADCAST_CLIENT_COUNT, { requestId, clientCount: 0 })
+  receive('stopping', MessageType.ADAPTER_CLOSE)
+  const seen = votes.then((all) => [...all])
+  await new Promise(setImmediate)
+  receive('slow', MessageType.BROADCAST_CLIENT_COUNT, { requestId, clientCount: 1 })
+  receive('slow', MessageType.BROADCAST_ACK, { requestId, packet: 'yes' })
+  expect(await seen).toEqual(['yes'])
+})

@@ -107,19 +107,54 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
   }
 }
 
+/**
+ * A broadcast that waits for acknowledgements. Socket.IO only counts the servers that respond, so the response of one that has
+ * just started would stand in for another's, and one that has just stopped would cause a timeout.
+ */
+interface PendingBroadcast {
+  /** The servers that `serverCount` has counted. Absent during discovery. */
+  servers?: ReadonlySet<string>
+  readonly responded: Set<string>
+}
+
 const discoveryTimeoutMs = 10_000
 
 /** A base class whose calls to all servers first wait until it knows them. */
 function withDiscovery(node: HoldfastNode, channel: Channel) {
-  const { Adapter: LocalAdapter, ClusterAdapterWithHeartbeat } = loadPackage('socket.io-adapter')
+  const {
+    Adapter: LocalAdapter,
+    ClusterAdapterWithHeartbeat,
+    MessageType,
+  } = loadPackage('socket.io-adapter')
 
   abstract class DiscoveringAdapter extends ClusterAdapterWithHeartbeat {
     isClosed = false
+    readonly #broadcasts = new Map<string, PendingBroadcast>()
     readonly #discover = channel.discovery(() => this.isClosed || this.init())
 
     override close(): void {
       super.close()
       this.isClosed = true
+    }
+    override publish(message: ClusterMessage): void {
+      if (message.type === MessageType.BROADCAST && message.data.requestId !== undefined)
+        void this.#track(message.data.requestId, message.data.opts.flags?.timeout)
+      super.publish(message)
+    }
+    override onResponse(response: ClusterResponse): void {
+      const broadcast = this.#broadcasts.get(response.data.requestId)
+      if (broadcast?.servers?.has(response.uid) === false) return
+      broadcast?.responded.add(response.uid)
+      super.onResponse(response)
+    }
+    override onMessage(message: ClusterMessage): void {
+      super.onMessage(message)
+      if (message.type !== MessageType.ADAPTER_CLOSE) return
+      for (const [requestId, { servers, responded }] of this.#broadcasts) {
+        if (servers === undefined || responded.has(message.uid)) continue
+        const data = { requestId, clientCount: 0 }
+        this.onResponse({ ...message, type: MessageType.BROADCAST_CLIENT_COUNT, data })
+      }
     }
     /** It must not reject: a broadcast with acknowledgements has its own timeout, and no handler for that. */
     override async serverCount(): Promise<number> {
@@ -140,6 +175,18 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
         if (error) return acknowledge(error, [])
       }
       return super.serverSideEmit(packet)
+    }
+
+    async #track(requestId: string, timeoutMs = 0): Promise<void> {
+      const broadcast: PendingBroadcast = { responded: new Set() }
+      this.#broadcasts.set(requestId, broadcast)
+      node.runtime.timers.schedule(timeoutMs, () => void this.#broadcasts.delete(requestId), {
+        background: true,
+      })
+      await this.#discover()
+      // The base class has no public list of its servers.
+      const servers: unknown = Reflect.get(this, 'nodesMap')
+      if (servers instanceof Map) broadcast.servers = new Set(servers.keys())
     }
 
     async #discoveryError(timeoutMs = discoveryTimeoutMs): Promise<Error | undefined> {
