@@ -10,6 +10,13 @@ const raft: Section = {
     'member {id} found a contradiction and stops[: {error}]; restart it, and report this',
   ),
   raftDiskFailed: error('member {id} cannot write and stops[: {error}]; the others go on'),
+  raftDiskStalled: warn(
+    'member {id} has waited {forMs} for its disk and cannot lead until the write ends; check the volume of {folder}',
+  ),
+  raftDiskRecovered: recovery('the disk of member {id} responds again after {forMs}'),
+  raftFollowerLostEntries: warn(
+    'member {member} has lost entries that it had acknowledged (up to {index}), so its disk or folder cannot be trusted; it catches up, but remove it and add a new member on a healthy disk',
+  ),
   raftFolderLost: error('member {id} stops[: {error}]'),
   raftStrangerRefused: warn('[{remote}: ]a connection to this Raft member was refused[: {error}]'),
   raftSnapshotSaved: debug('snapshot saved[ at {index}]'),

@@ -89,6 +89,8 @@ export interface RaftHostStatus extends RaftStatus {
   readonly applied: number
   readonly snapshotIndex: number
   readonly logBytes: number
+  /** `true` while a write has been unfinished for two election timeouts. The member cannot lead until it ends. */
+  readonly diskStalled?: boolean
 }
 
 export type StopReason =
