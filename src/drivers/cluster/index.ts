@@ -1,7 +1,12 @@
 export { clusterStores } from '../../compat/features/cluster.ts'
 export { type ClusterOptions, type ClusterStores, cluster } from './cluster.ts'
 export type { ClusterCredentials, ClusterCredentials as ClusterSecret } from './credentials.ts'
-export { type ClusterMember, type ClusterMemberOptions, clusterMember } from './member.ts'
+export {
+  type ClusterMember,
+  type ClusterMemberOptions,
+  type ClusterMemberStatus,
+  clusterMember,
+} from './member.ts'
 export {
   type ClusterOperator,
   clusterOperator,

@@ -28,6 +28,7 @@ export interface MemberParts {
   readonly clock: LeaderClock
   /** How the read barrier confirms that this member is up to date. */
   readonly readBy: 'quorum' | 'lease'
+  readonly stateBytesMax: number
 }
 
 export interface WriteRequest {

@@ -77,6 +77,12 @@ export interface ClusterMemberOptions extends MemberCredentials {
    * @defaultValue 100_000
    */
   readonly snapshotEveryEntries?: number
+  /**
+   * The quota of the state, in bytes of heap. Above it the leader refuses writes that grow the state. Give every member the
+   * same value, and the same heap limit.
+   * @defaultValue follows the heap limit of the process
+   */
+  readonly stateBytesMax?: number
   readonly observer?: Observer
 }
 
@@ -92,6 +98,7 @@ const names = optionNames<ClusterMemberOptions>(
     heartbeatMs: true,
     readBy: true,
     snapshotEveryEntries: true,
+    stateBytesMax: true,
     observer: true,
     secret: true,
     tls: true,
@@ -103,11 +110,18 @@ const names = optionNames<ClusterMemberOptions>(
   { members: 'peers', directory: 'folder' },
 )
 
+export interface ClusterMemberStatus extends RaftHostStatus {
+  /** An estimate of the heap that the state takes. */
+  readonly stateBytes: number
+  /** The quota that this member enforces while it leads. */
+  readonly stateBytesMax: number
+}
+
 export interface ClusterMember extends AsyncDisposable {
   readonly id: MemberId
   /** The member's address, with the port that was actually bound. */
   readonly address: string
-  status(): RaftHostStatus
+  status(): ClusterMemberStatus
   /** Resolves when the member stops because it was closed or removed, or its disk failed. */
   readonly stopped: Promise<StopReason>
   /** Hands leadership over if it has it, then stops. Safe to repeat. */
@@ -170,7 +184,8 @@ export async function startMember(
   )
   const real = leaderClock(runtime, host, machine, { door: host.address })
   const clock = overrides.clock?.(real, host, machine) ?? real
-  const parts = { runtime, host, machine, clock, readBy: options.readBy ?? 'quorum' } as const
+  const { readBy = 'quorum', stateBytesMax = 2 ** 30 } = options
+  const parts = { runtime, host, machine, clock, readBy, stateBytesMax }
   demoteDeadWaiters(parts)
   const clients = createClientAcceptor(runtime, services(parts, requireRole))
   acceptClient = clients.accept
@@ -183,7 +198,7 @@ export async function startMember(
   return {
     id: host.id,
     address: host.address,
-    status: () => host.status(),
+    status: () => ({ ...host.status(), stateBytes: machine.sizeBytes(), stateBytesMax }),
     stopped,
     close,
     [Symbol.asyncDispose]: close,

@@ -25,6 +25,10 @@ export interface MemberReport {
   readonly timeMs: number
   readonly namespaces: number
   readonly clientSessions: number
+  /** An estimate of the heap that the state takes. Members of 0.4 and earlier do not report it. */
+  readonly stateBytes?: number
+  /** The quota that this member enforces while it leads. Members of 0.4 and earlier have none. */
+  readonly stateBytesMax?: number
   readonly raft: RaftHostStatus
 }
 
@@ -59,6 +63,8 @@ export function operatorService(parts: MemberParts): LinkService {
       timeMs: state.timeMs,
       namespaces: state.keyspaces.size,
       clientSessions: state.sessions.size,
+      stateBytes: machine.sizeBytes(),
+      stateBytesMax: parts.stateBytesMax,
       raft: host.status(),
     }),
     async 'operator.change'(change: ConfigurationChange, force?: boolean): Promise<Configuration> {

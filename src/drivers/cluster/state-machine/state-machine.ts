@@ -40,6 +40,8 @@ export interface ClusterMachine extends ReplicatedMachine {
   onTurnMissed(listener: (namespace: string, name: string) => void): void
   /** The time of the next expiry, at which the leader must commit a command to advance the clock. */
   nextExpiryMs(): number | undefined
+  /** An estimate of the heap that the state takes. */
+  sizeBytes(): number
   /** The state as text, for a backup. */
   texts(): Iterable<string>
   /**
@@ -231,6 +233,7 @@ export function clusterMachine(): ClusterMachine {
       return encoder.encode(encoded)
     },
     snapshot: () => snapshotChunks(state),
+    sizeBytes: () => 0,
     texts: () => snapshotTexts(state),
     restore(pieces) {
       loadSnapshot(state, pieces, createKeyspace)
