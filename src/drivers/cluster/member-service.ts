@@ -5,7 +5,7 @@
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { LeaseInfo } from '../../ports/lease-store.ts'
-import type { RaftHost } from '../../protocol-hosts/raft/types.ts'
+import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
 import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { LinkNotifier, LinkService } from './connection/server-connection.ts'
@@ -74,7 +74,9 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
 
   async function barrier(here: boolean): Promise<void> {
     if (!here && clock.stamp() === undefined) throw notLeaderError(parts)
-    await host.readBarrier(parts.readBy, { timeoutMs: waitMs })
+    await host.readBarrier(parts.readBy, { timeoutMs: waitMs }).catch((error: unknown) => {
+      throw isBehindDisk(host.status()) ? notLeaderError(parts) : error
+    })
     requireState(parts)
   }
 
@@ -101,6 +103,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
     sources: {
       watch: (notifier, request: ReadRequest) => {
         requireRequest(request)
+        if (isBehindDisk(host.status())) throw notLeaderError(parts)
         const stop = runUnchecked(request.call, () => watch(parts, namespace, request, notifier))
         const stopGuard = endWhenLost(parts, request.here, () => {
           stop()
@@ -170,12 +173,18 @@ function watch(
   }
 }
 
+/** Such a member applies nothing, although the cluster goes on. */
+function isBehindDisk({ diskStalled, role }: RaftHostStatus): boolean {
+  return diskStalled === true && role !== 'leader'
+}
+
 /** Ends a watch that could miss changes, because this member lost its leader or its leadership. */
 function endWhenLost({ host }: MemberParts, here: boolean, onLost: () => void): () => void {
   const { term: since } = host.status()
-  const stop = host.observe(({ role, leader, term }) => {
+  const stop = host.observe((status) => {
+    const { role, leader, term } = status
     const serves = here ? leader !== undefined : role === 'leader' && term === since
-    if (serves) return
+    if (serves && !isBehindDisk(status)) return
     stop()
     onLost()
   })

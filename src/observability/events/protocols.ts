@@ -11,7 +11,7 @@ const raft: Section = {
   ),
   raftDiskFailed: error('member {id} cannot write and stops[: {error}]; the others go on'),
   raftDiskStalled: warn(
-    'member {id} has waited {forMs} for its disk and cannot lead until the write ends; check the volume of {folder}',
+    'member {id} has waited {forMs} for its disk and does not campaign until the write ends; check the volume of {folder}',
   ),
   raftDiskRecovered: recovery('the disk of member {id} responds again after {forMs}'),
   raftFollowerLostEntries: warn(
@@ -57,6 +57,10 @@ const consensus: Section = {
   consensusMemberFailed: error(
     '{name}: this member has stopped[: {error}]; fix the cause and restart the process',
   ),
+  paxosDiskStalled: warn(
+    'Paxos member {id} has waited {forMs} for its disk and does not campaign until the write ends; check the volume of {folder}',
+  ),
+  paxosDiskRecovered: recovery('the disk of Paxos member {id} responds again after {forMs}'),
   consensusStateNotJson: error(
     '{name}: no snapshot can be taken[: {error}]; the log grows until a command repairs the state',
   ),

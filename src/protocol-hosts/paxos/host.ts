@@ -16,9 +16,11 @@ import {
   step,
   take,
 } from '../../protocols/paxos/paxos.ts'
+import { isDiskStalled } from '../../protocols/paxos/state.ts'
 import type { PaxosInput, PaxosOutputs } from '../../protocols/paxos/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { diskStall } from '../wal/disk-stall.ts'
 import { encode } from './codec.ts'
 import { withDeduplication } from './deduplication.ts'
 import { parseMemberInput } from './message-shape.ts'
@@ -76,6 +78,10 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     clock.monotonicMs(),
   )
   const addresses = addressBook(state)
+  const stall = diskStall(runtime, 2 * state.options.electionMs, {
+    stalled: (forMs) => options.observer?.event('paxosDiskStalled', { id, folder, forMs }),
+    recovered: (forMs) => options.observer?.event('paxosDiskRecovered', { id, forMs }),
+  })
   let stop: (reason: StopReason) => void = () => {}
   const stopped = new Promise<StopReason>((resolve) => {
     stop = resolve
@@ -122,6 +128,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
 
   function handleOutputs(out: PaxosOutputs): void {
     watch?.(state, out)
+    stall.update(isDiskStalled(state))
     for (const message of out.send) send(addresses.addressOf(message.to), message)
     if (out.write !== undefined) disk.add(out.write)
     held.push(...out.sendAfter)
@@ -170,7 +177,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     timer.cancel()
     tasks.spawn(`paxos ${id} ends`, async () => {
       await socket.close()
-      await storage.close().catch(() => undefined)
+      await stall.waitForClose(storage.close().catch(() => undefined))
       stop(reason)
     })
   }

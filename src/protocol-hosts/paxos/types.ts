@@ -5,6 +5,7 @@
  * network.
  */
 
+import type { Observer } from '../../observability/observer.ts'
 import type { PaxosState } from '../../protocols/paxos/paxos.ts'
 import type {
   ConfigurationChange,
@@ -37,6 +38,8 @@ export interface PaxosHostOptions {
   /** A folder of its own. */
   readonly folder: string
   readonly machine: PaxosMachine
+  /** Receives `paxosDiskStalled` and `paxosDiskRecovered`. */
+  readonly observer?: Observer
   readonly electionMs?: number
   readonly heartbeatMs?: number
   /** Commands between two snapshots. Default 1_000. */
@@ -74,6 +77,7 @@ export interface PaxosHost extends AsyncDisposable {
   change(change: ConfigurationChange, options: { readonly timeoutMs: number }): Promise<void>
   /** Resolves when the member stops. */
   readonly stopped: Promise<StopReason>
+  /** Waits five seconds, or two election timeouts, for a stalled disk. */
   close(): Promise<void>
 }
 

@@ -3,6 +3,7 @@
 import { CancelledError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
+import { isDiskStalled } from '../../protocols/raft/disk-stall.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { isQuorum } from '../../protocols/raft/quorum.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
@@ -37,6 +38,7 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
   async function propose(command: Uint8Array, options: WaitOptions): Promise<Uint8Array> {
     requireWait(options.timeoutMs)
     requireInteger('the size of a command', command.length, 0, limits.commandBytesMax)
+    requireDisk()
     return proposals.propose(command, options)
   }
 
@@ -45,7 +47,16 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
     if (by === 'lease' && state.settings.leaseDrift === undefined) {
       throw new InvalidArgumentError('lease reads need a drift bound: see RaftOptions.leaseDrift')
     }
+    requireDisk()
     return reads.wait(by, options)
+  }
+
+  /** A follower applies only what it has stored. A leader that stays has no better member to send its callers to. */
+  function requireDisk(): void {
+    if (state.lead !== undefined || !isDiskStalled(state)) return
+    throw new UnavailableError(`the disk of member "${self.id}" is stalled; use another member`, {
+      details: { reason: 'disk-stalled' },
+    })
   }
 
   async function change(

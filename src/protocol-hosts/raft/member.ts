@@ -6,12 +6,14 @@
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
+import { isDiskStalled } from '../../protocols/raft/disk-stall.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import { lastIndexOf } from '../../protocols/raft/log/log.ts'
+import { firstIndexWithin, lastIndexOf } from '../../protocols/raft/log/log.ts'
 import { snapshotMark } from '../../protocols/raft/log/snapshots.ts'
 import { status, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import type { RaftOutputs } from '../../protocols/raft/types.ts'
+import { type DiskStall, diskStall } from '../wal/disk-stall.ts'
 import { type Applier, createApplier } from './applier.ts'
 import { createBootstrap } from './bootstrap.ts'
 import { createEventLoop } from './event-loop.ts'
@@ -67,13 +69,15 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     push: loop.push,
     silentMs: Math.max(1_000, 4 * state.settings.electionMs),
     markAt: (index) => snapshotMark(state, index),
+    keepFrom: (index) => firstIndexWithin(state.log, index, limits.keepEntries, limits.keepBytes),
     replaced({ index, configuration }) {
       requests.skipped(index)
       onConfiguration(configuration)
     },
     failed: onDiskError,
   })
-  const observers = stateObservers({ ...requests, state, observer, runtime, status: currentStatus })
+  const stall = reportedStall(context)
+  const observers = stateObservers({ ...context, ...requests, stall, status: currentStatus })
   const bootstrap = createBootstrap(context, {
     greet: (peer) => peers?.connect(peer),
     allowed: () => void (isSoleVoter(state) && loop.push({ kind: 'campaign' })),
@@ -95,6 +99,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     requests.afterApply(outputs, applier.index)
     for (const { to, term } of outputs.sendSnapshot) snapshots.send(to, term)
     if (outputs.install !== undefined) snapshots.install(outputs.install)
+    for (const lost of outputs.lostEntries ?? []) observer.event('raftFollowerLostEntries', lost)
     observers.afterTick()
     context.watch(state)
     if (removed) void stop({ kind: 'removed' })
@@ -108,7 +113,8 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
 
   function currentStatus(): RaftHostStatus {
     const local = { applied: applier.index, snapshotIndex: snapshots.index }
-    return { ...status(state), ...local, ...peers?.moved(), logBytes: storage.sizeBytes() }
+    const stored = { logBytes: storage.sizeBytes(), diskStalled: isDiskStalled(state) }
+    return { ...status(state), ...local, ...peers?.moved(), ...stored }
   }
 
   function onFault(error: Error): void {
@@ -162,12 +168,16 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     snapshots.stop()
     requests.end(text)
     unregister()
+    await stall.waitForClose(closeResources())
+    observer.event('raftStopped', { id: self.id, reason: reason.kind })
+    settle(reason)
+  }
+
+  async function closeResources(): Promise<void> {
     await peers?.close()
     await disk.stop()
     if (lostError !== undefined) await recordLoss(context, lostError)
     await storage.close().catch(() => {})
-    observer.event('raftStopped', { id: self.id, reason: reason.kind })
-    settle(reason)
   }
 
   function openTransport(): Promise<Transport> {
@@ -220,6 +230,14 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     stopped,
   }
   return createMemberApi(internals)
+}
+
+function reportedStall({ runtime, observer, folder, state }: MemberContext): DiskStall {
+  const { id, electionMs } = state.settings
+  return diskStall(runtime, 2 * electionMs, {
+    stalled: (forMs) => observer.event('raftDiskStalled', { id, folder, forMs }),
+    recovered: (forMs) => observer.event('raftDiskRecovered', { id, forMs }),
+  })
 }
 
 async function recordLoss({ runtime, observer, folder, self }: MemberContext, lostError: Error) {

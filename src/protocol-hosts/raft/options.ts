@@ -50,6 +50,12 @@ export interface RaftHostOptions {
   /** Entries kept in memory behind a snapshot for followers that are a little late. Default 10_000. */
   readonly keepEntries?: number
   /**
+   * The most bytes of entries kept behind a snapshot, 0 to 2^40. The disk frees whole segments, so it holds up to
+   * `segmentBytes` more. A follower that is further behind gets the snapshot.
+   * @defaultValue 67_108_864
+   */
+  readonly keepBytes?: number
+  /**
    * The maximum size of a command, 1 to 16_777_216.
    * @defaultValue 1_048_576
    */
@@ -76,6 +82,7 @@ export interface HostLimits {
   readonly snapshotEveryEntries: number
   readonly snapshotEveryBytes: number
   readonly keepEntries: number
+  readonly keepBytes: number
   readonly commandBytesMax: number
   readonly proposalsMax: number
   readonly proposalBytesMax: number
@@ -87,6 +94,7 @@ const defaults: HostLimits = {
   snapshotEveryEntries: 100_000,
   snapshotEveryBytes: 67_108_864,
   keepEntries: 10_000,
+  keepBytes: 67_108_864,
   commandBytesMax: 1_048_576,
   proposalsMax: 65_536,
   proposalBytesMax: 67_108_864,
@@ -98,6 +106,7 @@ const maximums: HostLimits = {
   snapshotEveryEntries: 2 ** 40,
   snapshotEveryBytes: 2 ** 40,
   keepEntries: 2 ** 40,
+  keepBytes: 2 ** 40,
   commandBytesMax: 16_777_216,
   proposalsMax: 1_048_576,
   proposalBytesMax: 2 ** 32,
@@ -114,7 +123,7 @@ export function resolveLimits(options: RaftHostOptions): HostLimits {
   const limits = { ...defaults }
   for (const name of Object.keys(defaults) as (keyof HostLimits)[]) {
     const value = options[name] ?? defaults[name]
-    const min = name === 'keepEntries' ? 0 : 1
+    const min = name === 'keepEntries' || name === 'keepBytes' ? 0 : 1
     requireInteger(name, value, min, maximums[name])
     limits[name] = value
   }

@@ -55,6 +55,8 @@ export interface PendingProposals {
   retry(): void
   readonly waitsForLeader: boolean
   readonly count: number
+  /** Fails the proposals that wait now, each with the outcome of its stage. */
+  failAll(reason: string): void
   /** Nothing will be handed over or applied any more. */
   end(reason: string): void
 }
@@ -158,6 +160,17 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     } else settle(proposal, index, applied.term === term, applied.result)
   }
 
+  function failAll(reason: string): void {
+    for (const { wait } of [...queue, ...parked]) wait.reject(new UnavailableError(reason))
+    const unknown = [...submitted.values(), ...[...byIndex.values()].map(proposalsOf)].flat()
+    for (const { wait } of unknown) wait.reject(new OutcomeUnknownError(reason))
+    queue = []
+    parked = []
+    submitted.clear()
+    byIndex.clear()
+    recent.clear()
+  }
+
   return {
     propose,
     take() {
@@ -235,16 +248,10 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     get count() {
       return count
     },
+    failAll,
     end(reason) {
       endReason = reason
-      for (const { wait } of [...queue, ...parked]) wait.reject(new UnavailableError(reason))
-      const unknown = [...submitted.values(), ...[...byIndex.values()].map(proposalsOf)].flat()
-      for (const { wait } of unknown) wait.reject(new OutcomeUnknownError(reason))
-      queue = []
-      parked = []
-      submitted.clear()
-      byIndex.clear()
-      recent.clear()
+      failAll(reason)
     },
   }
 }

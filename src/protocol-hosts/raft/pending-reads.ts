@@ -25,6 +25,8 @@ export interface PendingReads {
   applied(index: number): void
   retry(): void
   readonly waitsForLeader: boolean
+  /** Fails the reads that wait now. */
+  failAll(reason: string): void
   end(reason: string): void
 }
 
@@ -45,6 +47,16 @@ export function pendingReads(runtime: Runtime, options: PendingReadOptions): Pen
   let count = 0
   let requestCount = 0
   let endReason: string | undefined
+
+  function failAll(reason: string): void {
+    const rest = [parked, queued.quorum, queued.lease, ...inFlight.values()]
+    for (const reader of [...rest, ...behind.map(({ readers }) => readers)].flat()) {
+      reader.reject(new UnavailableError(reason))
+    }
+    inFlight.clear()
+    parked = []
+    behind = []
+  }
 
   return {
     wait(by, wait) {
@@ -117,15 +129,10 @@ export function pendingReads(runtime: Runtime, options: PendingReadOptions): Pen
     get waitsForLeader() {
       return parked.length > 0
     },
+    failAll,
     end(reason) {
       endReason = reason
-      const rest = [parked, queued.quorum, queued.lease, ...inFlight.values()]
-      for (const reader of [...rest, ...behind.map(({ readers }) => readers)].flat()) {
-        reader.reject(new UnavailableError(reason))
-      }
-      inFlight.clear()
-      parked = []
-      behind = []
+      failAll(reason)
     },
   }
 }

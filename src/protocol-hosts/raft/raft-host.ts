@@ -58,6 +58,7 @@ const names = optionNames<RaftHostOptions>({
   snapshotEveryEntries: true,
   snapshotEveryBytes: true,
   keepEntries: true,
+  keepBytes: true,
   commandBytesMax: true,
   proposalsMax: true,
   proposalBytesMax: true,

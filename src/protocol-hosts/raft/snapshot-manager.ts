@@ -33,6 +33,8 @@ export interface SnapshotManagerOptions {
   readonly silentMs: number
   /** Returns the term and the configuration at an applied index. */
   markAt(index: number): SnapshotMark | undefined
+  /** Returns the first entry to keep behind a snapshot at this index. */
+  keepFrom(index: number): number
   push(input: RaftInput): void
   /** Called after a snapshot has been installed. */
   replaced(mark: SnapshotMark): void
@@ -53,7 +55,7 @@ export interface SnapshotManager {
 
 export function createSnapshotManager(options: SnapshotManagerOptions): SnapshotManager {
   const { runtime, observer, machine, storage, applier, push } = options
-  const { keepEntries, snapshotEveryBytes, snapshotEveryEntries } = options.limits
+  const { snapshotEveryBytes, snapshotEveryEntries } = options.limits
   const ending = new AbortController()
   const transfers = new Set<Channel>()
   const incoming = new WeakSet<Channel>()
@@ -71,7 +73,7 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
     applier.resetBytes()
     await storage.saveSnapshot(mark, machine.snapshot())
     index = mark.index
-    const keepFrom = Math.max(1, Math.min(mark.index + 1, mark.index + 1 - keepEntries))
+    const keepFrom = options.keepFrom(mark.index)
     push({ kind: 'compact', mark, keepFrom })
     options.writer.job(() => storage.compact(mark, keepFrom))
     observer.event('raftSnapshotSaved', { index: mark.index })

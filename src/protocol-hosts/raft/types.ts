@@ -29,7 +29,7 @@ export interface RaftHost extends AsyncDisposable {
   status(): RaftHostStatus
   /**
    * Commits a command through the leader, and returns the result from this member's state machine.
-   * @throws {UnavailableError} There is no leader, or the queue is full. Nothing happened.
+   * @throws {UnavailableError} There is no leader, the queue is full, or this member's disk is stalled. Nothing happened.
    * @throws {OutcomeUnknownError} The command may be applied now or later. Retry it in the same session.
    */
   propose(command: Uint8Array, options: WaitOptions): Promise<Uint8Array>
@@ -52,13 +52,13 @@ export interface RaftHost extends AsyncDisposable {
    */
   compact(): Promise<number>
   /**
-   * Calls back after each change of role, term, leader or configuration.
+   * Calls back after each change of role, term, leader, configuration or `diskStalled`.
    * @returns A function that unsubscribes.
    */
   observe(changed: (status: RaftHostStatus) => void): () => void
   /** Resolves when the member stops because its disk failed, or it was removed or closed. */
   readonly stopped: Promise<StopReason>
-  /** Hands leadership over if it has it, then stops. */
+  /** Hands leadership over if it has it, then stops. It waits five seconds, or two election timeouts, for a stalled disk. */
   close(): Promise<void>
 }
 
@@ -89,7 +89,7 @@ export interface RaftHostStatus extends RaftStatus {
   readonly applied: number
   readonly snapshotIndex: number
   readonly logBytes: number
-  /** `true` while a write has been unfinished for two election timeouts. The member cannot lead until it ends. */
+  /** `true` while a write has been unfinished for two election timeouts. The member does not campaign until it ends. */
   readonly diskStalled?: boolean
 }
 

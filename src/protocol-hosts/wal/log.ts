@@ -2,6 +2,7 @@
  * Appends to the log, with one write and one sync for each group. A failed write is rolled back. After a failed sync the state
  * of the disk is unknown, so the log rejects further calls.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   InvalidArgumentError,
   OutcomeUnknownError,
@@ -70,7 +71,10 @@ function writableLog(
   }
 
   function markFailed(what: string, cause: unknown): OutcomeUnknownError {
-    failure = new OutcomeUnknownError(`${folder}: ${what}; open the log again`, { cause })
+    failure = new OutcomeUnknownError(
+      `${folder}: ${what} (${errorMessage(cause)}); open the log again`,
+      { cause },
+    )
     return failure
   }
 
@@ -97,7 +101,9 @@ function writableLog(
       await tail.file.writeAt(tail.position, group)
     } catch (cause) {
       if (outcomeOf(cause) !== 'not-applied') await rollBack(cause)
-      throw new UnavailableError(`${folder}: nothing was written`, { cause })
+      throw new UnavailableError(`${folder}: nothing was written: ${errorMessage(cause)}`, {
+        cause,
+      })
     }
     const { position, sequence } = tail
     tail = { ...tail, position: position + size, sequence: sequence + records.length, chain }

@@ -2,6 +2,7 @@
  * Creates a segment. Its header, opening record and directory entry are synced before the first append, so a crash in between
  * loses nothing that was acknowledged.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { Disk, DiskFile } from '../../runtime/disk.ts'
 import { encodeRecord, encodeSegmentHeader, recordBytes, segmentHeaderBytes } from './format.ts'
@@ -43,14 +44,18 @@ export async function createSegment(disk: Disk, options: SegmentOptions): Promis
     await file.writeAt(0, bytes)
   } catch (cause) {
     await discard(disk, folder, path, file)
-    throw new UnavailableError(`${folder}: no new segment could be made`, { cause })
+    throw new UnavailableError(`${folder}: no new segment could be made: ${errorMessage(cause)}`, {
+      cause,
+    })
   }
   try {
     await file.sync()
     await disk.syncDirectory(folder)
   } catch (cause) {
     await file.close()
-    throw new OutcomeUnknownError(`${path} may or may not be durable`, { cause })
+    throw new OutcomeUnknownError(`${path} may or may not be durable: ${errorMessage(cause)}`, {
+      cause,
+    })
   }
   const start = bytes.length
   return { segment, file, start, position: start, sequence: options.sequence + 1, chain }
@@ -76,7 +81,10 @@ async function discard(disk: Disk, folder: string, path: string, file: DiskFile)
     await disk.remove(path)
     await disk.syncDirectory(folder)
   } catch (cause) {
-    throw new OutcomeUnknownError(`${path}: an unfinished segment stayed behind`, { cause })
+    throw new OutcomeUnknownError(
+      `${path}: an unfinished segment stayed behind: ${errorMessage(cause)}`,
+      { cause },
+    )
   }
 }
 

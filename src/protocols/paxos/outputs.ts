@@ -7,6 +7,7 @@ import type { Message } from './message.ts'
 import {
   acceptors,
   emptyOutputs,
+  isDiskStalled,
   type Leadership,
   type PaxosState,
   send,
@@ -19,7 +20,7 @@ export function retransmit(state: PaxosState, lead: Leadership): void {
   lead.mustBeat = lead.hasWon
   for (const to of acceptors(state)) {
     const end = lead.promisedTo.get(to) ?? lead.start - 1
-    if (end === Number.MAX_SAFE_INTEGER) continue
+    if (end === Number.MAX_SAFE_INTEGER || isDiskStalled(state)) continue
     sendDurably(state, to, { kind: 'prepare', ballot: lead.ballot, start: end + 1 })
   }
   sendAccepts(state, lead, (slot, to) => {
@@ -74,6 +75,7 @@ export function take(state: PaxosState): PaxosOutputs {
   state.out = emptyOutputs()
   if (records.length === 0) return { ...out, write: undefined }
   state.records = []
+  state.diskCheckAtMs = Math.min(state.diskCheckAtMs, state.nowMs + state.options.electionMs)
   state.ticket++
   const sync = records.some(({ kind }) => kind !== 'commit')
   return { ...out, write: { ticket: writeSequence, records, sync } }

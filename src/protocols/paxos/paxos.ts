@@ -13,6 +13,7 @@ import {
   requestSnapshotChunk,
   sendChosen,
 } from './multi-decree/catch-up.ts'
+import { checkDisk, isBacklogFull, onWritten } from './multi-decree/disk-stall.ts'
 import { campaign, onAccepted, onPromise, onRefused, proposeNext } from './multi-decree/leader.ts'
 import { onHeartbeatReply, onRead, settleReads } from './multi-decree/linearizable-reads.ts'
 import { onLeave, onReleased, retireIfRemoved, sendLeave } from './multi-decree/member-removal.ts'
@@ -22,6 +23,7 @@ import { retransmit } from './outputs.ts'
 import {
   currentConfiguration,
   emptyOutputs,
+  isDiskStalled,
   type PaxosState,
   record,
   resetElectionTimer,
@@ -56,6 +58,8 @@ export function paxos(options: PaxosOptions, durable: DurableState, nowMs: numbe
     releasedBy: [],
     ticket: 1,
     ticketDurable: 0,
+    diskCheckAtMs: Number.POSITIVE_INFINITY,
+    missedDiskChecks: 0,
     records: [],
     own: [],
     out: emptyOutputs(),
@@ -81,7 +85,7 @@ export function step(state: PaxosState, input: PaxosInput, nowMs: number): void 
       onMessage(state, input.message)
       break
     case 'written':
-      state.ticketDurable = Math.max(state.ticketDurable, input.ticket)
+      onWritten(state, input.ticket)
       break
     case 'propose':
       onPropose(state, input.id, input.data)
@@ -112,8 +116,11 @@ function deliverToSelf(state: PaxosState): boolean {
   return true
 }
 
+const bringsValues: readonly Message['kind'][] = ['accept', 'learned', 'snapshot-piece']
+
 function onMessage(state: PaxosState, message: Message): void {
   if (message.to !== state.options.id) return
+  if (isBacklogFull(state) && bringsValues.includes(message.kind)) return
   if ('ballot' in message) state.seenRound = Math.max(state.seenRound, message.ballot.round)
   switch (message.kind) {
     case 'prepare':
@@ -166,7 +173,8 @@ function onMessage(state: PaxosState, message: Message): void {
 function onPropose(state: PaxosState, id: string, data: Uint8Array): void {
   const { lead, options } = state
   if (lead === undefined || !lead.hasWon) state.out.refused.push({ id, reason: 'not-leader' })
-  else if (lead.queue.length >= options.queueMax) state.out.refused.push({ id, reason: 'full' })
+  else if (lead.queue.length >= options.queueMax || isBacklogFull(state))
+    state.out.refused.push({ id, reason: 'full' })
   else lead.queue.push({ id, value: { kind: 'command', data } })
 }
 
@@ -180,6 +188,7 @@ function onSnapshot(state: PaxosState, bytes: Uint8Array, keep: number): void {
 }
 
 function onTime(state: PaxosState): void {
+  checkDisk(state)
   const { nowMs, options, durable, lead } = state
   if (nowMs >= state.beatAtMs) {
     state.beatAtMs = nowMs + options.heartbeatMs
@@ -209,11 +218,12 @@ export function deadlineMs({
   isRetiring,
   beatAtMs,
   electionAtMs,
+  diskCheckAtMs,
 }: PaxosState): number {
   const needsHeartbeat =
     lead !== undefined || download !== undefined || !durable.admitted || isRetiring
   const electionMs = lead === undefined ? electionAtMs : Number.POSITIVE_INFINITY
-  return Math.min(needsHeartbeat ? beatAtMs : Number.POSITIVE_INFINITY, electionMs)
+  return Math.min(needsHeartbeat ? beatAtMs : Number.POSITIVE_INFINITY, electionMs, diskCheckAtMs)
 }
 
 /** Reports a member's role and progress. */
@@ -231,5 +241,6 @@ export function status(state: PaxosState): PaxosStatus {
     lastSlot: Math.max(commit, ...entries.keys()),
     configuration: currentConfiguration(state),
     isChanging: configurations.length > 1,
+    diskStalled: isDiskStalled(state),
   }
 }

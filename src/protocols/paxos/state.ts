@@ -34,6 +34,10 @@ export interface PaxosState {
   /** The ticket of the next write. */
   ticket: number
   ticketDurable: number
+  /** When unfinished writes are next checked for progress. Infinite if there are none. */
+  diskCheckAtMs: number
+  /** The checks in a row that found no progress. */
+  missedDiskChecks: number
   records: DurableRecord[]
   /** Messages to this member itself, delivered when the write with their ticket is durable. */
   own: { readonly ticket: number; readonly message: Message }[]
@@ -78,6 +82,8 @@ export interface Leadership {
   readonly confirmed: Map<NodeId, number>
   queue: { readonly id: string; readonly value: Value }[]
   reads: PendingRead[]
+  /** The slot that tests the disks of the others while this one makes no progress. See `disk-stall.ts`. */
+  diskProbe?: { readonly slot: number; readonly acceptedBy: NodeId[]; isLate: boolean } | undefined
 }
 
 export interface PendingRead {
@@ -122,7 +128,12 @@ export function sendDurably(state: PaxosState, to: NodeId, body: MessageBody): v
   const message: Message = { from: state.options.id, to, ...body }
   const writeSequence = state.records.length > 0 ? state.ticket : state.ticket - 1
   if (to === state.options.id) state.own.push({ ticket: writeSequence, message })
-  else state.out.sendAfter.push({ ticket: writeSequence, message })
+  // Messages would pile up behind a stalled write without limit. Lost ones are sent again.
+  else if (!isDiskStalled(state)) state.out.sendAfter.push({ ticket: writeSequence, message })
+}
+
+export function isDiskStalled({ missedDiskChecks }: PaxosState): boolean {
+  return missedDiskChecks >= 2
 }
 
 /** Uniform in [0, 1): a hash of the seed and of how many draws there were. */

@@ -148,4 +148,6 @@ export interface PaxosStatus {
   readonly configuration: Configuration
   /** Whether a chosen configuration is not yet in force. */
   readonly isChanging: boolean
+  /** `true` while a write has been unfinished for two election timeouts. The member does not campaign until it ends. */
+  readonly diskStalled?: boolean
 }

@@ -5,6 +5,7 @@
  * - The quorum check makes an isolated leader step down, so that the other two cannot keep it in office.
  */
 
+import { isDiskStalled } from './disk-stall.ts'
 import { becomeLeader, endLeadership } from './leader/leadership.ts'
 import { failForwarded } from './leader/proposals.ts'
 import { failForwardedReads } from './leader/reads.ts'
@@ -69,7 +70,7 @@ export function isSticky(state: RaftState): boolean {
  * may be the only one with that entry, and the others would wait for its vote for ever.
  */
 export function mayCampaign(state: RaftState): boolean {
-  if (state.installing !== undefined) return false
+  if (state.installing !== undefined || isDiskStalled(state)) return false
   if (state.awaitsFounders && lastIndexOf(state.log) === 0) return false
   for (let at = state.configurations.length - 1; at >= 0; at--) {
     const placed = state.configurations[at]

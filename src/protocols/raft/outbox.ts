@@ -3,6 +3,7 @@
  * the ticket of the write that must be durable first.
  */
 
+import { isDiskStalled } from './disk-stall.ts'
 import type { MemberId } from './log/entry.ts'
 import { entriesBetween, lastIndexOf } from './log/log.ts'
 import type { Message, MessageBody } from './message.ts'
@@ -83,8 +84,10 @@ export function drain(state: RaftState): RaftOutputs {
     ended: outbox.ended.splice(0),
     sendSnapshot: outbox.sendSnapshot.splice(0),
     install: outbox.install,
+    lostEntries: outbox.lostEntries,
   }
   outbox.install = undefined
+  outbox.lostEntries = undefined
   return outputs
 }
 
@@ -96,7 +99,8 @@ function isEmpty(outbox: Outbox): boolean {
     outbox.refused.length === 0 &&
     outbox.ended.length === 0 &&
     outbox.sendSnapshot.length === 0 &&
-    outbox.install === undefined
+    outbox.install === undefined &&
+    outbox.lostEntries === undefined
   )
 }
 
@@ -108,7 +112,8 @@ function sortMessages(state: RaftState): Pick<RaftOutputs, 'send' | 'sendAfter'>
     const behind = message.kind === 'append-reply' && message.index > log.durable
     const writeSequence = needs === 'log' && behind ? disk.ticket : disk.ballotTicket
     if (needs === 'nothing' || writeSequence <= disk.written) now.push(message)
-    else after.push({ ticket: writeSequence, message })
+    // Replies would pile up behind a stalled write without limit. Raft asks again for a lost one.
+    else if (!isDiskStalled(state)) after.push({ ticket: writeSequence, message })
   }
   outbox.messages.length = 0
   return { send: now, sendAfter: after }
@@ -120,6 +125,7 @@ function nextWrite(state: RaftState): RaftWrite | undefined {
   const grows = last > log.taken
   const sync = grows || disk.ballotDue || log.cutDue
   if (!sync && !(disk.commitDue && disk.commit < state.commit)) return undefined
+  if (disk.written === disk.ticket) disk.checkAtMs = state.nowMs + state.settings.electionMs
   const writeSequence = ++disk.ticket
   const entries = grows ? entriesBetween(log, log.taken + 1, last) : []
   // While a snapshot is being put in place the log takes no entries, and a new vote may be written before or

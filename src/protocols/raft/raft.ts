@@ -2,6 +2,7 @@
  * The entry points of Raft. `step` dispatches inputs, and `take` collects outputs.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { checkDisk, onDiskProgress } from './disk-stall.ts'
 import {
   becomeCandidate,
   becomeFollower,
@@ -101,6 +102,7 @@ function onSnapshotReceived(
 }
 
 function onTime(state: RaftState): void {
+  if (!checkDisk(state)) becomeFollower(state, state.term, undefined)
   const { lead: leadership, nowMs } = state
   expireForwarded(state)
   expireForwardedReads(state)
@@ -129,6 +131,7 @@ function onWritten(state: RaftState, writeSequence: number): void {
   const { disk, log } = state
   if (writeSequence <= disk.written || writeSequence > disk.ticket) return
   disk.written = writeSequence
+  onDiskProgress(state)
   confirmWrites(log, writeSequence)
   countOwnVote(state)
   advanceCommit(state)
@@ -141,6 +144,7 @@ export function deadlineMs(state: RaftState): number {
     leadership === undefined
       ? state.electionAtMs
       : Math.min(leadership.heartbeatAtMs, leadership.quorumCheckAtMs)
+  deadline = Math.min(deadline, state.disk.checkAtMs)
   if (handover !== undefined) deadline = Math.min(deadline, handover.deadlineMs)
   // Both are in order of their deadlines: the first is the earliest.
   for (const waitingUntilMs of [...firstDeadline(asked), ...firstDeadline(forwarded)]) {

@@ -47,6 +47,8 @@ export function raft(options: RaftOptions, restored: RestoredState, nowMs: numbe
       ballotDue: false,
       commit: restored.commit,
       commitDue: false,
+      checkAtMs: Infinity,
+      missedChecks: 0,
     },
     outbox: emptyOutbox(),
   }

@@ -7,7 +7,7 @@ import type { Configuration, MemberId, SnapshotMark } from './log/entry.ts'
 import type { Log } from './log/log.ts'
 import type { Message } from './message.ts'
 import type { Settings } from './settings.ts'
-import type { Accepted, Refusal, Role } from './types.ts'
+import type { Accepted, RaftOutputs, Refusal, Role } from './types.ts'
 
 export interface RaftState {
   readonly settings: Settings
@@ -68,6 +68,10 @@ export interface DiskView {
   ballotDue: boolean
   commit: number
   commitDue: boolean
+  /** When unfinished writes are next checked for progress. `Infinity` if there are none. */
+  checkAtMs: number
+  /** The checks in a row that found no progress. */
+  missedChecks: number
 }
 
 /** When a message may leave: at once, when term and vote are durable, or when the log is, too. */
@@ -81,6 +85,7 @@ export interface Outbox {
   readonly ended: { readonly id: string; readonly ok: boolean }[]
   readonly sendSnapshot: { readonly to: MemberId; readonly term: number }[]
   install: SnapshotMark | undefined
+  lostEntries?: RaftOutputs['lostEntries']
 }
 
 export interface Leadership {
@@ -112,6 +117,8 @@ export interface Leadership {
   sendDue: boolean
   /** Whether removed members are due one last message, after which they are dropped. */
   farewellDue: boolean
+  /** The entry that tests the disks of the others while this one makes no progress. See `disk-stall.ts`. */
+  diskProbe?: { readonly index: number; isLate: boolean } | undefined
 }
 
 export interface WaitingRead {

@@ -130,6 +130,10 @@ export interface RaftOutputs {
    * hold a new term or vote, and may be carried out before or after.
    */
   readonly install: SnapshotMark | undefined
+  /** Followers that no longer have the entries that they acknowledged up to `index`. Report them: their disks lose data. */
+  readonly lostEntries?:
+    | readonly { readonly member: MemberId; readonly index: number }[]
+    | undefined
 }
 
 export interface Accepted {

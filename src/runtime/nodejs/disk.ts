@@ -58,7 +58,7 @@ export function nodeDisk(): Disk {
       const handle = await withDiskErrors(`open ${path}`, open(path, constants.O_RDONLY))
       try {
         await handle.sync().catch((cause: unknown) => {
-          throw new OutcomeUnknownError(`the sync of ${path} failed`, { cause })
+          throw new OutcomeUnknownError(`the sync of ${path} failed: ${describe(cause)}`, { cause })
         })
       } finally {
         await handle.close()
@@ -121,7 +121,7 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
       } catch (cause) {
         if (done === 0) throw toDiskError(`write ${path}`, cause)
         throw new OutcomeUnknownError(
-          `the write of ${path} stopped after ${done} of ${bytes.length} bytes`,
+          `the write of ${path} stopped after ${done} of ${bytes.length} bytes: ${describe(cause)}`,
           { cause },
         )
       }
@@ -136,7 +136,9 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
       try {
         await handle.datasync()
       } catch (cause) {
-        syncFailure = new OutcomeUnknownError(`the sync of ${path} failed`, { cause })
+        syncFailure = new OutcomeUnknownError(`the sync of ${path} failed: ${describe(cause)}`, {
+          cause,
+        })
         throw syncFailure
       }
     },
@@ -165,10 +167,15 @@ async function withDiskErrors<Value>(action: string, work: Promise<Value>): Prom
 /** An I/O error can occur midway, so its outcome is unknown. Other errors occur before any change. */
 function toDiskError(action: string, cause: unknown): UnavailableError | OutcomeUnknownError {
   const code = codeOf(cause)
-  const message = `could not ${action}: ${code}`
+  const message = `could not ${action}: ${describe(cause)}`
   return code === 'EIO'
     ? new OutcomeUnknownError(message, { cause })
     : new UnavailableError(message, { cause, details: { system: code } })
+}
+
+function describe(cause: unknown): string {
+  const code = codeOf(cause)
+  return code === 'ENOSPC' ? 'ENOSPC (the disk is full)' : code
 }
 
 function codeOf(cause: unknown): string {

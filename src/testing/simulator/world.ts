@@ -126,6 +126,11 @@ export interface FaultControl {
   heal(): void
   /** Sets the share of datagrams and change notifications that are lost, from 0 to 1. */
   loss(share: number): void
+  /**
+   * Keeps the file operations and commits of a machine from finishing, until healed.
+   * @returns A function that ends this fault alone.
+   */
+  hangDisk(machine: string): () => void
   /** Moves a machine's wall clock. */
   stepWallClock(machine: string, byMs: number): void
 }

@@ -13,6 +13,7 @@ describe('a cluster under faults', () => {
     expectClean(report, seeds / 2)
     expect(report.reached['a lease was granted']).toBe(seeds)
     expect(report.reached['a snapshot was taken']).toBeGreaterThan(0)
+    expect(report.reached['a leader with a hung disk was replaced']).toBeGreaterThan(0)
     expect(report.reached['there were several leaders']).toBeGreaterThan(0)
   })
 })

@@ -1,12 +1,19 @@
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../../src/testing/index.ts'
-import { clusterFaults, clusterScenario } from '../../scenarios/cluster/cluster.sim.ts'
+import { clusterMutantFaults, clusterScenario } from '../../scenarios/cluster/cluster.sim.ts'
 import { mutants } from '../../scenarios/cluster/mutants.sim.ts'
 
 const options = { durationMs: 10_000, livenessMs: 300_000 } as const
 
 describe('the checkers find that', () => {
-  for (const { name, verdicts, setup, seeds, firstSeed = 1, faults = clusterFaults } of mutants) {
+  for (const {
+    name,
+    verdicts,
+    setup,
+    seeds,
+    firstSeed = 1,
+    faults = clusterMutantFaults,
+  } of mutants) {
     it(`G-14: ${name}`, async () => {
       const report = await simulate(
         { ...options, faults, seeds, firstSeed },

@@ -4,7 +4,11 @@ import { expectClean, simulate } from '../../../src/testing/index.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { SimulateOptions } from '../../../src/testing/simulator/world.ts'
 import { mutantScenarios } from '../../scenarios/paxos/mutants.sim.ts'
-import { paxosScenario, paxosScenarioFaults } from '../../scenarios/paxos/paxos.sim.ts'
+import {
+  paxosMutantFaults,
+  paxosScenario,
+  paxosScenarioFaults,
+} from '../../scenarios/paxos/paxos.sim.ts'
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 
 const seeds = seedBudget({ short: 30, long: 60 })
@@ -30,6 +34,7 @@ describe('Paxos under faults', () => {
       'stopped: removed',
       'unknown',
       'killed soon after an answer',
+      'a leader with a hung disk was replaced',
     ]) {
       expect(report.reached[label], label).toBeGreaterThan(0)
     }
@@ -61,8 +66,8 @@ describe('negative controls: each bug is found', () => {
     const scenario = mutantScenarios[name]
     if (scenario === undefined) throw new Error('there is no such bug')
     const faults: readonly FaultKind[] = name.includes('lost its disk')
-      ? [...paxosScenarioFaults, 'machine-loss']
-      : paxosScenarioFaults
+      ? [...paxosMutantFaults, 'machine-loss']
+      : paxosMutantFaults
     const report = await simulate(
       { ...options, faults, firstSeed, seeds: 120 },
       paxosScenario(scenario),

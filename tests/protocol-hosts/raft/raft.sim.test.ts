@@ -2,7 +2,11 @@ import { env } from 'node:process'
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../../src/testing/index.ts'
 import { mutants } from '../../scenarios/raft/mutants.sim.ts'
-import { raftScenario, raftScenarioFaults } from '../../scenarios/raft/raft.sim.ts'
+import {
+  raftMutantFaults,
+  raftScenario,
+  raftScenarioFaults,
+} from '../../scenarios/raft/raft.sim.ts'
 import { isLongRun } from '../../scenarios/seed-budget.sim.ts'
 
 const seeds = Number(env.HOLDFAST_SEEDS ?? (isLongRun ? 40 : 12))
@@ -25,6 +29,7 @@ describe('a cluster under faults', () => {
       'an outcome was unknown',
       'a doubt was cleared',
       'a member stopped because of its disk',
+      'a leader with a hung disk was replaced',
     ]) {
       expect(report.reached[label] ?? 0, label).toBeGreaterThan(0)
     }
@@ -35,14 +40,7 @@ describe('a cluster under faults', () => {
 const bugSeeds = Number(env.HOLDFAST_BUG_SEEDS ?? 400)
 
 describe('the checkers of the scenario find', () => {
-  for (const {
-    name,
-    breaks,
-    bug,
-    faults = raftScenarioFaults,
-    lastsMs,
-    firstSeed = 1,
-  } of mutants) {
+  for (const { name, breaks, bug, faults = raftMutantFaults, lastsMs, firstSeed = 1 } of mutants) {
     it(`G-14, ${breaks}: ${name}`, async () => {
       const longer = lastsMs === undefined ? {} : { durationMs: lastsMs, faultsMax: 60 }
       const report = await simulate(

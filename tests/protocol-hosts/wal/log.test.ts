@@ -281,6 +281,19 @@ describe('a disk in trouble', () => {
     })
   })
 
+  it('names the reason of the system in the message', async () => {
+    await inVirtualTime(async (_world, own) => {
+      const state = troubled(own)
+      const { log } = await open(state.disk)
+      await append(log, 'one')
+      state.trouble = 'full'
+      await expect(append(log, 'x')).rejects.toThrow(/nothing was written: no space/)
+      await expect(append(log, 'z'.repeat(5_000))).rejects.toThrow(/no new segment .*: no space/)
+      state.trouble = 'sync'
+      await expect(append(log, 'x')).rejects.toThrow(/the sync failed/)
+    })
+  })
+
   it('RF-1: a failed sync leaves it open, and the log takes nothing more', async () => {
     await inVirtualTime(async (_world, own) => {
       const state = troubled(own)

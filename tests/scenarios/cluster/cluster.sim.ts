@@ -8,7 +8,9 @@
  *   ghost, order, news                  the checker of the registry
  *   record                              every record and counter is linearizable
  *   agreement                           in the end all members hold the same state, to the letter
+ *   hung disk                           after that, the leader's disk hangs, and a write and a read must succeed
  */
+import { errorMessage } from '../../../src/errors/describe-error.ts'
 import { isHoldfastError } from '../../../src/errors.ts'
 import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
@@ -19,7 +21,8 @@ import { leaseWorkload } from './lease-workload.sim.ts'
 import { checkRecords, useRecords } from './record-workload.sim.ts'
 import { registryWorkload } from './registry-workload.sim.ts'
 
-export const clusterFaults: readonly FaultKind[] = [
+/** The seeds that find the mutants depend on this list. */
+export const clusterMutantFaults: readonly FaultKind[] = [
   'kill',
   'machine-crash',
   'pause',
@@ -35,6 +38,8 @@ export const clusterFaults: readonly FaultKind[] = [
   'monotonic-drift',
   'wall-clock-step',
 ]
+
+export const clusterFaults: readonly FaultKind[] = [...clusterMutantFaults, 'disk-hang']
 
 export interface ClusterScenarioOptions
   extends Pick<ClusterWorldOptions, 'setup' | 'through' | 'members' | 'snapshotEveryEntries'> {
@@ -65,7 +70,10 @@ export function clusterScenario(options: ClusterScenarioOptions = {}): (world: W
     if (parts.includes('records')) recordClients(world, cluster, lastsMs)
     world.client('restless operator', (runtime) => changeLeaders(world, cluster, runtime, lastsMs))
     if (compared) {
-      world.afterHealing('all members hold the same', (runtime) => agree(world, cluster, runtime))
+      world.afterHealing('all members hold the same', async (runtime) => {
+        await agree(world, cluster, runtime)
+        await outliveHungDisk(world, cluster, runtime)
+      })
     }
   }
 }
@@ -124,4 +132,24 @@ async function agree(world: World, cluster: ClusterWorld, runtime: Runtime): Pro
     }
     return
   }
+}
+
+async function outliveHungDisk(
+  world: World,
+  cluster: ClusterWorld,
+  runtime: Runtime,
+): Promise<void> {
+  const leader = cluster.leader()
+  if (leader === undefined || cluster.machines.length < 3) return
+  const stores = cluster.connect(runtime, { readFrom: 'any' })
+  const resume = world.faults.hangDisk(leader.name)
+  try {
+    await stores.records.put({ space: 'hung disk', key: 'k', value: 'v', expected: 'absent' })
+    await stores.records.get('hung disk', 'k')
+  } catch (error) {
+    world.fail('hung disk', `with the disk of ${leader.name} hung: ${errorMessage(error)}`)
+  }
+  resume()
+  await stores.close()
+  world.reached('a leader with a hung disk was replaced')
 }

@@ -3,7 +3,8 @@
  * machines lose power, links break, datagrams are lost, doubled and late, and disks fail.
  *
  * Checked after every event: what any member believes chosen in a slot is what all believe. In the end: the
- * clients' history is that of one copy, in which each command happened once, and the members agree.
+ * clients' history is that of one copy, in which each command happened once, and the members agree. Then the
+ * leader's disk hangs, and another member must take over.
  */
 import { outcomeOf } from '../../../src/errors.ts'
 import { paxosClient } from '../../../src/protocol-hosts/paxos/client.ts'
@@ -32,7 +33,8 @@ import {
 } from '../../../src/verification/index.ts'
 import { keyValueMachine, type StoreCommand } from './key-value.sim.ts'
 
-export const paxosScenarioFaults: readonly FaultKind[] = [
+/** The seeds that find the mutants depend on this list. */
+export const paxosMutantFaults: readonly FaultKind[] = [
   'kill',
   'machine-crash',
   'pause',
@@ -46,6 +48,8 @@ export const paxosScenarioFaults: readonly FaultKind[] = [
   'disk-full',
   'sync-failure',
 ]
+
+export const paxosScenarioFaults: readonly FaultKind[] = [...paxosMutantFaults, 'disk-hang']
 
 export interface PaxosScenarioOptions {
   readonly quorums?: Quorums
@@ -126,6 +130,7 @@ export function paxosScenario(setup: PaxosScenarioOptions = {}): Scenario {
         world.fail('not linearizable', shownHistory(group.history))
       }
       world.reached(`verdict ${report.verdict}`)
+      await outliveHungDisk(world, runtime, group)
     })
   }
 }
@@ -334,6 +339,29 @@ async function convergence(world: World, runtime: Runtime, group: Group): Promis
     await sleep(runtime.timers, 100)
   }
   if (group.chosen.size > 0) world.reached('all members know the same')
+}
+
+async function outliveHungDisk(world: World, runtime: Runtime, { states }: Group): Promise<void> {
+  const leads = (name: string): boolean => states.get(name)?.state.lead?.hasWon === true
+  const leader = [...states.keys()].find(leads)
+  const [placed, pending] = states.get(leader ?? '')?.state.durable.configurations ?? []
+  if (leader === undefined || placed === undefined || pending !== undefined) return
+  const { members } = placed.configuration
+  const requester = await paxosClient(runtime, {
+    address: `${runtime.identity.machine}:0`,
+    members: members.map((name) => `${name}:7400`),
+  })
+  const command = new TextEncoder().encode(JSON.stringify({ type: 'delete', key: 'unread' }))
+  const write = (): Promise<unknown> =>
+    requester.command(command, { timeoutMs: 2_000 }).catch(() => undefined)
+  const resume = world.faults.hangDisk(leader)
+  for (let tries = 0; !(await write()) || leads(leader); tries++) {
+    if (tries === 20) world.fail('hung disk', `nobody took over from ${leader}`)
+    await sleep(runtime.timers, 300)
+  }
+  resume()
+  await requester.close()
+  world.reached('a leader with a hung disk was replaced')
 }
 
 function shownHistory(history: readonly Step[]): string {

@@ -11,6 +11,7 @@
  *   misfed            the machine gets each index once, in order.
  *   fault             no member stops for another reason than its disk, its removal or its closing.
  *   progress          after healing every member serves again, and all agree on the state.
+ *   hung disk         after that, the leader's disk hangs, and another member must commit a command.
  */
 import { raftInvariants } from '../../../src/protocols/raft/invariants.ts'
 import { lastIndexOf } from '../../../src/protocols/raft/log/log.ts'
@@ -20,11 +21,12 @@ import { sleep } from '../../../src/runtime/sleep.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { linearizable } from '../../../src/verification/checker.ts'
-import { type KvInput, type KvOutput, kvModel } from './kv-machine.sim.ts'
+import { encodeCommand, type KvInput, type KvOutput, kvModel } from './kv-machine.sim.ts'
 import type { Bug, LiveMember, ScenarioContext } from './raft-contract.sim.ts'
 import { memberProgram } from './raft-member.sim.ts'
 
-export const raftScenarioFaults: readonly FaultKind[] = [
+/** The seeds that find the mutants depend on this list. */
+export const raftMutantFaults: readonly FaultKind[] = [
   'kill',
   'machine-crash',
   'pause',
@@ -41,6 +43,8 @@ export const raftScenarioFaults: readonly FaultKind[] = [
   'monotonic-drift',
   'machine-loss',
 ]
+
+export const raftScenarioFaults: readonly FaultKind[] = [...raftMutantFaults, 'disk-hang']
 
 export interface RaftScenarioOptions {
   /** Voters; one seed in eight has five. Default 3. */
@@ -112,6 +116,30 @@ async function allServeAndAgree(context: ScenarioContext, runtime: Runtime): Pro
   while (!allServe()) await rest()
   context.phase = 'quiet'
   while (!agree(members(context))) await rest()
+  await outliveHungDisk(context, runtime)
+}
+
+async function outliveHungDisk(context: ScenarioContext, runtime: Runtime): Promise<void> {
+  const { world, live } = context
+  const all = members(context)
+  const leader = all.find(({ host }) => host.status().role === 'leader')
+  const [machine] = [...live].find(([, member]) => member === leader) ?? []
+  const { voters = [], outgoing = [] } = leader?.host.status().configuration ?? {}
+  const others = all.filter((member) => member !== leader && voters.includes(member.id))
+  if (machine === undefined || outgoing.length > 0 || others.length * 2 <= voters.length) return
+  const input = { type: 'put', key: 'unread', value: '' } as const
+  const command = encodeCommand({ session: 'hung disk', sequence: 1, lowest: 1, input })
+  const propose = (member: LiveMember | undefined): Promise<unknown> | undefined =>
+    member?.host.propose(command, { timeoutMs: 300 }).catch(() => undefined)
+  const successor = (): LiveMember | undefined =>
+    members(context).find((member) => member !== leader && member.host.status().role === 'leader')
+  const resume = world.faults.hangDisk(machine)
+  for (let tries = 0; !(await propose(successor())); tries++) {
+    if (tries === 30) world.fail('hung disk', `nobody took over from ${leader?.id}`)
+    await Promise.all([propose(leader), sleep(runtime.timers, 100)])
+  }
+  resume()
+  world.reached('a leader with a hung disk was replaced')
 }
 
 /** Members that run, by the word of the latest leader; none while it is not followed by a majority. */

@@ -35,6 +35,7 @@ export async function openPaxosLog(options: LogOptions): Promise<ReplicatedLog> 
     folder,
     address: addressOf(id),
     machine: toPaxosMachine(replica, progress),
+    observer: node.observer,
     genesis: { configuration, alpha: 16 },
     snapshotEvery: snapshotEveryEntries,
     keep: snapshotEveryEntries / 10,

@@ -2,6 +2,7 @@
  * A member's folder holds `identity`, `log/` and `snapshots/`. The member acknowledges nothing before the log exists, and the
  * log discards only entries that a durable snapshot covers.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { RaftWrite } from '../../../protocols/raft/types.ts'
@@ -77,7 +78,10 @@ function createStorage(runtime: Runtime, recovered: RecoveredStorage): RaftStora
       await disk.rename(source, snapshotPath(folders.snapshots, mark))
       await disk.syncDirectory(folders.snapshots)
     } catch (cause) {
-      failure = new OutcomeUnknownError('a snapshot may or may not be in place', { cause })
+      failure = new OutcomeUnknownError(
+        `a snapshot may or may not be in place: ${errorMessage(cause)}`,
+        { cause },
+      )
       throw failure
     }
     snapshot = mark
@@ -99,7 +103,10 @@ function createStorage(runtime: Runtime, recovered: RecoveredStorage): RaftStora
     } catch (cause) {
       await disk.remove(path).catch(() => undefined)
       if (cause instanceof InvalidArgumentError) throw cause
-      throw new UnavailableError(`no snapshot at ${mark.index} could be saved`, { cause })
+      throw new UnavailableError(
+        `no snapshot at ${mark.index} could be saved: ${errorMessage(cause)}`,
+        { cause },
+      )
     }
     // A received one may have been adopted meanwhile.
     if (mark.index > snapshot.index) await installFile(path, mark)

@@ -12,6 +12,7 @@ import type { Message } from '../message.ts'
 import {
   acceptors,
   currentConfiguration,
+  isDiskStalled,
   type Leadership,
   type PaxosState,
   record,
@@ -27,6 +28,7 @@ export function campaign(state: PaxosState): void {
   const { durable, options } = state
   const { id } = options
   if (!durable.admitted || !currentConfiguration(state).members.includes(id)) return
+  if (isDiskStalled(state)) return
   stepDown(state)
   const round = Math.max(durable.round, state.seenRound, durable.promised.round) + 1
   const ballot = { round, node: id }
@@ -83,6 +85,7 @@ export function onAccepted(state: PaxosState, message: Message & { kind: 'accept
   const { lead, durable } = state
   if (lead === undefined || !sameBallot(message.ballot, lead.ballot)) return
   for (const slot of message.slots) {
+    if (slot === lead.diskProbe?.slot) lead.diskProbe.acceptedBy.push(message.from)
     const votes = lead.votes.get(slot)
     if (votes !== undefined && !votes.includes(message.from)) votes.push(message.from)
   }
@@ -147,6 +150,7 @@ function nextValue(state: PaxosState, lead: Leadership, slot: number): Value | u
   if (slot <= lead.foundTo) return { kind: 'nothing' }
   const waiting = lead.queue.shift()
   if (waiting !== undefined) return waiting.value
+  if (slot === lead.diskProbe?.slot) return { kind: 'nothing' }
   // No-ops advance the log to the slot where a chosen configuration takes effect.
   const { configurations } = state.durable
   return configurations.some(({ from }) => from > slot) ? { kind: 'nothing' } : undefined

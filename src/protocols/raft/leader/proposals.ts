@@ -3,6 +3,7 @@
  * reply is `lost`, and may still be applied.
  */
 
+import { isDiskStalled } from '../disk-stall.ts'
 import { appendEntry } from '../log/configurations.ts'
 import type { Entry } from '../log/entry.ts'
 import { entryBytes, lastIndexOf } from '../log/log.ts'
@@ -40,6 +41,8 @@ function append(
   commands: readonly Uint8Array[],
 ): Omit<Accepted, 'id'> | Refusal {
   if (state.transfer !== undefined) return 'transferring'
+  // Entries that slow followers commit without this disk are beyond the limit of uncommitted bytes.
+  if (isDiskStalled(state) && state.commit > state.log.durable) return 'full'
   const { term } = state
   const index = lastIndexOf(state.log) + 1
   const entries = commands.map(

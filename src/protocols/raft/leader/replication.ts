@@ -181,6 +181,8 @@ function onRefused(
   if (index <= progress.match) {
     if (reply.round <= progress.matchRound) return
     // This reply is not stale, so the member runs on an older copy of its disk. Without a reset it would never catch up.
+    const lost = { member: progress.id, index: progress.match }
+    if (lost.index > 0) state.outbox.lostEntries = [...(state.outbox.lostEntries ?? []), lost]
     progress.match = 0
     becomeProbing(
       progress,

@@ -128,3 +128,22 @@ export function entryBytes(entry: Entry): number {
   const names = voters.length + outgoing.length + 2 * learners.length + retired.length
   return entryOverheadBytes + 64 * names
 }
+
+/** The first index of the longest run of entries that ends at `last` and is within both limits. */
+export function firstIndexWithin(
+  log: Log,
+  last: number,
+  entriesMax: number,
+  bytesMax: number,
+): number {
+  let first = last + 1
+  let bytes = 0
+  while (last + 1 - first < entriesMax) {
+    const entry = entryAt(log, first - 1)
+    if (entry === undefined) break
+    bytes += entryBytes(entry)
+    if (bytes > bytesMax) break
+    first -= 1
+  }
+  return first
+}

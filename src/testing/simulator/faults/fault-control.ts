@@ -91,6 +91,10 @@ export function createFaultController(stage: RunState): FaultController {
         weather.datagramLoss = share
         weather.hintLoss = share
       },
+      hangDisk(machine) {
+        recordManual('disk-hang', machine)
+        return weather.hangDisk(stage.machine(machine).name)
+      },
       stepWallClock(machine, byMs) {
         recordManual('step of the wall clock', `${machine} ${byMs}`)
         stage.machine(machine).clock.stepWall(byMs)

@@ -68,6 +68,11 @@ export const injectors: Readonly<Partial<Record<FaultKind, Injector>>> = {
   'slow-disk': onDisk('factor', 1),
   'disk-full': onDisk('fullShare', 0),
   'sync-failure': onDisk('syncFailureShare', 0),
+  'disk-hang'(stage, fault) {
+    const machine = chooseMachine(stage, fault, () => true)
+    if (machine === undefined) return undefined
+    return { whom: machine.name, end: stage.core.weather.hangDisk(machine.name) }
+  },
   'bit-rot'(stage, fault) {
     const location = stage.rot(createDraws(mix(stage.core.key, hashText(fault.target))))
     return location === undefined ? undefined : { whom: location, end: noop }

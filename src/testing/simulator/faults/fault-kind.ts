@@ -4,7 +4,7 @@
 
 /**
  * The kinds of random fault. Each seed uses a random subset of the enabled kinds. `'all'` enables those that every correct
- * program survives; the last three must be listed explicitly.
+ * program survives; the last four must be listed explicitly.
  */
 export type FaultKind =
   | 'kill'
@@ -39,3 +39,5 @@ export type FaultKind =
   | 'machine-loss'
   /** Opt-in: a bit flips in a synced sector, on at most a minority of its replicas. */
   | 'bit-rot'
+  /** Opt-in: file operations and commits of a machine do not finish until the fault ends, while its processes run on. */
+  | 'disk-hang'

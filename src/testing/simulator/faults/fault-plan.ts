@@ -30,7 +30,12 @@ export const faultKinds: readonly FaultKind[] = [
 ]
 
 /** The opt-in kinds, which a program survives only if it was designed for them. */
-export const optionalFaultKinds: readonly FaultKind[] = ['suspend', 'machine-loss', 'bit-rot']
+export const optionalFaultKinds: readonly FaultKind[] = [
+  'suspend',
+  'machine-loss',
+  'bit-rot',
+  'disk-hang',
+]
 
 export interface PlanOptions {
   readonly kinds: readonly FaultKind[]

@@ -20,6 +20,10 @@ export interface Conditions {
   /** Extra delay of each message, in microseconds, at most. */
   networkDelayUs: number
   diskOf(machine: string): DiskFaults
+  /** @returns A function that ends the hang. The disk goes on when all overlapping hangs have ended. */
+  hangDisk(machine: string): () => void
+  /** If the disk hangs, calls `resume` when it goes on, and returns `true`. */
+  waitsForDisk(machine: string, resume: () => void): boolean
   /** Enables minor irregularities, such as timers that fire late. Off in runs without faults. */
   readonly rough: boolean
   /** Time for one message to travel. */
@@ -49,6 +53,12 @@ const diskTimes = [4, 5, 6, 7, 8, 8, 9, 9, 10, 10, 11, 12, 14, 18, 30, 80] as co
 export function createConditions(rough: boolean): Conditions {
   const blockedLinks = new Map<string, number>()
   const disks = new Map<string, DiskFaults>()
+  const hangs = new Map<string, { count: number; readonly waiting: (() => void)[] }>()
+  function endHang(machine: string): void {
+    const waiting = hangs.get(machine)?.waiting ?? []
+    hangs.delete(machine)
+    for (const resume of waiting) resume()
+  }
   const link = (source: string, target: string): string => `${source}>${target}`
   const state: Conditions = {
     rough,
@@ -65,6 +75,22 @@ export function createConditions(rough: boolean): Conditions {
         disks.set(machine, disk)
       }
       return disk
+    },
+    hangDisk(machine) {
+      const hang = hangs.get(machine) ?? { count: 0, waiting: [] }
+      hangs.set(machine, hang)
+      hang.count += 1
+      let isOver = false
+      return () => {
+        if (isOver) return
+        isOver = true
+        hang.count -= 1
+        if (hang.count === 0 && hangs.get(machine) === hang) endHang(machine)
+      }
+    },
+    waitsForDisk(machine, resume) {
+      hangs.get(machine)?.waiting.push(resume)
+      return hangs.has(machine)
     },
     cut(source, target) {
       blockedLinks.set(link(source, target), (blockedLinks.get(link(source, target)) ?? 0) + 1)
@@ -90,6 +116,7 @@ export function createConditions(rough: boolean): Conditions {
     },
     clear() {
       blockedLinks.clear()
+      for (const machine of [...hangs.keys()]) endHang(machine)
       state.datagramLoss = 0
       state.datagramCopies = 0
       state.datagramDisorder = 0

@@ -98,13 +98,16 @@ export function createDisk(core: SimulationContext, machine: string): MachineDis
       if (!owner.alive) return never()
       return new Promise((resolve, reject) => {
         const delayUs = weather.diskUs(machine, baseUs, draws)
-        scheduler.after(owner, delayUs, kind, () => {
+        const begin = (): void => void scheduler.after(owner, delayUs, kind, finish)
+        function finish(): void {
+          if (weather.waitsForDisk(machine, begin)) return
           try {
             resolve(work())
           } catch (error) {
             reject(error)
           }
-        })
+        }
+        begin()
       })
     }
 

@@ -122,7 +122,11 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
     for (const pending of group) dequeue(connection, pending)
     const full = group.some(({ batch }) => batch.durability !== 'relaxed')
     const baseUs = full ? sqlTimes.commit : sqlTimes.relaxedCommit
-    after(connection, baseUs, 'sql commit', () => commit(shared, connection, group, full))
+    const start = (): void =>
+      after(connection, baseUs, 'sql commit', () => {
+        if (!weather.waitsForDisk(machine, start)) commit(shared, connection, group, full)
+      })
+    start()
   }
 
   function waitForLock(shared: SharedFile, connection: Connection, holder: Connection): void {

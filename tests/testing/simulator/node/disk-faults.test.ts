@@ -57,6 +57,30 @@ describe('a torn write', () => {
   })
 })
 
+describe('a hung disk', () => {
+  it('finishes writes and commits only when the last of overlapping hangs has ended', async () => {
+    const plan = [
+      fault('disk-hang', 100, 1_000),
+      { ...fault('disk-hang', 500, 1_500), id: 'later' },
+    ]
+    let endedMs: number[] = []
+    const report = await simulate({ plan }, (world) => {
+      world.machine('m').client('c', async (own) => {
+        const file = await own.disk.open('f', 'create')
+        const sql = await own.sql.open({ path: 's', migrations: ['CREATE TABLE t (n)'] })
+        await sleep(own.timers, 200)
+        const work = [
+          file.writeAt(0, Uint8Array.of(1)),
+          sql.run({ statements: [{ sql: 'INSERT INTO t VALUES (1)' }] }),
+        ]
+        endedMs = await Promise.all(work.map((done) => done.then(() => world.nowMs())))
+      })
+    })
+    expect(report.failures).toEqual([])
+    expect(endedMs.map((ms) => Math.floor(ms / 1_000))).toEqual([2, 2])
+  })
+})
+
 describe('a full disk', () => {
   it('refuses what grows, lets in what does not, and nothing has happened', async () => {
     let responses: unknown[] = []
