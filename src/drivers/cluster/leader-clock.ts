@@ -3,7 +3,10 @@
  * monotonic clock. Only the leader stamps commands. `state-machine/state-machine.ts` explains why this can only lengthen
  * leases.
  *
- * When something is about to expire in an idle cluster, the leader commits `clock.tick` to advance the time.
+ * Only committed time survives a change of leader. So while anything has a deadline, an idle leader commits `clock.tick` at
+ * each expiry, and at least every `tickMs`. The next leader adds the time since it applied the last command, up to `tickMs`.
+ * That command was stamped before it was applied, so the clock still never runs ahead. The rest of an election or an outage
+ * is not counted, which leaves holders time to renew.
  */
 import { isHoldfastError } from '../../errors.ts'
 import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
@@ -22,6 +25,8 @@ export interface LeaderClock {
 export interface LeaderClockOptions {
   /** Where clients reach this member. */
   readonly door: string
+  /** The longest time without a command while anything has a deadline. */
+  readonly tickMs: number
 }
 
 interface ClockBase {
@@ -37,7 +42,7 @@ export function leaderClock(
   runtime: Runtime,
   host: RaftHost,
   machine: ClusterMachine,
-  { door: endpoint }: LeaderClockOptions,
+  { door: endpoint, tickMs }: LeaderClockOptions,
 ): LeaderClock {
   const { clock, timers, tasks, random } = runtime
   const stopped = new AbortController()
@@ -46,6 +51,8 @@ export function leaderClock(
   let base: ClockBase | undefined
   let alarm: { readonly timer: Timer; readonly atMs: number } | undefined
   let ticking = false
+  /** When the last command or snapshot was applied, by the monotonic clock. This member's own `clock.lead` is left out. */
+  let appliedAtMs = clock.monotonicMs()
 
   let role = host.status().role
   let currentTerm = host.status().term
@@ -63,8 +70,11 @@ export function leaderClock(
         await host.propose(command, { timeoutMs: proposeTimeoutMs, signal })
         if (!isLeaderIn(term) || machine.state.clockTerm !== term) return
         // The clock is read after the command was applied, because a late start is always safe.
-        base = { term, machineMs: machine.state.timeMs, monotonicMs: clock.monotonicMs() }
-        return arm()
+        const monotonicMs = clock.monotonicMs()
+        const isTimed = hasDeadlines(machine)
+        const idleMs = isTimed ? Math.min(tickMs, Math.floor(monotonicMs - appliedAtMs)) : 0
+        base = { term, machineMs: machine.state.timeMs + idleMs, monotonicMs }
+        return isTimed ? tick() : undefined
       } catch (error) {
         if (!isHoldfastError(error)) throw error
         // No majority answers, which the Raft transport reports.
@@ -100,10 +110,13 @@ export function leaderClock(
     }
   }
 
-  /** Sets a timer for the next expiry. A timer that fires early is set again. */
+  const nextTickMs = (): number =>
+    Math.min(machine.nextExpiryMs() ?? Number.POSITIVE_INFINITY, machine.state.timeMs + tickMs)
+
+  /** Sets a timer for the next tick. A timer that fires early is set again. */
   function arm(): void {
-    const nextMs = machine.nextExpiryMs()
-    if (nextMs === undefined || ticking) return
+    if (ticking) return
+    const nextMs = nextTickMs()
     if (alarm !== undefined && alarm.atMs <= nextMs) return
     const now = stamp()
     if (now === undefined) return
@@ -117,10 +130,15 @@ export function leaderClock(
   function onAlarm(): void {
     alarm = undefined
     const now = stamp()
-    const nextMs = machine.nextExpiryMs()
-    if (now === undefined || nextMs === undefined) return
-    if (nextMs <= now.nowMs) tasks.spawn('advance the cluster clock', tick)
-    else arm()
+    if (now === undefined) return
+    if (nextTickMs() > now.nowMs) arm()
+    else if (hasDeadlines(machine)) tasks.spawn('advance the cluster clock', tick)
+  }
+
+  function onApplied(): void {
+    const isOwnAnnouncement = base === undefined && isLeaderIn(machine.state.clockTerm)
+    if (!isOwnAnnouncement) appliedAtMs = clock.monotonicMs()
+    arm()
   }
 
   function onStatus(status: RaftHostStatus): void {
@@ -140,7 +158,7 @@ export function leaderClock(
   }
 
   const stopObserving = host.observe(onStatus)
-  const stopArming = machine.observe(arm)
+  const stopArming = machine.observe(onApplied)
   onStatus(host.status())
 
   return {
@@ -152,4 +170,11 @@ export function leaderClock(
       alarm?.timer.cancel()
     },
   }
+}
+
+/** Client sessions and the ids of additions do not count, because keeping them longer does no harm. */
+function hasDeadlines(machine: ClusterMachine): boolean {
+  if (machine.nextExpiryMs() !== undefined) return true
+  const { keyspaces, timeMs } = machine.state
+  return [...keyspaces.from('')].some(([, { records }]) => records.hasDueAfter(timeMs))
 }

@@ -182,7 +182,8 @@ export async function startMember(
     },
     { ...overrides.host, trustsNetwork: overrides.trustsNetwork ?? false },
   )
-  const real = leaderClock(runtime, host, machine, { door: host.address })
+  const tickMs = options.electionMs ?? defaultElectionMs
+  const real = leaderClock(runtime, host, machine, { door: host.address, tickMs })
   const clock = overrides.clock?.(real, host, machine) ?? real
   const { readBy = 'quorum', stateBytesMax = 2 ** 30 } = options
   const parts = { runtime, host, machine, clock, readBy, stateBytesMax }
@@ -205,6 +206,8 @@ export async function startMember(
   }
 }
 
+const defaultElectionMs = 1_000
+
 const upgradeCode = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
 
 /** Release 0.1 kept its files in the folder itself, and they stay there. */
@@ -216,7 +219,7 @@ function raftOptions(
   options: ClusterMemberOptions,
 ): Omit<RaftHostOptions, 'runtime' | 'machine' | 'folder'> {
   const { id, listen, advertise, peers, clusterId = defaultClusterId } = options
-  const { electionMs = 1_000, heartbeatMs = Math.ceil(electionMs / 10) } = options
+  const { electionMs = defaultElectionMs, heartbeatMs = Math.ceil(electionMs / 10) } = options
   return {
     id,
     clusterId,

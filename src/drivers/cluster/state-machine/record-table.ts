@@ -48,6 +48,8 @@ export interface RecordTable {
   /** Deletes expired records. Call it first whenever the time advances. */
   expire(nowMs: number): void
   nextExpiryMs(): number | undefined
+  /** Whether a record becomes due after this time. */
+  hasDueAfter(nowMs: number): boolean
   load(snapshot: SpaceSnapshot): void
   /** Later changes do not affect the snapshot. */
   snapshot(): readonly SpaceSnapshot[]
@@ -204,6 +206,10 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       }
     },
     nextExpiryMs: () => expiries.firstMs(),
+    hasDueAfter(nowMs) {
+      for (const [, { due }] of spaces.from('')) if (due.nextAfter(nowMs) !== undefined) return true
+      return false
+    },
     load({ space, rows, additions }) {
       for (const row of rows) storeRow(space, row)
       for (const row of additions) storeAddition(space, row)
