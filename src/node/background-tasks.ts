@@ -18,6 +18,7 @@ export function trackBackgroundTasks(runtime: Runtime): BackgroundTasks {
   return {
     runtime: {
       ...runtime,
+      detachedTasks: runtime.detachedTasks ?? runtime.tasks,
       tasks: {
         spawn(name, work) {
           running += 1

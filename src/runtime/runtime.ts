@@ -26,6 +26,14 @@ export interface Runtime {
   readonly childProcesses?: () => Promise<ChildProcesses>
   readonly sql: SqlEngine
   readonly tasks: Tasks
+  /** Only a node's runtime has it: tasks that the node's `stop` does not wait for, because they end with the runtime. */
+  readonly detachedTasks?: Tasks
+  /**
+   * Runs `stop` when the runtime closes, while its timers and network still work. Absent if the runtime never closes.
+   * @param stop must not reject.
+   * @returns A function that unregisters it.
+   */
+  readonly beforeClose?: (stop: () => Promise<void>) => () => void
   /**
    * Starts a worker thread for the function that a module exports under `name`. Absent in the simulator.
    * @throws {ConfigurationError} the module does not load, or has no such function.

@@ -129,7 +129,7 @@ export interface ClusterMember extends AsyncDisposable {
 }
 
 /**
- * Runs a member of a Raft cluster in this process until it is closed. The member keeps its log in `folder`, and serves
+ * Runs a member of a Raft cluster in this process until it or its runtime is closed. The member keeps its log in `folder`, and serves
  * other members and clients on one port.
  * @throws {ConfigurationError} The folder belongs to another member, the cluster knows this member with another
  * folder, or the address needs a secret or TLS.
@@ -152,11 +152,12 @@ export interface MemberOverrides {
 }
 
 export async function startMember(
-  runtime: Runtime,
+  given: Runtime,
   options: ClusterMemberOptions,
   overrides: MemberOverrides,
 ): Promise<ClusterMember> {
-  requireRuntime(runtime)
+  requireRuntime(given)
+  const runtime = { ...given, tasks: given.detachedTasks ?? given.tasks }
   requireObject('options of the member', options)
   checkCredentialNames(
     { observer: options.observer ?? silentObserver },

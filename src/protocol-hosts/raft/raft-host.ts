@@ -104,8 +104,11 @@ export async function startRaftHost(
   requireAddress('listen', options.listen)
   const port = await reservePort(secured ?? options.runtime.network, options.listen)
   try {
-    const runtime = { ...options.runtime, network: port.network }
-    return await restoreAndRun({ ...options, runtime }, parts, limits, requireAddress)
+    const { tasks, detachedTasks = tasks } = options.runtime
+    const runtime = { ...options.runtime, tasks: detachedTasks, network: port.network }
+    const host = await restoreAndRun({ ...options, runtime }, parts, limits, requireAddress)
+    void host.stopped.then(runtime.beforeClose?.(host.close))
+    return host
   } catch (error) {
     await port.release().catch(() => {})
     throw error

@@ -38,7 +38,8 @@ export interface NodeRuntimeOptions {
 
 export interface NodeRuntime extends Runtime, AsyncDisposable {
   /**
-   * Finishes the SQL batches that were sent, and closes their files and all timers, listeners and connections. Safe to repeat.
+   * Stops the Raft members that run on it, finishes the SQL batches that were sent, and closes their files and all timers,
+   * listeners and connections. Safe to repeat.
    * Files opened through `disk` must be closed by their callers.
    */
   close(): Promise<void>
@@ -58,11 +59,17 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       notice: (event, fields) => options.observer?.event(event, fields),
     }),
   )
+  const stops = new Set<() => Promise<void>>()
   let closing: Promise<void> | undefined
 
-  function close(): Promise<void> {
+  async function shutDown(): Promise<void> {
+    if (stops.size > 0) await Promise.allSettled([...stops].map((stop) => stop()))
     timers.close()
-    closing ??= Promise.all([network.close(), sql.close()]).then(() => {})
+    await Promise.all([network.close(), sql.close()])
+  }
+
+  function close(): Promise<void> {
+    closing ??= shutDown()
     return closing
   }
 
@@ -109,6 +116,10 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       (await import('./threads/handler-thread.ts')).startHandlerThread(url),
     sql: { open: async (request) => (await sql.load()).open(request) },
     tasks: nodeTasks(options.onTaskFailed ?? reportTo(options.observer)),
+    beforeClose(stop) {
+      stops.add(stop)
+      return () => void stops.delete(stop)
+    },
     guardTurn,
     probe: { note() {}, chance: () => false },
     close,
