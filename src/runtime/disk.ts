@@ -7,6 +7,8 @@
  * `OutcomeUnknownError` means that a write or sync failed midway, and any part of it may be on disk. Never retry a failed
  * `sync`, because the kernel may have dropped the pages.
  */
+import { ConfigurationError } from '../errors.ts'
+
 export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>
   /** Replaces the target atomically. */
@@ -21,6 +23,12 @@ export interface Disk {
   /** Follows links. @returns `undefined` if there is no regular file. */
   stat(path: string): Promise<FileStatus | undefined>
   /**
+   * Creates the folder if necessary, and makes the caller its only owner until `release` or the end of the process. A paused
+   * process keeps the lock. The folder may gain the empty files `lock` and `lock.db`. Without this method nothing is locked.
+   * @throws {ConfigurationError} the folder has an owner, in this process or in another.
+   */
+  lock?(folder: string): Promise<FolderLock>
+  /**
    * The content of a gzip file in pieces, as far as the file is written. With `isWhole`, a missing end is an error.
    * Absent in the simulator.
    */
@@ -28,6 +36,11 @@ export interface Disk {
     file: Pick<DiskFile, 'readAt'>,
     options?: { readonly isWhole?: boolean },
   ) => AsyncIterableIterator<Uint8Array>
+}
+
+export interface FolderLock {
+  /** Call it after the last write to the folder. Safe to repeat, and never rejects. */
+  release(): Promise<void>
 }
 
 export interface FileStatus {
@@ -50,4 +63,38 @@ export interface DiskFile {
   truncate(sizeBytes: number): Promise<void>
   sizeBytes(): Promise<number>
   close(): Promise<void>
+}
+
+/** The files that a lock may leave in its folder. They hold no data. */
+export const lockFileNames: readonly string[] = ['lock', 'lock.db']
+
+/**
+ * Takes the lock of a folder. An owner calls it before it reads or repairs a file.
+ * @throws {ConfigurationError} the folder has an owner.
+ */
+export async function lockFolder(disk: Disk, folder: string): Promise<FolderLock> {
+  return disk.lock?.(folder) ?? { release: async () => {} }
+}
+
+/** Opens something under the lock of its folder. The lock ends if `open` fails, and when `close` has finished. */
+export async function openLocked<Opened extends { close(): Promise<void> }>(
+  disk: Disk,
+  folder: string,
+  open: () => Promise<Opened>,
+): Promise<Opened> {
+  const lock = await lockFolder(disk, folder)
+  try {
+    const opened = await open()
+    return { ...opened, close: () => opened.close().finally(() => lock.release()) }
+  } catch (error) {
+    await lock.release()
+    throw error
+  }
+}
+
+export function folderInUseError(folder: string): ConfigurationError {
+  return new ConfigurationError(
+    `the folder ${folder} is already in use by another process, or by another part of this one; stop that one first, or give this one a folder of its own. Do not delete the lock file: the lock ends with its process`,
+    { details: { folder } },
+  )
 }

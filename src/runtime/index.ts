@@ -1,5 +1,5 @@
 export type { Clock, Timer, TimerOptions, Timers } from './clock.ts'
-export type { Disk, DiskFile, FileStatus, OpenMode } from './disk.ts'
+export type { Disk, DiskFile, FileStatus, FolderLock, OpenMode } from './disk.ts'
 export type {
   ByteStream,
   ConnectOptions,

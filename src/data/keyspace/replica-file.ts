@@ -6,6 +6,7 @@ import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { splitIntoPages } from '../../protocols/keyspace/exchange.ts'
 import type { Entry, Stored } from '../../protocols/keyspace/types.ts'
+import { openLocked } from '../../runtime/disk.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 
 export interface ReplicaFile {
@@ -26,15 +27,30 @@ const migrations = [
 const batchSize = 262_144
 const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
 
-/** @param names the kind of the feature and its name. */
-export async function openReplicaFile(
-  { runtime, namespace, encryption }: HoldfastNode,
+/**
+ * Members may share `folder`, so each file has a folder of its own for its lock.
+ * @param names the kind of the feature and its name.
+ * @throws {ConfigurationError} the file is in use.
+ */
+export function openReplicaFile(
+  node: HoldfastNode,
   folder: string,
   names: readonly string[],
 ): Promise<ReplicaFile> {
+  const { disk, identity } = node.runtime
+  const name = [node.namespace, ...names, identity.process].map(encodeURIComponent).join('+')
+  return openLocked(disk, `${folder}/${name}.lock`, async () => {
+    await disk.makeDirectory(folder)
+    return openFile(node, `${folder}/${name}.db`, names)
+  })
+}
+
+async function openFile(
+  { runtime, encryption }: HoldfastNode,
+  path: string,
+  names: readonly string[],
+): Promise<ReplicaFile> {
   const { process, incarnation } = runtime.identity
-  const path = `${folder}/${[namespace, ...names, process].map(encodeURIComponent).join('+')}.db`
-  await runtime.disk.makeDirectory(folder)
   const file = await runtime.sql.open({ path, migrations })
   const fence = {
     ...statement('SELECT 1 FROM owner WHERE incarnation = ?1', incarnation),

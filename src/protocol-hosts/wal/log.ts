@@ -10,21 +10,52 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
-import type { Disk } from '../../runtime/disk.ts'
+import { type Disk, type FolderLock, lockFolder } from '../../runtime/disk.ts'
 import { encodeRecord, payloadBytesMax, type RecordKind, recordBytes } from './format.ts'
 import { createSegment, segmentPath, type Tail } from './new-segment.ts'
 import { recoverLog } from './recovery.ts'
 import type { LogOptions, WriteAheadLog } from './types.ts'
 
 /**
- * Opens the log of a folder, or begins one.
+ * Opens the log of a folder, or begins one. The folder is locked until the log is closed or fails.
+ * @throws {ConfigurationError} the folder is in use.
  * @throws {CorruptDataError} there is damage that no crash explains; `details` has `path` and `offset`.
  * @throws {FormatTooNewError} @throws {UnavailableError} @throws {OutcomeUnknownError}
  */
-export async function openLog(disk: Disk, options: LogOptions): Promise<WriteAheadLog> {
-  const { folder, segmentBytes = 67_108_864 } = options
+export function openLog(disk: Disk, options: LogOptions): Promise<WriteAheadLog> {
+  return openLogWith(() => lockFolder(disk, options.folder), disk, options)
+}
+
+/** For a caller that holds the lock of an enclosing folder. */
+export function openLogWithoutLock(disk: Disk, options: LogOptions): Promise<WriteAheadLog> {
+  return openLogWith(async () => ({ release: async () => {} }), disk, options)
+}
+
+async function openLogWith(
+  takeLock: () => Promise<FolderLock>,
+  disk: Disk,
+  options: LogOptions,
+): Promise<WriteAheadLog> {
+  const { segmentBytes = 67_108_864 } = options
   requireInteger('segmentBytes', segmentBytes, 4_096, 2 ** 40)
   const logId = idBytes(options.logId)
+  const lock = await takeLock()
+  try {
+    return await recoverOrBegin(disk, { ...options, segmentBytes, lock }, logId)
+  } catch (error) {
+    await lock.release()
+    throw error
+  }
+}
+
+type Settings = LogOptions & { readonly segmentBytes: number; readonly lock: FolderLock }
+
+async function recoverOrBegin(
+  disk: Disk,
+  options: Settings,
+  logId: Uint8Array,
+): Promise<WriteAheadLog> {
+  const { folder } = options
   await disk.makeDirectory(folder)
   // Names seen here may not be durable yet, and from now on they are relied upon.
   await disk.syncDirectory(folder)
@@ -40,12 +71,12 @@ export async function openLog(disk: Disk, options: LogOptions): Promise<WriteAhe
       opening: options.opening(),
     }))
   const sizes = recovered?.sizes ?? new Map([[tail.segment, tail.position]])
-  return writableLog(disk, { ...options, segmentBytes }, logId, tail, sizes)
+  return writableLog(disk, options, logId, tail, sizes)
 }
 
 function writableLog(
   disk: Disk,
-  options: LogOptions & { readonly segmentBytes: number },
+  options: Settings,
   logId: Uint8Array,
   end: Tail,
   sizes: Map<number, number>,
@@ -75,6 +106,8 @@ function writableLog(
       `${folder}: ${what} (${errorMessage(cause)}); open the log again`,
       { cause },
     )
+    // A failed log writes nothing more, and its owner may open it again without closing it.
+    void options.lock.release()
     return failure
   }
 
@@ -171,7 +204,7 @@ function writableLog(
     if (closed) return
     if (failure === undefined) await writeMark().catch(() => undefined)
     closed = true
-    await tail.file.close()
+    await tail.file.close().finally(() => options.lock.release())
   }
 
   return {

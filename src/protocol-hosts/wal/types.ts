@@ -5,8 +5,7 @@
  * was not appended. Unacknowledged records may survive, but only at the end and without gaps. Damage that a crash cannot
  * explain is an error and is never repaired; see `torn-tail.ts`.
  *
- * Corruption of the last group looks like a torn write until another record follows it or the log is closed. The caller must
- * keep other processes out of the folder.
+ * Corruption of the last group looks like a torn write until another record follows it or the log is closed.
  */
 
 export interface WriteAheadLog {

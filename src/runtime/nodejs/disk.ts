@@ -4,7 +4,12 @@
  */
 import { constants } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises'
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import {
+  InvalidArgumentError,
+  isHoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
 
 const readLengthMax = 2 ** 30
@@ -49,6 +54,13 @@ export function nodeDisk(): Disk {
       }
     },
     gunzip,
+    async lock(folder) {
+      await withDiskErrors(`make ${folder}`, mkdir(folder, { recursive: true }))
+      const { lockExistingFolder } = await import('./folder-lock.ts')
+      return lockExistingFolder(folder).catch((cause: unknown) => {
+        throw isHoldfastError(cause) ? cause : toDiskError(`lock ${folder}`, cause)
+      })
+    },
     async makeDirectory(path) {
       await withDiskErrors(`make ${path}`, mkdir(path, { recursive: true }))
     },

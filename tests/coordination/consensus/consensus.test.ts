@@ -222,7 +222,7 @@ describe.each([
       await a.run(1)
       const grown = { protocol: { ...protocol, members: ['a', 'b'] } }
       await fails(start('b', grown), 'configuration', 'unlike the process "a"')
-      await fails(start('a'), 'configuration', 'already')
+      await fails(start('a'), 'configuration', 'is already in use')
       await a.run(1)
       await a.stop()
       await fails(start('a', grown), 'configuration', 'unlike its log')

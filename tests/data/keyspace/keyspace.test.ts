@@ -152,8 +152,13 @@ it(
 it(
   'the file takes large writes, follows a rotation of secrets, and has one owner',
   withProcesses(async (named) => {
-    const open = (...letters: string[]) =>
-      keyspace(named('a', { secrets: letters.map((one) => one.repeat(32)) }), 'k', alone)
+    // Release 0.4 takes no lock, so the file also fences its earlier owner.
+    function open(...letters: string[]) {
+      const { runtime } = named('a')
+      const { lock: _, ...disk } = runtime.disk
+      const secrets = letters.map((one) => one.repeat(32))
+      return keyspace(named('a', { secrets, runtime: { ...runtime, disk } }), 'k', alone)
+    }
     const first = open('x')
     const keys = Array.from({ length: 210 }, (_, key) => `k${key}`)
     await Promise.all(keys.map((key) => first.set(key, key.padEnd(1_200))))
@@ -163,6 +168,18 @@ it(
     expect(await code(open('x').get('k0'))).toBe('unavailable')
     const last = open('y')
     for (const key of keys) expect(await last.get(key)).toBe(key.padEnd(1_200))
+  }),
+)
+
+it(
+  'a second process of one name is refused, and the first keeps its file',
+  withProcesses(async (named) => {
+    const first = await started(named('a'), (node) => keyspace(node, 'k', alone))
+    const second = keyspace(named('a'), 'k', alone)
+    await expect(second.get('x')).rejects.toThrow('/data/test+keyspace+k+a.lock is already in use')
+    await first.set('x', 1)
+    await first.node.stop()
+    expect(await second.get('x')).toBe(1)
   }),
 )
 

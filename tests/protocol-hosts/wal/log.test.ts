@@ -29,7 +29,9 @@ async function open(
   } = {},
 ): Promise<Opened> {
   const found: string[] = []
-  const log = await (given.open ?? openLog)(disk, {
+  // A log that is left open stands for a crash, which would free its lock.
+  const { lock: _, ...unlocked } = disk
+  const log = await (given.open ?? openLog)(unlocked, {
     folder: 'log',
     logId: given.logId ?? logId,
     segmentBytes: 4_096,

@@ -2,7 +2,8 @@
  * The folder of a member, with two checks before its log is opened: it belongs to a group with these founders, and no other
  * process runs on it. Both are kept in the names of empty files, which a crash cannot tear.
  *
- * Not guaranteed: that a second process of the same name notices a first one that is paused or unreachable.
+ * The folder's lock keeps out a second process. The check by name remains for releases up to 0.4, which take no lock; it does
+ * not notice a process that is paused or unreachable.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -19,6 +20,14 @@ export interface ClaimedFolder {
 }
 
 const toPathSegment = (name: string): string => encodeURIComponent(name).replace(/^\./, '%2E')
+
+export function memberFolder(node: HoldfastNode, definition: Definition): string {
+  return [definition.protocol.folder, ...pathSegments(node, definition)].join('/')
+}
+
+function pathSegments({ namespace, runtime }: HoldfastNode, { kind, name }: Definition): string[] {
+  return [namespace, `${kind}-${name}`, runtime.identity.process].map(toPathSegment)
+}
 
 /** Longer than a process that has crashed stays registered. */
 const responseTimeoutMs = 12_000
@@ -38,15 +47,17 @@ async function describeAll(
 
 /** @throws {ConfigurationError} */
 export async function claimFolder(
-  { runtime, namespace }: HoldfastNode,
-  { kind, name, subject, protocol }: Definition,
+  node: HoldfastNode,
+  definition: Definition,
   peers: GroupPeers,
   groupId: string,
 ): Promise<ClaimedFolder> {
+  const { runtime } = node
+  const { subject, protocol } = definition
   const { disk } = runtime
   const { process, address } = peers.self
-  const segments = [namespace, `${kind}-${name}`, process].map(toPathSegment)
-  const path = [protocol.folder, ...segments].join('/')
+  const segments = pathSegments(node, definition)
+  const path = memberFolder(node, definition)
   const create = async (file: string) => (await disk.open(`${path}/${file}`, 'create')).close()
   const remove = (user: string) => disk.remove(`${path}/user-${toPathSegment(user)}`)
   const founderMismatchError = (where: string) =>

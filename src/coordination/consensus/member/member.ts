@@ -4,7 +4,8 @@
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { claimFolder } from './folder.ts'
+import { openLocked } from '../../../runtime/disk.ts'
+import { claimFolder, memberFolder } from './folder.ts'
 import { openGroupPeers } from './group-peers.ts'
 import type { LogOptions, ReplicatedLog } from './log.ts'
 import { openPaxosLog } from './paxos-log.ts'
@@ -27,10 +28,16 @@ export interface Member
 }
 
 export async function openMember(node: HoldfastNode, definition: Definition): Promise<Member> {
+  const { disk, identity } = node.runtime
+  requireText(`the name of a process that runs ${definition.subject}`, identity.process, 64)
+  // The lock comes first, so that a second process does not register under the member's name.
+  return openLocked(disk, memberFolder(node, definition), () => startMember(node, definition))
+}
+
+async function startMember(node: HoldfastNode, definition: Definition): Promise<Member> {
   const { kind, name, version } = definition
   const { protocol, members: founders, timeoutMs } = definition.protocol
   const { process } = node.runtime.identity
-  requireText(`the name of a process that runs ${definition.subject}`, process, 64)
   const groupId = digestOf(node, JSON.stringify([node.namespace, kind, name, protocol, founders]))
   let running: { readonly options: LogOptions; readonly log: ReplicatedLog } | undefined
   const peers = await openGroupPeers(node, definition, {

@@ -11,7 +11,7 @@ import {
   writeConfiguration,
   writeId,
 } from '../../../protocols/raft/log/entry-codec.ts'
-import type { Disk } from '../../../runtime/disk.ts'
+import { type Disk, lockFileNames } from '../../../runtime/disk.ts'
 import { crc32c } from '../../wal/checksum.ts'
 
 export interface Identity {
@@ -40,7 +40,7 @@ export async function readIdentity(
 ): Promise<Identity | undefined> {
   const names = await disk.list(folder)
   if (!names.includes(fileName)) {
-    const others = names.filter((name) => name !== temporary)
+    const others = names.filter((name) => name !== temporary && !lockFileNames.includes(name))
     if (others.length === 0) return undefined
     throw new CorruptDataError(
       `${folder} has no file "${fileName}" but others (${others.slice(0, 3).join(', ')}): it is not ` +

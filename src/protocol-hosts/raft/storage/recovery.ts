@@ -7,7 +7,7 @@ import type { Entry, SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { RestoredState } from '../../../protocols/raft/types.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { openLog } from '../../wal/log.ts'
+import { openLogWithoutLock } from '../../wal/log.ts'
 import type { WriteAheadLog } from '../../wal/types.ts'
 import { type Identity, readIdentity, writeIdentity } from './identity.ts'
 import { type LogImage, logImage } from './log-image.ts'
@@ -54,7 +54,7 @@ export async function recoverStorage(
   const image = logImage(best.mark.index)
   const segmentEnds = new Map<number, number>()
   let currentSegment = 0
-  const log = await openLog(disk, {
+  const log = await openLogWithoutLock(disk, {
     folder: folders.log,
     logId: identity.diskId,
     mustExist: identity.begun,

@@ -6,7 +6,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { RaftWrite } from '../../../protocols/raft/types.ts'
-import type { Disk } from '../../../runtime/disk.ts'
+import { type Disk, openLocked } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { WriteAheadLog } from '../../wal/types.ts'
 import { type IncomingFile, incomingFile } from './incoming-snapshot.ts'
@@ -20,13 +20,15 @@ import type { RaftStorage, RaftStorageOptions, SnapshotReceiver, StoredSnapshot 
 /**
  * Opens a member's folder, or begins in an empty one.
  * @throws {CorruptDataError} what is there cannot all be believed; `details` may have `path` and `offset`.
- * @throws {ConfigurationError} the folder is another member's. @throws {FormatTooNewError}
+ * @throws {ConfigurationError} the folder is another member's, or in use. @throws {FormatTooNewError}
  */
 export async function raftStorage(
   runtime: Runtime,
   options: RaftStorageOptions,
 ): Promise<RaftStorage> {
-  return createStorage(runtime, await recoverStorage(runtime, options))
+  return openLocked(runtime.disk, options.folder, async () =>
+    createStorage(runtime, await recoverStorage(runtime, options)),
+  )
 }
 
 function createStorage(runtime: Runtime, recovered: RecoveredStorage): RaftStorage {

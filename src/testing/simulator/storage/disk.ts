@@ -4,7 +4,14 @@
  * writes, or single sectors.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { Disk, DiskFile, FileStatus, OpenMode } from '../../../runtime/disk.ts'
+import {
+  type Disk,
+  type DiskFile,
+  type FileStatus,
+  type FolderLock,
+  folderInUseError,
+  type OpenMode,
+} from '../../../runtime/disk.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'
@@ -42,6 +49,7 @@ export function createDisk(core: SimulationContext, machine: string): MachineDis
   let changes: NameChange[] = []
   const folders = new Set<string>(roots)
   const statusOf = fileStatuses()
+  const lock = folderLocks(makeDirectory)
   const faults = weather.diskOf(machine)
   const crashDraws = randomStream(core.key, `disk crash of ${machine}`)
 
@@ -161,6 +169,7 @@ export function createDisk(core: SimulationContext, machine: string): MachineDis
       list: (path) => operation(times.quick, 'disk list', () => list(normal(path))),
       stat: (path) => operation(times.quick, 'disk list', () => statusOf(names.get(normal(path)))),
       makeDirectory: (path) => operation(times.quick, 'disk mkdir', () => makeDirectory(path)),
+      lock: (folder) => lock(owner, folder),
       syncDirectory: (path) =>
         operation(times.sync, 'disk sync', () => {
           if (faults.syncFailureShare > 0 && draws.happens(faults.syncFailureShare)) {
@@ -219,6 +228,26 @@ export function createDisk(core: SimulationContext, machine: string): MachineDis
       names = new Map(durableNames)
       durableNames = new Map(names)
     },
+  }
+}
+
+/** A lock ends with its process. It takes no time and leaves no file. */
+function folderLocks(
+  makeDirectory: (path: string) => void,
+): (owner: Incarnation, folder: string) => Promise<FolderLock> {
+  const holders = new Map<string, { readonly owner: Incarnation }>()
+  return async (owner, folder) => {
+    if (!owner.alive) return never()
+    const path = normal(folder)
+    if (holders.get(path)?.owner.alive) throw folderInUseError(folder)
+    makeDirectory(path)
+    const holder = { owner }
+    holders.set(path, holder)
+    return {
+      async release() {
+        if (holders.get(path) === holder) holders.delete(path)
+      },
+    }
   }
 }
 

@@ -27,8 +27,11 @@ const bootstrap: Configuration = {
 }
 const folder = 'member'
 
-const open = (own: Runtime, id = 'a', at = folder): Promise<RaftStorage> =>
-  raftStorage(own, { folder: at, id, bootstrap, segmentBytes: 4_096 })
+/** A storage that is left open stands for a crash, which would free its lock. */
+function open(own: Runtime, id = 'a', at = folder): Promise<RaftStorage> {
+  const { lock: _, ...disk } = own.disk
+  return raftStorage({ ...own, disk }, { folder: at, id, bootstrap, segmentBytes: 4_096 })
+}
 
 function entry(index: number, term: number, size = 100): Entry {
   return { kind: 'command', index, term, data: new Uint8Array(size).fill(index) }
