@@ -83,7 +83,8 @@ async function runIncarnation(
   truth: Truth,
   options: StorageScenarioOptions,
 ): Promise<void> {
-  const disk = options.disk?.(runtime.disk) ?? runtime.disk
+  // A run that ends without closing stands for a crash, which would free the lock.
+  const { lock: _, ...disk } = options.disk?.(runtime.disk) ?? runtime.disk
   const real = await raftStorage(
     { ...runtime, disk },
     { folder: 'member', id: 'a', bootstrap: configuration, segmentBytes: 4_096 },

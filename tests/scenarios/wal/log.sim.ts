@@ -68,7 +68,8 @@ interface Writer {
 }
 
 async function writer({ world, runtime, truth, options }: Writer): Promise<void> {
-  const disk = options.disk?.(runtime.disk) ?? runtime.disk
+  // A run that ends without closing stands for a crash, which would free the lock.
+  const { lock: _, ...disk } = options.disk?.(runtime.disk) ?? runtime.disk
   const below = (bound: number): number => Math.floor(runtime.random.fraction('log') * bound)
   /** For each segment, how many records came before it. */
   const begins = new Map<number, number>()
