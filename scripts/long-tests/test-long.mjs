@@ -98,6 +98,11 @@ const stepsOf = {
       live('--all', ...reporterFlags, 'tests/jobs/disturbances/soak.long.test.ts'),
       { HOLDFAST_SOAK_MINUTES: '60' },
     ],
+    [
+      'a cluster in network namespaces for an hour',
+      live('--long', ...reporterFlags, 'tests/drivers/cluster/namespaces/faults.long.test.ts'),
+      { HOLDFAST_SOAK_MINUTES: '60' },
+    ],
   ],
 }
 

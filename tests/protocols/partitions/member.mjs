@@ -4,6 +4,7 @@
 import process from 'node:process'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
+import { serveCommands } from './commands.mjs'
 
 export const [name, host, ...members] = process.argv.slice(2)
 export const node = holdfast({
@@ -16,14 +17,5 @@ export const node = holdfast({
 
 /** Starts the node, and tells the test so. */
 export async function serve(commands) {
-  process.once('disconnect', () => process.exit())
-  process.on('message', async ({ id, command, input }) => {
-    try {
-      process.send({ id, result: await commands[command](...input) })
-    } catch ({ message, code, outcome }) {
-      process.send({ id, error: { message, code, outcome } })
-    }
-  })
-  await node.start()
-  process.send({ id: 0 })
+  await serveCommands(commands, () => node.start())
 }

@@ -19,6 +19,8 @@ export interface PartitionedNetwork<Name extends string> {
   partition(...side: Name[]): void
   heal(): void
   kill(name: Name): Promise<void>
+  signal(name: Name, signal: NodeJS.Signals): void
+  isRunning(name: Name): boolean
   /** Starts a killed process again. */
   start(name: Name): Promise<void>
 }
@@ -43,11 +45,15 @@ function isPermitted(): boolean {
   return spawnSync('unshare', ['-rn', 'sh', '-c', trial], { env }).status === 0
 }
 
-/** @param program takes `node` and `serve` from `member.mjs`. All copies share one working folder. */
+/**
+ * @param program takes `node` and `serve` from `member.mjs`. All copies share one working folder.
+ * @param variablesOf gives further environment variables, at each start of a process.
+ */
 export async function partitionedNetwork<const Name extends string>(
   context: Pick<TestContext, 'skip' | 'onTestFinished'>,
   program: URL,
   names: readonly Name[],
+  variablesOf: (name: Name) => Record<string, string> = () => ({}),
 ): Promise<PartitionedNetwork<Name>> {
   if (!isPermitted())
     context.skip('needs Linux with user and network namespaces, and: apt-get install iproute2')
@@ -83,7 +89,7 @@ export async function partitionedNetwork<const Name extends string>(
     const command = [process.execPath, fileURLToPath(program), name, hostOf(name), ...names]
     const child = spawn('nsenter', [...inside(homes.get(name) as ChildProcess), ...command], {
       cwd,
-      env,
+      env: { ...env, ...variablesOf(name) },
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })
@@ -105,6 +111,8 @@ export async function partitionedNetwork<const Name extends string>(
     partition,
     heal: () => partition(),
     kill: (name) => kill(children.get(name) as ChildProcess),
+    signal: (name, signal) => void children.get(name)?.kill(signal),
+    isRunning: (name) => children.get(name)?.connected === true,
     async call<Result>(name: Name, command: string, ...input: unknown[]) {
       const child = children.get(name)
       if (!child?.connected) throw new Error(`${name} does not run`)
