@@ -4,6 +4,7 @@
 import { requireList, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
+import { withSlowHandshakes } from '../../runtime/tls/slow-handshakes.ts'
 import { type ClusterCredentials, defaultClusterId, resolveTls } from './credentials.ts'
 import { clientNetwork } from './shared-port.ts'
 
@@ -18,7 +19,9 @@ export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials)
     ...runtime,
     network: {
       ...network,
-      connect: (address, options) => network.connect(address, { ...options, ...secured }),
+      connect: withSlowHandshakes(runtime.clock, (address, options) =>
+        network.connect(address, { ...options, ...secured }),
+      ),
     },
   }
 }

@@ -19,6 +19,9 @@ const raft: Section = {
   ),
   raftFolderLost: error('member {id} stops[: {error}]'),
   raftStrangerRefused: warn('[{remote}: ]a connection to this Raft member was refused[: {error}]'),
+  raftHandshakeUnfinished: debug(
+    '[{remote}: ]a connection to this Raft member ended before its handshake did[: {error}]',
+  ),
   raftSnapshotSaved: debug('snapshot saved[ at {index}]'),
   raftSnapshotSent: debug('snapshot sent[ to {to}][ at {index}]'),
   raftSnapshotInstalled: info('snapshot installed[ at {index}]'),

@@ -271,6 +271,10 @@ function transportOptions({
     queueBytesMax: limits.queueBytesMax,
     pulseMs: 2 * state.settings.electionMs,
     turnedAway(remote: string, { reason, message }: PeerError): void {
+      if (reason === 'silent') {
+        observer.event('raftHandshakeUnfinished', { remote, message })
+        return
+      }
       observer.count('raftStrangersRefused', { reason })
       observer.event('raftStrangerRefused', { remote, reason, message, error: message })
     },

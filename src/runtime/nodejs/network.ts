@@ -20,6 +20,7 @@ import type {
   Network,
   StreamOptions,
 } from '../network.ts'
+import { unfinishedHandshakeError } from '../tls/refusals.ts'
 import { formatAddress, parseAddress } from './network-address.ts'
 import { byteStream } from './network-stream.ts'
 
@@ -167,7 +168,12 @@ function connect(address: string, options: StreamOptions): Promise<Connection> {
       )
     const abort = (): void => abandon(cancelledError(address, signal))
     const timer = setTimeout(
-      () => abandon(new UnavailableError(`no answer from ${address} in ${timeoutMs} ms`)),
+      () =>
+        abandon(
+          socket.connecting
+            ? new UnavailableError(`no answer from ${address} in ${timeoutMs} ms`)
+            : unfinishedHandshakeError(address, `the handshake did not finish in ${timeoutMs} ms`),
+        ),
       timeoutMs,
     )
     signal?.addEventListener('abort', abort, { once: true })

@@ -1,7 +1,7 @@
 /**
  * Reasons to refuse a TLS handshake, in the same words on a real network and on a simulated one.
  */
-import { ConfigurationError, UnavailableError } from '../../errors.ts'
+import { ConfigurationError, isHoldfastError, UnavailableError } from '../../errors.ts'
 
 export interface CertificateInfo {
   /** Its subject alternative names of the kinds DNS and URI, in their order. */
@@ -46,6 +46,22 @@ export function keyRefusedError(address: string, cause?: unknown): Configuration
 
 export function handshakeError(remote: string, problem: string, cause?: unknown): UnavailableError {
   return new UnavailableError(`no TLS connection with ${remote}: ${problem}`, { cause })
+}
+
+/** A handshake that ran out of time, or that the peer gave up on. It says nothing about credentials. */
+export function unfinishedHandshakeError(
+  remote: string,
+  problem: string,
+  cause?: unknown,
+): UnavailableError {
+  return new UnavailableError(`no TLS connection with ${remote}: ${problem}`, {
+    cause,
+    details: { reason: 'handshake-unfinished' },
+  })
+}
+
+export function isUnfinishedHandshake(error: unknown): boolean {
+  return isHoldfastError(error) && error.details.reason === 'handshake-unfinished'
 }
 
 export const notAccepted: string =

@@ -96,6 +96,15 @@ function networkByName({ node, peers, groupId }: LogOptions): {
       runtime.network
     )
   }
+  /** Kept for each member, because a network remembers which handshakes were slow. */
+  const dialers = new Map<string, { readonly key: string | undefined; readonly network: Network }>()
+  function dialerFor(member: string, shared: string | undefined): Network {
+    const known = dialers.get(member)
+    const dialer =
+      known && known.key === shared ? known : { key: shared, network: securedBy(shared) }
+    dialers.set(member, dialer)
+    return dialer.network
+  }
   const anyPort = (hostPort: string): string => hostPort.replace(/:\d+$/, ':0')
   let address = ''
   const network: Network = {
@@ -108,7 +117,10 @@ function networkByName({ node, peers, groupId }: LogOptions): {
     async connect(member, connectOptions) {
       const description = await peers.describe(member)
       if (description?.groupId === groupId && description.port)
-        return securedBy(description.port.key).connect(description.port.address, connectOptions)
+        return dialerFor(member, description.port.key).connect(
+          description.port.address,
+          connectOptions,
+        )
       throw new UnavailableError(`the member "${member}" is not found`)
     },
   }

@@ -6,6 +6,8 @@ import { silentObserver } from '../../../observability/observer.ts'
 import { requireInteger, requireList } from '../../../ports/arguments.ts'
 import type { ByteStream, Network } from '../../../runtime/network.ts'
 import { isPreShared, type NetworkTls, requireTls } from '../../../runtime/tls/credentials.ts'
+import { isUnfinishedHandshake } from '../../../runtime/tls/refusals.ts'
+import { withSlowHandshakes } from '../../../runtime/tls/slow-handshakes.ts'
 import type { RaftHostOptions } from '../options.ts'
 
 type Credentials = Pick<RaftHostOptions, 'runtime' | 'observer' | 'tls' | 'secrets' | 'clusterId'>
@@ -15,9 +17,14 @@ export function memberNetwork(options: Credentials): Network | undefined {
   const tls = resolveTls(options)
   if (tls === undefined) return undefined
   const { clusterId, observer = silentObserver } = options
-  const { network } = options.runtime
+  const { network, clock } = options.runtime
 
-  function refused(remote: string, { message }: { readonly message: string }): void {
+  function refused(remote: string, error: { readonly message: string }): void {
+    const { message } = error
+    if (isUnfinishedHandshake(error)) {
+      observer.event('raftHandshakeUnfinished', { remote, message })
+      return
+    }
     const reason = 'credentials'
     observer.count('raftStrangersRefused', { reason })
     observer.event('raftStrangerRefused', { remote, reason, message })
@@ -31,7 +38,9 @@ export function memberNetwork(options: Credentials): Network | undefined {
 
   return {
     ...network,
-    connect: (address, base) => network.connect(address, { ...base, tls, serverName: clusterId }),
+    connect: withSlowHandshakes(clock, (address, base) =>
+      network.connect(address, { ...base, tls, serverName: clusterId }),
+    ),
     listen: (address, accept) =>
       network.listen(
         address,

@@ -23,7 +23,7 @@ export interface LocalPeer {
   readonly diskId: string
   /** Protocol versions it speaks. */
   readonly versions: { readonly min: number; readonly max: number }
-  /** The timeout for connecting, and for the handshake. */
+  /** The timeout for connecting, and for the handshake. Both grow for a slow peer. */
   readonly greetingMs: number
   /** Pins the disk of a member at first contact. @returns `false` if another one is pinned. */
   approve(peer: MemberId, diskId: string): Promise<boolean>
@@ -45,8 +45,11 @@ export async function dial(
   options: DialOptions,
 ): Promise<Channel> {
   const { signal, target } = options
+  const beganMs = runtime.clock.monotonicMs()
   const stream = await runtime.network.connect(target, { timeoutMs: self.greetingMs, signal })
-  const { open, diskId } = await handshake(runtime, self, options, (events) =>
+  // A peer that was slow to connect will be slow to greet.
+  const greetingMs = Math.max(self.greetingMs, 2 * (runtime.clock.monotonicMs() - beganMs))
+  const { open, diskId } = await handshake(runtime, { ...self, greetingMs }, options, (events) =>
     channel(stream, handshakeBytesMax, events),
   )
   const approved = await self.approve(options.peer, diskId)

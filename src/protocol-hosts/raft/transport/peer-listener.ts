@@ -43,6 +43,8 @@ export interface PeerListener {
 
 /** The limit of concurrent streams, including those that have not finished the handshake. */
 const streamsMax = 1_024
+/** Generous, because a peer on a starved machine has already paid for its TLS handshake. */
+const helloMs = 5_000
 
 export async function listenForPeers(
   runtime: Runtime,
@@ -73,7 +75,7 @@ export async function listenForPeers(
 
   /** Resolves when the channel is over. */
   async function admit(stream: ByteStream): Promise<void> {
-    const { open, hello } = await readHello(runtime, stream, self.greetingMs)
+    const { open, hello } = await readHello(runtime, stream)
     channels.add(open)
     const finished = new Promise<void>((resolve) => {
       // The peer must send nothing before the welcome.
@@ -164,10 +166,9 @@ export async function listenForPeers(
 function readHello(
   { timers }: Runtime,
   stream: ByteStream,
-  greetingMs: number,
 ): Promise<{ readonly open: Channel; readonly hello: Hello }> {
   return new Promise((resolve, reject) => {
-    const timer = timers.schedule(greetingMs, () => {
+    const timer = timers.schedule(helloMs, () => {
       open.close(new PeerError('silent', `${stream.remote} said nothing`))
     })
     const open = channel(stream, handshakeBytesMax, {

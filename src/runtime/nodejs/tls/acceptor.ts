@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import type { ListenOptions } from '../../network.ts'
 import type { NetworkTls } from '../../tls/credentials.ts'
-import { handshakeError } from '../../tls/refusals.ts'
+import { unfinishedHandshakeError } from '../../tls/refusals.ts'
 import { formatAddress } from '../network-address.ts'
 import { requireUsable, type SecureConnection, serverHandshake } from './handshake.ts'
 
@@ -39,7 +39,7 @@ export async function tlsAcceptor(
       if (settle() && error !== undefined) onRefuse?.(remote, error)
     }
     const onTimeout = (): void =>
-      drop(handshakeError(remote, `no handshake in ${handshakeTimeoutMs} ms`))
+      drop(unfinishedHandshakeError(remote, `no handshake in ${handshakeTimeoutMs} ms`))
     const timer = setTimeout(onTimeout, handshakeTimeoutMs)
     if (pending.size >= handshakesMax) pending.values().next().value?.()
     pending.add(drop)

@@ -24,7 +24,13 @@ import {
   type PreSharedKeys,
   type Tls,
 } from '../../tls/credentials.ts'
-import { handshakeError, keyRefusedError, nameProblem, notAccepted } from '../../tls/refusals.ts'
+import {
+  handshakeError,
+  keyRefusedError,
+  nameProblem,
+  notAccepted,
+  unfinishedHandshakeError,
+} from '../../tls/refusals.ts'
 import {
   parseCertificate,
   readPeerCertificate,
@@ -40,6 +46,7 @@ export interface SecureConnection {
 
 /** Also the version of this convention. */
 const acceptedByte = 1
+const hungUp = 'it closed the connection during the handshake'
 const baseOptions = { minVersion: 'TLSv1.3', rejectUnauthorized: true } as const
 /** OpenSSL ties a pre-shared key to SHA-256. No authority is trusted. */
 const pskOptions = {
@@ -176,9 +183,13 @@ export async function serverHandshake(
         },
       })
     : await withCertificates(tls, (pems) => createServer({ ...pems, requestCert: true }))
-  if (raw.destroyed) throw handshakeError(remote, notAccepted)
+  if (raw.destroyed) throw unfinishedHandshakeError(remote, hungUp)
   return new Promise((resolve, reject) => {
     server.on('tlsClientError', (cause, { authorizationError }) => {
+      const { code } = cause as NodeJS.ErrnoException
+      if (!authorizationError && (code === 'ECONNRESET' || code === 'EPIPE')) {
+        return reject(unfinishedHandshakeError(remote, hungUp, cause))
+      }
       const expected = isPreShared(tls)
         ? 'one of our pre-shared keys'
         : 'a valid certificate signed by tls.ca'
