@@ -57,8 +57,15 @@ export type OpenMode = 'read' | 'update' | 'create'
 export interface DiskFile {
   /** Reads up to `length` bytes; fewer only at the end of the file. */
   readAt(position: number, length: number): Promise<Uint8Array>
-  /** Writes all bytes or throws. Past the end, the gap reads as zeros. */
-  writeAt(position: number, bytes: Uint8Array): Promise<void>
+  /**
+   * Writes all bytes or throws. Past the end, the gap reads as zeros.
+   * @param hints With `syncsNext`, the file may do the work of the next `sync` in the same step. The caller still calls it.
+   */
+  writeAt(
+    position: number,
+    bytes: Uint8Array,
+    hints?: { readonly syncsNext: boolean },
+  ): Promise<void>
   sync(): Promise<void>
   truncate(sizeBytes: number): Promise<void>
   sizeBytes(): Promise<number>

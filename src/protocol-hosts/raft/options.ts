@@ -38,7 +38,7 @@ export interface RaftHostOptions {
   /** Instead of `secrets`. The certificates of members, and no others, have the `clusterId` among their names. */
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
-  /** The timeouts and limits of the protocol. */
+  /** The timeouts and limits of the protocol. Here `commitDelayMs` is 5 by default. */
   readonly raft?: Omit<RaftOptions, 'id' | 'seed'>
   /** A snapshot is taken after this many entries. 1 to 2^40, default 100_000. */
   readonly snapshotEveryEntries?: number

@@ -134,7 +134,12 @@ async function restoreAndRun(
     const knownDiskIds = await openKnownDiskIds(runtime.disk, folder)
     const { clock, random } = runtime
     const seed = new DataView(random.bytes('raft-seed', 4).buffer).getInt32(0)
-    const state = raft({ ...options.raft, id, seed }, storage.restored, clock.monotonicMs())
+    const { commitDelayMs = 5 } = options.raft ?? {}
+    const state = raft(
+      { ...options.raft, commitDelayMs, id, seed },
+      storage.restored,
+      clock.monotonicMs(),
+    )
     const { observer = silentObserver, listen, advertise } = options
     const context: MemberContext = {
       runtime,

@@ -119,7 +119,7 @@ function writableLog(
     // A large opening does not count, or a state beyond the size of a segment would be written again with every append.
     const usedBytes = tail.position - (tail.start > 524_288 ? tail.start : 0)
     if (usedBytes + size > segmentBytes && size > 0 && tail.position > tail.start) await roll()
-    if (size > 0) await writeGroup('data', records, size)
+    if (size > 0) await writeGroup('data', records, size, sync)
     if (sync) await syncTail()
   }
 
@@ -127,11 +127,12 @@ function writableLog(
     kind: RecordKind,
     records: readonly Uint8Array[],
     size: number,
+    syncsNext = false,
   ): Promise<void> {
     const group = new Uint8Array(size)
     const chain = encodeGroup(group, kind, records, { tail, logId, durable })
     try {
-      await tail.file.writeAt(tail.position, group)
+      await tail.file.writeAt(tail.position, group, { syncsNext })
     } catch (cause) {
       if (outcomeOf(cause) !== 'not-applied') await rollBack(cause)
       throw new UnavailableError(`${folder}: nothing was written: ${errorMessage(cause)}`, {

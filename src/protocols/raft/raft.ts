@@ -120,6 +120,10 @@ function onTime(state: RaftState): void {
       return
     }
   }
+  if (nowMs >= leadership.commitDueAtMs) {
+    leadership.commitDueAtMs = Infinity
+    leadership.sendDue = true
+  }
   if (nowMs < leadership.heartbeatAtMs) return
   leadership.heartbeatAtMs = nowMs + state.settings.heartbeatMs
   leadership.commitAtHeartbeat = state.commit
@@ -143,7 +147,7 @@ export function deadlineMs(state: RaftState): number {
   let deadline =
     leadership === undefined
       ? state.electionAtMs
-      : Math.min(leadership.heartbeatAtMs, leadership.quorumCheckAtMs)
+      : Math.min(leadership.heartbeatAtMs, leadership.quorumCheckAtMs, leadership.commitDueAtMs)
   deadline = Math.min(deadline, state.disk.checkAtMs)
   if (handover !== undefined) deadline = Math.min(deadline, handover.deadlineMs)
   // Both are in order of their deadlines: the first is the earliest.

@@ -9,6 +9,7 @@ export interface Settings {
   readonly id: MemberId
   readonly electionMs: number
   readonly heartbeatMs: number
+  readonly commitDelayMs: number
   readonly messageBytesMax: number
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
@@ -26,6 +27,7 @@ export function resolveSettings(options: RaftOptions): Settings {
     id: options.id,
     electionMs: options.electionMs ?? 1_000,
     heartbeatMs: options.heartbeatMs ?? 100,
+    commitDelayMs: options.commitDelayMs ?? 0,
     messageBytesMax: options.messageBytesMax ?? 1_048_576,
     inflightMessagesMax: options.inflightMessagesMax ?? 256,
     inflightBytesMax: options.inflightBytesMax ?? 16_777_216,
@@ -36,6 +38,7 @@ export function resolveSettings(options: RaftOptions): Settings {
   requireId(settings.id)
   requireWithin('electionMs', settings.electionMs, 10, 600_000)
   requireWithin('heartbeatMs', settings.heartbeatMs, 1, settings.electionMs / 3)
+  requireWithin('commitDelayMs', settings.commitDelayMs, 0, 600_000)
   requireWithin('messageBytesMax', settings.messageBytesMax, 1, gibibyte)
   requireWithin('inflightMessagesMax', settings.inflightMessagesMax, 1, 65_536)
   requireWithin('inflightBytesMax', settings.inflightBytesMax, 1, gibibyte)

@@ -102,6 +102,10 @@ export interface Leadership {
   quorumCheckAtMs: number
   /** The commit index at the last heartbeat. A follower that has it counts as caught up. */
   commitAtHeartbeat: number
+  /** When the commit index is sent to the followers that no append has told of it. `Infinity` if it does not wait. */
+  commitDueAtMs: number
+  /** A follower waits for commits up to this index, so they are sent at once. */
+  awaitedIndex: number
   uncommittedBytes: number
   /** In order of `round`. */
   readonly reads: WaitingRead[]

@@ -24,6 +24,11 @@ export interface RaftOptions {
   readonly electionMs?: number
   /** The interval of the leader's heartbeats. Default 100. */
   readonly heartbeatMs?: number
+  /**
+   * How long a new commit index waits for the next append or heartbeat before it is sent to followers by itself, which costs
+   * two messages for each. A follower that has forwarded a proposal or a read does not wait. 0 to 600_000, default 0.
+   */
+  readonly commitDelayMs?: number
   /** Seeds the random election timeouts. */
   readonly seed: number
   /** Bytes of commands in one append message, at most; one larger command goes alone. Default 1_048_576. */

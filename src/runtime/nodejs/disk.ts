@@ -20,6 +20,10 @@ const flags: Readonly<Record<OpenMode, number>> = {
   create: constants.O_RDWR | constants.O_CREAT,
 }
 
+/** On macOS `O_DSYNC` does not flush the drive's cache, and other runtimes may ignore the flag. */
+const hasSyncedWrites =
+  process.platform === 'linux' && !('Bun' in globalThis || 'Deno' in globalThis)
+
 export function nodeDisk(): Disk {
   return {
     open: async (path, mode) =>
@@ -101,6 +105,49 @@ async function* gunzip(
 function diskFile(path: string, handle: FileHandle): DiskFile {
   let syncFailure: OutcomeUnknownError | undefined
   let closing: Promise<void> | undefined
+  /** The same file with `O_DSYNC`, which saves a system call and a trip through the thread pool for each sync. */
+  let syncing: Promise<FileHandle | undefined> | undefined
+  /** Counts the writes and truncations that have begun. An earlier process may have left unsynced ones. */
+  let changes = 1
+  let changesUnderWay = 0
+  let syncedChanges = 0
+  let isSyncDone = false
+
+  async function writeAt(
+    position: number,
+    bytes: Uint8Array,
+    hints?: { readonly syncsNext: boolean },
+  ): Promise<void> {
+    requireRange('position', position, Number.MAX_SAFE_INTEGER)
+    // `O_DSYNC` covers only its own bytes, so everything else must be durable already.
+    const maySync = hasSyncedWrites && hints?.syncsNext && syncedChanges === changes && !closing
+    const change = beginChange()
+    try {
+      if (maySync) syncing ??= reopenSyncing(handle)
+      const target = maySync ? await syncing : undefined
+      if (target === undefined) return await writeAll(handle, path, position, bytes)
+      await writeAll(target, path, position, bytes).catch(failSyncedWrite)
+      syncedChanges = change
+      isSyncDone = true
+    } finally {
+      changesUnderWay -= 1
+    }
+  }
+
+  function beginChange(): number {
+    changesUnderWay += 1
+    return ++changes
+  }
+
+  /** The bytes may be in the page cache although the call failed. Only a full disk leaves the file usable. */
+  function failSyncedWrite({ cause }: Error): never {
+    const error = new OutcomeUnknownError(
+      `the write and sync of ${path} failed: ${describe(cause)}`,
+      { cause },
+    )
+    if (!['ENOSPC', 'EDQUOT'].includes(codeOf(cause))) syncFailure = error
+    throw error
+  }
 
   async function readAt(position: number, length: number): Promise<Uint8Array> {
     requireRange('position', position, Number.MAX_SAFE_INTEGER)
@@ -118,35 +165,18 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
     return done === length ? bytes : bytes.slice(0, done)
   }
 
-  async function writeAt(position: number, bytes: Uint8Array): Promise<void> {
-    requireRange('position', position, Number.MAX_SAFE_INTEGER)
-    let done = 0
-    while (done < bytes.length) {
-      try {
-        const { bytesWritten } = await handle.write(
-          bytes,
-          done,
-          bytes.length - done,
-          position + done,
-        )
-        done += bytesWritten
-      } catch (cause) {
-        if (done === 0) throw toDiskError(`write ${path}`, cause)
-        throw new OutcomeUnknownError(
-          `the write of ${path} stopped after ${done} of ${bytes.length} bytes: ${describe(cause)}`,
-          { cause },
-        )
-      }
-    }
-  }
-
   return {
     readAt,
     writeAt,
     async sync() {
       if (syncFailure) throw syncFailure
+      const isDone = isSyncDone && syncedChanges === changes
+      isSyncDone = false
+      if (isDone) return
+      const covered = changesUnderWay === 0 ? changes : 0
       try {
         await handle.datasync()
+        syncedChanges = covered
       } catch (cause) {
         syncFailure = new OutcomeUnknownError(`the sync of ${path} failed: ${describe(cause)}`, {
           cause,
@@ -156,16 +186,47 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
     },
     async truncate(sizeBytes) {
       requireRange('sizeBytes', sizeBytes, Number.MAX_SAFE_INTEGER)
-      await withDiskErrors(`truncate ${path}`, handle.truncate(sizeBytes))
+      beginChange()
+      await withDiskErrors(`truncate ${path}`, handle.truncate(sizeBytes)).finally(() => {
+        changesUnderWay -= 1
+      })
     },
     async sizeBytes() {
       return (await withDiskErrors(`stat ${path}`, handle.stat())).size
     },
     close() {
-      closing ??= handle.close()
+      closing ??= Promise.resolve(syncing)
+        .then((second) => second?.close())
+        .finally(() => handle.close())
       return closing
     },
   }
+}
+
+async function writeAll(
+  handle: FileHandle,
+  path: string,
+  position: number,
+  bytes: Uint8Array,
+): Promise<void> {
+  let done = 0
+  while (done < bytes.length) {
+    try {
+      const { bytesWritten } = await handle.write(bytes, done, bytes.length - done, position + done)
+      done += bytesWritten
+    } catch (cause) {
+      if (done === 0) throw toDiskError(`write ${path}`, cause)
+      throw new OutcomeUnknownError(
+        `the write of ${path} stopped after ${done} of ${bytes.length} bytes: ${describe(cause)}`,
+        { cause },
+      )
+    }
+  }
+}
+
+/** By its descriptor, because the file may have been renamed. Without `/proc`, writes and syncs stay separate. */
+function reopenSyncing({ fd }: FileHandle): Promise<FileHandle | undefined> {
+  return open(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_DSYNC).catch(() => undefined)
 }
 
 async function withDiskErrors<Value>(action: string, work: Promise<Value>): Promise<Value> {

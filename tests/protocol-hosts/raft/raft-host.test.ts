@@ -43,6 +43,36 @@ describe('a cluster of three', () => {
       expect(new Set(members.map(({ machine }) => machine.list.join())).size).toBe(1)
     }))
 
+  it('RF-8: the commit index travels with the next append, and alone only if none follows', () =>
+    inVirtualTime(async (world, runtime) => {
+      let emptyAppends = 0
+      const members = await startMembers(world, ids, {
+        raft: { electionMs: 3_000, heartbeatMs: 1_000, commitDelayMs: 50 },
+        parts: {
+          outputs(outputs) {
+            for (const message of outputs.send)
+              if (message.kind === 'append' && message.entries.length === 0) emptyAppends += 1
+            return outputs
+          },
+        },
+      })
+      const leader = await leaderOf(runtime, members)
+      await sleep(runtime.timers, 100)
+      emptyAppends = 0
+      for (let n = 0; n < 30; n++) await leader.host.propose(bytes('x'), wait)
+      expect(emptyAppends).toBe(0)
+      await sleep(runtime.timers, 70)
+      expect(members.map(({ machine }) => machine.list.length)).toEqual([30, 30, 30])
+
+      const beganMs = world.nowMs()
+      for (let n = 0; n < 5; n++) {
+        await others(members, leader)[0]?.host.propose(bytes('x'), wait)
+        await leader.host.propose(bytes('x'), wait)
+        await others(members, leader)[0]?.host.readBarrier('quorum', wait)
+      }
+      expect(world.nowMs() - beganMs).toBeLessThan(5 * 50)
+    }))
+
   it('RF-8: what is proposed in one turn is one write, one sync and one message each', () =>
     inVirtualTime(async (world, runtime) => {
       let writes = 0

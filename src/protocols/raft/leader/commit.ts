@@ -24,6 +24,7 @@ export function advanceCommit(state: RaftState): void {
   }
   state.commit = index
   lead.sendDue = true
+  if (settings.commitDelayMs > 0) lead.commitDueAtMs = state.nowMs + settings.commitDelayMs
   startEarlyReads(state, lead)
   settleChange(state, lead)
 }

@@ -24,6 +24,8 @@ export function becomeLeader(state: RaftState): void {
     heartbeatAtMs: state.nowMs + state.settings.heartbeatMs,
     quorumCheckAtMs: state.nowMs + electionMs,
     commitAtHeartbeat: index,
+    commitDueAtMs: Infinity,
+    awaitedIndex: index,
     uncommittedBytes: uncommittedBytes(state),
     reads: [],
     earlyReads: [],

@@ -80,6 +80,7 @@ export function onForward(state: RaftState, message: Forward): void {
   }
   const { index } = result
   remember(lead, key, index)
+  lead.awaitedIndex = lastIndexOf(state.log)
   send(state, from, { kind: 'forward-accepted', id, index })
 }
 

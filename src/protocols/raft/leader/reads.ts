@@ -38,8 +38,13 @@ export function requestRead(state: RaftState, id: string, by: ReadMode): void {
 export function onRead(state: RaftState, message: Extract<Message, { kind: 'read' }>): void {
   const { lead } = state
   const { id, from, by } = message
-  if (lead === undefined) rejectRead(state, id, from, 'not-leader')
-  else serve(state, lead, id, from, by)
+  if (lead === undefined) {
+    rejectRead(state, id, from, 'not-leader')
+    return
+  }
+  lead.awaitedIndex = Math.max(lead.awaitedIndex, state.commit)
+  lead.sendDue = true
+  serve(state, lead, id, from, by)
 }
 
 export function onReadReply(state: RaftState, id: string, index: number): void {

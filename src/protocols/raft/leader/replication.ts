@@ -3,7 +3,7 @@
  * follower, up to `messageBytesMax`.
  */
 
-import { activeConfiguration } from '../log/configurations.ts'
+import { activeConfiguration, lastConfiguration } from '../log/configurations.ts'
 import {
   entriesBetween,
   entryAt,
@@ -44,6 +44,7 @@ export function sendToFollowers(state: RaftState, lead: Leadership): void {
 
 function beginRound(state: RaftState, lead: Leadership): void {
   lead.roundDue = false
+  lead.commitDueAtMs = Infinity
   lead.round += 1
   lead.sentMs.push(state.nowMs)
   if (lead.sentMs.length > roundsMax) lead.sentMs.splice(0, roundsMax / 2)
@@ -65,10 +66,16 @@ function sendAppends(state: RaftState, lead: Leadership, progress: Progress): bo
     if (progress.mode === 'probing') break
   }
   if (sent) return true
-  const hasNewCommit = progress.mode === 'replicating' && progress.commitSent < state.commit
+  const hasNewCommit = progress.mode === 'replicating' && isCommitDue(state, lead, progress)
   if (!hasNewCommit && !progress.nudgeDue && progress.mode === 'replicating') return false
   sendAppend(state, lead, progress, 0)
   return true
+}
+
+function isCommitDue(state: RaftState, lead: Leadership, { commitSent }: Progress): boolean {
+  if (commitSent >= state.commit) return false
+  const awaitedIndex = Math.max(lead.awaitedIndex, lastConfiguration(state).index)
+  return lead.commitDueAtMs === Infinity || commitSent < awaitedIndex
 }
 
 function isFull(state: RaftState, progress: Progress): boolean {
