@@ -24,6 +24,8 @@ export interface Runtime {
   readonly disk: Disk
   /** Absent in the simulator. The caller closes them. */
   readonly childProcesses?: () => Promise<ChildProcesses>
+  /** How much heap long-lived objects may take before the process ends. Absent in the simulator. */
+  readonly heapLimitBytes?: () => Promise<number>
   readonly sql: SqlEngine
   readonly tasks: Tasks
   /** Only a node's runtime has it: tasks that the node's `stop` does not wait for, because they end with the runtime. */

@@ -37,6 +37,10 @@ export function ofDrivers(node: HoldfastNode): Omit<Made, 'harmless'> {
       only(runtime),
       options({ members, secret, tls: absent }),
     ]),
+    backupClusterFolder: row(clusterDriver.backupClusterFolder, () => [
+      only(runtime),
+      options({ folder: notYet(text('/a')), path: notYet(text('/a.backup')) }),
+    ]),
     clusterMember: row(
       async (...values: Parameters<typeof clusterMember>) =>
         (await clusterMember(...values)).close(),

@@ -166,6 +166,27 @@ const replace = command({
     }),
 })
 
+const backup = command({
+  name: 'cluster backup',
+  about: 'Writes the whole state into a new file.',
+  operands: [{ name: 'FILE', about: 'it must not exist yet' }],
+  options: {
+    members: optional(listOf(address), 'the addresses of any members; the others are discovered'),
+    folder: optional(
+      text('FOLDER'),
+      'instead of --members: the data folder of a stopped member, for a cluster that has lost its majority',
+    ),
+    ...accessOptions,
+  },
+  async run(values, operands) {
+    const { members, folder } = values
+    if ((members === undefined) === (folder === undefined)) {
+      throw new InvalidArgumentError('give either --members or --folder')
+    }
+    return execute('backup', { ...values, members: members ?? [] }, { operands, folder })
+  },
+})
+
 export const clusterCommands: readonly Command[] = [
   start,
   simpleCommand('status', 'Shows the members, the leader and the replication progress.'),
@@ -175,9 +196,7 @@ export const clusterCommands: readonly Command[] = [
   replace,
   simpleCommand('transfer', 'Makes a member the leader.', [id]),
   simpleCommand('snapshot', 'Makes every member write a snapshot and compact its log.'),
-  simpleCommand('backup', 'Writes the whole state into a new file.', [
-    { name: 'FILE', about: 'it must not exist yet' },
-  ]),
+  backup,
   simpleCommand('restore', 'Restores a backup into a new, empty cluster.', [
     { name: 'FILE', about: 'written by "cluster backup"' },
   ]),

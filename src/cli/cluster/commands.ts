@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import {
+  backupClusterFolder,
   type ClusterOperator,
   clusterOperator,
   type MemberStatus,
@@ -109,15 +110,16 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
         await all.close()
       }
     }),
-  backup: (request) =>
-    withOperator(request, async (operator) => {
-      const path = resolve(request.operands[0] ?? '')
-      if (existsSync(path)) throw new InvalidArgumentError(`${path} is there already`)
-      const progressText = (): string => `${fileSize(`${path}.new`)} bytes`
-      const sizeBytes = await withProgress('backup', () => operator.backup(path), progressText)
+  async backup(request) {
+    const path = resolve(request.operands[0] ?? '')
+    if (existsSync(path)) throw new InvalidArgumentError(`${path} is there already`)
+    if (request.folder !== undefined) return backupFolder(resolve(request.folder), path)
+    return withOperator(request, async (operator) => {
+      const sizeBytes = await withBackupProgress(path, () => operator.backup(path))
       const text = `${sizeBytes} bytes in ${path}`
       return { json: { done: 'backup', path, sizeBytes }, text }
-    }),
+    })
+  },
   restore: (request) =>
     withOperator(request, async (operator) => {
       const path = resolve(request.operands[0] ?? '')
@@ -126,6 +128,28 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
       const text = `restored ${namespaces} namespaces from ${path}`
       return { json: { done: 'restore', path, namespaces }, text }
     }),
+}
+
+function withBackupProgress<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
+  return withProgress('backup', work, () => `${fileSize(`${path}.new`)} bytes`)
+}
+
+async function backupFolder(folder: string, path: string): Promise<CommandOutput> {
+  const runtime = nodeRuntime()
+  try {
+    const backup = await withBackupProgress(path, () =>
+      backupClusterFolder(runtime, { folder, path }),
+    )
+    const { id, term, lastIndex, commitIndex, sizeBytes } = backup
+    const text = [
+      `${sizeBytes} bytes in ${path}`,
+      `member ${id}: term ${term}, last index ${lastIndex} (known to be committed: ${commitIndex})`,
+      'Of several survivors, restore the one with the highest term, and then the highest last index.',
+    ].join('\n')
+    return { json: { done: 'backup', path, ...backup }, text }
+  } finally {
+    await runtime.close()
+  }
 }
 
 async function withOperator(

@@ -13,6 +13,8 @@ export interface OperatorRequest extends ClusterAccess {
   /** Seed addresses, through which the other members are discovered. */
   readonly members: readonly string[]
   readonly operands: readonly string[]
+  /** For a backup: the folder of a stopped member, instead of `members`. */
+  readonly folder?: string | undefined
   readonly waits: boolean
   readonly force: boolean
   readonly voters: readonly string[]

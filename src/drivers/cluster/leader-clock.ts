@@ -87,8 +87,14 @@ export function leaderClock(
     if (base === undefined || machine.state.clockTerm !== base.term || !isLeaderIn(base.term)) {
       return undefined
     }
-    const elapsedMs = clock.monotonicMs() - base.monotonicMs
-    return { term: base.term, nowMs: base.machineMs + Math.floor(elapsedMs) }
+    const { term } = base
+    const monotonicMs = clock.monotonicMs()
+    const nowMs = base.machineMs + Math.floor(monotonicMs - base.monotonicMs)
+    const { timeMs } = machine.state
+    if (nowMs >= timeMs) return { term, nowMs }
+    // A restored backup has moved the time ahead. It would stand still until this clock caught up.
+    base = { term, machineMs: timeMs, monotonicMs }
+    return { term, nowMs: timeMs }
   }
 
   async function tick(): Promise<void> {

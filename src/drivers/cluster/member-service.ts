@@ -10,6 +10,7 @@ import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { LinkNotifier, LinkService } from './connection/server-connection.ts'
 import type { LeaderClock } from './leader-clock.ts'
+import type { Quota } from './quota/quota.ts'
 import { requireRequest, runUnchecked } from './request-checks.ts'
 import {
   type Command,
@@ -28,7 +29,7 @@ export interface MemberParts {
   readonly clock: LeaderClock
   /** How the read barrier confirms that this member is up to date. */
   readonly readBy: 'quorum' | 'lease'
-  readonly stateBytesMax: number
+  readonly quota: Quota
 }
 
 export interface WriteRequest {
@@ -67,7 +68,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
       stamp,
       ...(number === undefined ? {} : { number }),
     }
-    const reply = await proposeRaw(host, command)
+    const reply = await parts.quota.admit(command, stamp, () => proposeRaw(host, command))
     if (isStale(reply)) throw notLeaderError(parts)
     return reply
   }

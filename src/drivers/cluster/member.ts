@@ -31,6 +31,8 @@ import { demoteDeadWaiters } from './dead-waiters.ts'
 import { type LeaderClock, leaderClock } from './leader-clock.ts'
 import { commandBytesMax, type MemberParts, memberService } from './member-service.ts'
 import { operatorNamespace, operatorService } from './operator-service.ts'
+import { heapBudget } from './quota/heap-budget.ts'
+import { createQuota } from './quota/quota.ts'
 import { sharedPort } from './shared-port.ts'
 import { type ClusterMachine, clusterMachine } from './state-machine/state-machine.ts'
 
@@ -78,9 +80,10 @@ export interface ClusterMemberOptions extends MemberCredentials {
    */
   readonly snapshotEveryEntries?: number
   /**
-   * The quota of the state, in bytes of heap. Above it the leader refuses writes that grow the state. Give every member the
-   * same value, and the same heap limit.
-   * @defaultValue follows the heap limit of the process
+   * The quota of the state, in bytes of heap. Above it the leader refuses writes that grow the state. Leases and the registry
+   * may always take a tenth of it. Give every member the same value and the same heap limit. It must be at least 65_536,
+   * and at most 40 % of what the heap limit leaves after 32 MiB.
+   * @defaultValue 25 % of what the heap limit leaves after 32 MiB
    */
   readonly stateBytesMax?: number
   readonly observer?: Observer
@@ -132,7 +135,7 @@ export interface ClusterMember extends AsyncDisposable {
  * Runs a member of a Raft cluster in this process until it or its runtime is closed. The member keeps its log in `folder`, and serves
  * other members and clients on one port.
  * @throws {ConfigurationError} The folder belongs to another member, the cluster knows this member with another
- * folder, or the address needs a secret or TLS.
+ * folder, the address needs a secret or TLS, or the heap is too small for `stateBytesMax`.
  * @throws {CorruptDataError} The data in the folder is damaged.
  */
 export function clusterMember(
@@ -168,6 +171,7 @@ export async function startMember(
   requireText('listen', options.listen, 300)
   requireText('folder', options.folder, 4_096)
   requireBootstrapPolicy('bootstrap', options.bootstrap)
+  const budget = await heapBudget(runtime, options.stateBytesMax)
   const folder = await raftFolder(runtime, options.folder)
   const { upgradingMachine } = await upgradeCode()
   const requireRole = roleCheck(options)
@@ -186,8 +190,10 @@ export async function startMember(
   const tickMs = options.electionMs ?? defaultElectionMs
   const real = leaderClock(runtime, host, machine, { door: host.address, tickMs })
   const clock = overrides.clock?.(real, host, machine) ?? real
-  const { readBy = 'quorum', stateBytesMax = 2 ** 30 } = options
-  const parts = { runtime, host, machine, clock, readBy, stateBytesMax }
+  const { readBy = 'quorum', observer = silentObserver } = options
+  const { stateBytesMax } = budget
+  const quota = createQuota({ ...budget, runtime, observer, host, machine })
+  const parts = { runtime, host, machine, clock, readBy, quota }
   demoteDeadWaiters(parts)
   const clients = createClientAcceptor(runtime, services(parts, requireRole))
   acceptClient = clients.accept
@@ -209,10 +215,12 @@ export async function startMember(
 
 const defaultElectionMs = 1_000
 
-const upgradeCode = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
+export const upgradeCode: () => Promise<
+  typeof import('../../compat/data/cluster/upgrading-machine.ts')
+> = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
 
 /** Release 0.1 kept its files in the folder itself, and they stay there. */
-async function raftFolder({ disk }: Runtime, folder: string): Promise<string> {
+export async function raftFolder({ disk }: Runtime, folder: string): Promise<string> {
   return (await disk.list(folder)).includes('identity') ? folder : `${folder}/format-2`
 }
 

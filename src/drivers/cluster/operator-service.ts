@@ -64,7 +64,7 @@ export function operatorService(parts: MemberParts): LinkService {
       namespaces: state.keyspaces.size,
       clientSessions: state.sessions.size,
       stateBytes: machine.sizeBytes(),
-      stateBytesMax: parts.stateBytesMax,
+      stateBytesMax: parts.quota.stateBytesMax,
       raft: host.status(),
     }),
     async 'operator.change'(change: ConfigurationChange, force?: boolean): Promise<Configuration> {
@@ -107,6 +107,7 @@ export function operatorService(parts: MemberParts): LinkService {
       const stamp = clock.stamp()
       if (stamp === undefined) throw notLeaderError(parts)
       if (!Object.hasOwn(restoreCalls, call)) throw new InvalidArgumentError(`no "${call}"`)
+      if (call === 'restore.piece') parts.quota.requireRestoreCapacity()
       return propose(host, { call, with: values, stamp })
     },
   }

@@ -2,21 +2,19 @@
  * The administration client of a cluster: status, membership, backup and restore.
  */
 
-import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import { isHoldfastError, UnavailableError } from '../../errors.ts'
 import { requireObject, requireRuntime } from '../../ports/arguments.ts'
 import type { ChangeOptions } from '../../protocol-hosts/raft/types.ts'
-import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { ConfigurationChange } from '../../protocols/raft/types.ts'
-import type { Disk } from '../../runtime/disk.ts'
-import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { writeBackup } from './backup/backup-file.ts'
+import { restoreBackup } from './backup/restore-backup.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
 import type { ClusterOptions } from './cluster.ts'
 import { createLink } from './connection/client-connection.ts'
 import { type MemberReport, operatorNamespace } from './operator-service.ts'
-import { type CommandReply, unwrapReply } from './state-machine/command.ts'
 
 export type { MemberReport } from './operator-service.ts'
 
@@ -50,7 +48,10 @@ export interface ClusterOperator extends AsyncDisposable {
   /**
    * Restores a backup into this cluster, which must be empty. Give it new folders, and preferably a new `clusterId`. Tokens,
    * versions and revisions continue far above those of the backup.
+   * Nothing is visible before the whole file is in, and an interrupted restore can be run again.
    * @returns The number of restored namespaces.
+   * @throws {CorruptDataError} The file is damaged or incomplete. Nothing was sent.
+   * @throws {LimitExceededError} The state does not fit into the heap of the leader.
    */
   restore(path: string): Promise<number>
   close(): Promise<void>
@@ -69,7 +70,6 @@ const connectTimeoutMs = 2_000
 const answerTimeoutMs = 40_000
 const retryForMs = 30_000
 const retryMs = 200
-const upgradeCode = lazyModule(() => import('../../compat/data/cluster/convert.ts'))
 
 /**
  * Creates a client that administers a cluster: status, membership changes, leadership transfer, backup and restore.
@@ -122,25 +122,19 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
   const change = (request: ConfigurationChange, options?: ChangeOptions): Promise<Configuration> =>
     callLeader('operator.change', request, options?.force === true)
 
-  async function* chunks(): AsyncGenerator<string, void, undefined> {
-    const id = await callLeader<string>('operator.backup')
-    for (;;) {
-      const text = await toLeader.call<string | undefined>('operator.backupNext', id)
-      if (text === undefined) return
-      yield text
+  async function* chunks(): AsyncGenerator<Uint8Array, void, undefined> {
+    const encoder = new TextEncoder()
+    try {
+      const id = await callLeader<string>('operator.backup')
+      for (;;) {
+        const text = await toLeader.call<string | undefined>('operator.backupNext', id)
+        if (text === undefined) return
+        yield encoder.encode(text)
+      }
+    } catch (cause) {
+      if (!isHoldfastError(cause) || cause.outcome !== 'unknown') throw cause
+      throw new UnavailableError('the backup was interrupted, and no file was written', { cause })
     }
-  }
-
-  async function restore(path: string): Promise<number> {
-    const text = (await upgradeCode()).convertedBackup(await readBackup(disk, path))
-    const id = runtime.random.id('cluster-restore')
-    const runStep = async (call: string, ...values: unknown[]): Promise<unknown> =>
-      unwrapReply(await callLeader<CommandReply>('operator.restore', call, id, ...values))
-    await runStep('restore.begin')
-    for (let at = 0; at * chunkChars < text.length; at += 1) {
-      await runStep('restore.piece', at, text.slice(at * chunkChars, (at + 1) * chunkChars))
-    }
-    return Number(await runStep('restore.end'))
   }
 
   async function close(): Promise<void> {
@@ -169,7 +163,8 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
       return taken.filter((index) => index !== undefined).length
     },
     backup: (path) => writeBackup(disk, path, chunks()),
-    restore,
+    restore: (path) =>
+      restoreBackup(runtime, path, (...step) => callLeader('operator.restore', ...step)),
     close,
     [Symbol.asyncDispose]: close,
   }
@@ -187,68 +182,4 @@ async function collectResponses<Value>(
   const results = await Promise.all(calls.map((call) => call.catch(onError)))
   if (refusal !== undefined && results.every((reply) => reply === undefined)) throw refusal
   return results
-}
-
-const chunkChars = 131_072
-const readBytes = 1_048_576
-const header = 'holdfast-backup 1\n'
-
-/** Writes a header, the state and a checksum to a temporary file, then syncs and renames it. */
-async function writeBackup(
-  disk: Disk,
-  path: string,
-  chunks: AsyncIterable<string>,
-): Promise<number> {
-  const encoder = new TextEncoder()
-  const temporary = `${path}.new`
-  await disk.remove(temporary)
-  const file = await disk.open(temporary, 'create')
-  let position = 0
-  let checksum = 0
-  async function write(text: string): Promise<void> {
-    const bytes = encoder.encode(text)
-    checksum = crc32c(bytes, checksum)
-    await file.writeAt(position, bytes)
-    position += bytes.length
-  }
-  try {
-    await write(header)
-    for await (const text of chunks) await write(text)
-    await write(`crc32c ${hex(checksum)}\n`)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await disk.rename(temporary, path)
-  await disk.syncDirectory(path.slice(0, Math.max(1, path.lastIndexOf('/'))))
-  return position
-}
-
-const lastLineBytes = 'crc32c 01234567\n'.length
-
-/** @throws {CorruptDataError} not a backup, or not as it was written. */
-async function readBackup(disk: Disk, path: string): Promise<string> {
-  const file = await disk.open(path, 'read')
-  const decoder = new TextDecoder()
-  try {
-    const end = (await file.sizeBytes()) - lastLineBytes
-    let checksum = 0
-    let text = ''
-    for (let at = 0; at < end; at += readBytes) {
-      const bytes = await file.readAt(at, Math.min(readBytes, end - at))
-      if (bytes.length === 0) throw new UnavailableError(`"${path}" became shorter`)
-      checksum = crc32c(bytes, checksum)
-      text += decoder.decode(bytes, { stream: true })
-    }
-    const last = new TextDecoder().decode(await file.readAt(Math.max(0, end), lastLineBytes))
-    if (!text.startsWith(header)) throw new CorruptDataError(`"${path}" is not a backup`)
-    if (last !== `crc32c ${hex(checksum)}\n`) throw new CorruptDataError(`"${path}" is damaged`)
-    return text.slice(header.length)
-  } finally {
-    await file.close()
-  }
-}
-
-function hex(checksum: number): string {
-  return (checksum >>> 0).toString(16).padStart(8, '0')
 }

@@ -25,6 +25,9 @@ const raft: Section = {
   raftSnapshotSaved: debug('snapshot saved[ at {index}]'),
   raftSnapshotSent: debug('snapshot sent[ to {to}][ at {index}]'),
   raftSnapshotInstalled: info('snapshot installed[ at {index}]'),
+  clusterQuotaExceeded: warn(
+    'the state[ of {stateBytes} bytes] has reached its quota[ of {stateBytesMax}], and growing writes are refused; delete records or raise stateBytesMax',
+  ),
   raftSnapshotNotSaved: warn('snapshot not saved[: {error}]; the log grows until one is'),
   raftSnapshotNotSent: warn('snapshot not sent[ to {to}][: {error}]; sent again'),
   raftSnapshotNotReceived: warn(

@@ -30,6 +30,8 @@ export interface ApplierOptions {
 }
 
 const batchMax = 1_024
+/** A batch ends with the command that reaches this size. */
+const batchBytesMax = 1_048_576
 
 export function createApplier(options: ApplierOptions): Applier {
   const { machine, timers } = options
@@ -42,7 +44,7 @@ export function createApplier(options: ApplierOptions): Applier {
   function run(): void {
     isScheduled = false
     if (stopped) return
-    const batch = queue.splice(0, batchMax)
+    const batch = queue.splice(0, batchLength(queue))
     try {
       for (const entry of batch) apply(entry)
     } catch (error) {
@@ -91,4 +93,15 @@ export function createApplier(options: ApplierOptions): Applier {
       queue = []
     },
   }
+}
+
+function batchLength(queue: readonly Entry[]): number {
+  let length = 0
+  let bytes = 0
+  for (const entry of queue) {
+    length += 1
+    if (entry.kind === 'command') bytes += entry.data.length
+    if (length === batchMax || bytes >= batchBytesMax) break
+  }
+  return length
 }

@@ -4,6 +4,7 @@ export { PeerError, type PeerRefusal } from './transport/peer-error.ts'
 export type {
   BootstrapPolicy,
   ChangeOptions,
+  MachineRestore,
   RaftHost,
   RaftHostStatus,
   ReplicatedMachine,

@@ -68,6 +68,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     transport: getTransport,
     push: loop.push,
     silentMs: Math.max(1_000, 4 * state.settings.electionMs),
+    matchOf: (member) => state.lead?.followers.get(member)?.match,
     markAt: (index) => snapshotMark(state, index),
     keepFrom: (index) => firstIndexWithin(state.log, index, limits.keepEntries, limits.keepBytes),
     replaced({ index, configuration }) {

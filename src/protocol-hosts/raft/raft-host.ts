@@ -12,6 +12,7 @@ import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import { runMember } from './member.ts'
 import type { MemberContext } from './member-api.ts'
 import { type HostLimits, type RaftHostOptions, resolveLimits } from './options.ts'
+import { loadSnapshot } from './storage/snapshot-files.ts'
 import { raftStorage } from './storage/storage.ts'
 import { requireNotSuperseded } from './storage/superseded.ts'
 import type { RaftStorage, RaftStorageOptions } from './storage/types.ts'
@@ -188,10 +189,6 @@ function toLocalPeer(
 
 async function restoreMachine(storage: RaftStorage, machine: ReplicatedMachine): Promise<void> {
   const stored = await storage.readSnapshot()
-  if (stored === undefined) return
-  try {
-    machine.restore(await stored.pieces())
-  } finally {
-    await stored.close()
-  }
+  const finish = stored && (await loadSnapshot(stored, machine))
+  finish?.()
 }

@@ -10,6 +10,7 @@ import type { RaftInput } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Applier } from './applier.ts'
 import type { HostLimits } from './options.ts'
+import { loadSnapshot } from './storage/snapshot-files.ts'
 import type { RaftStorage } from './storage/types.ts'
 import type { Writer } from './storage/writer.ts'
 import type { Channel } from './transport/channel.ts'
@@ -35,6 +36,8 @@ export interface SnapshotManagerOptions {
   markAt(index: number): SnapshotMark | undefined
   /** Returns the first entry to keep behind a snapshot at this index. */
   keepFrom(index: number): number
+  /** Returns the last index that a follower has acknowledged, if this member leads. */
+  matchOf(member: MemberId): number | undefined
   push(input: RaftInput): void
   /** Called after a snapshot has been installed. */
   replaced(mark: SnapshotMark): void
@@ -53,6 +56,9 @@ export interface SnapshotManager {
   stop(): void
 }
 
+/** What an entry takes in memory beside its command, generously. */
+const entryOverheadBytes = 512
+
 export function createSnapshotManager(options: SnapshotManagerOptions): SnapshotManager {
   const { runtime, observer, machine, storage, applier, push } = options
   const { snapshotEveryBytes, snapshotEveryEntries } = options.limits
@@ -66,6 +72,8 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
   let receiving: Promise<void> | undefined
   let installing = false
   let retryAtIndex = 0
+  /** The snapshots that followers are receiving or installing. */
+  const sent = new Map<MemberId, { readonly index: number; readonly sizeBytes: number }>()
 
   async function saveNow(): Promise<number> {
     const mark = options.markAt(applier.index)
@@ -89,9 +97,24 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
     return saving
   }
 
+  /**
+   * A new snapshot would discard the entries that such a follower needs next, and under load it would never catch up. The
+   * wait ends when the log has outgrown the snapshot, which is then the cheaper one to send.
+   */
+  function isLogNeeded(): boolean {
+    for (const [member, snapshot] of sent) {
+      const isBehind = (options.matchOf(member) ?? Number.POSITIVE_INFINITY) < snapshot.index
+      const logBytes = applier.bytes + (applier.index - index) * entryOverheadBytes
+      if (isBehind && logBytes < snapshot.sizeBytes) return true
+      sent.delete(member)
+    }
+    return false
+  }
+
   function saveIfDue(): void {
     const due = applier.index - index >= snapshotEveryEntries || applier.bytes >= snapshotEveryBytes
     if (!due || saving !== undefined || installing || applier.index < retryAtIndex) return
+    if (isLogNeeded()) return
     runtime.tasks.spawn('raft-snapshot', async () => {
       try {
         await save()
@@ -112,9 +135,12 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
       let link: Channel | undefined
       let sentIndex = 0
       try {
+        // The log behind the snapshot in place is about to be discarded. A failed save is reported by its caller.
+        if (saving !== undefined) await saving.catch(() => {})
         const snapshot = await storage.readSnapshot()
         if (snapshot === undefined) throw new UnavailableError('there is no snapshot to send')
         sentIndex = snapshot.mark.index
+        sent.set(to, { index: sentIndex, sizeBytes: snapshot.sizeBytes })
         try {
           link = await options.transport().openSnapshot(to, ending.signal)
           transfers.add(link)
@@ -125,6 +151,7 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
         observer.event('raftSnapshotSent', { to, index: sentIndex })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: true })
       } catch (error) {
+        sent.delete(to)
         link?.close(asError(error))
         observer.event('raftSnapshotNotSent', { to, reason: asError(error).message })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: false })
@@ -181,10 +208,20 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
       throw new Error(`no snapshot at ${mark.index} came`)
     await snapshot.receiver.adopt()
     await storage.resetLog(mark)
+    // Loading writes nothing and can take long, so votes do not wait for it.
+    runtime.tasks.spawn('raft-snapshot-load', () =>
+      loadInstalled(mark).catch((error: unknown) => {
+        if (!ending.signal.aborted) options.failed(asError(error))
+      }),
+    )
+  }
+
+  async function loadInstalled(mark: SnapshotMark): Promise<void> {
     const stored = await storage.readSnapshot()
     if (stored?.mark.index !== mark.index) throw new Error(`no snapshot at ${mark.index} is stored`)
-    machine.restore(await stored.pieces())
-    await stored.close()
+    const finish = await loadSnapshot(stored, machine, ending.signal)
+    if (ending.signal.aborted) return
+    finish()
     index = mark.index
     applier.reset(mark.index)
     options.replaced(mark)

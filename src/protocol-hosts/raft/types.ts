@@ -20,6 +20,19 @@ export interface ReplicatedMachine {
   snapshot(): Iterable<Uint8Array>
   /** Replaces the state. */
   restore(pieces: readonly Uint8Array[]): void
+  /**
+   * If present, the host uses it instead of `restore`, and passes the snapshot in pieces as it reads them. A large state
+   * needs it, so that the member neither holds the whole snapshot in memory nor blocks its event loop.
+   */
+  beginRestore?(): MachineRestore
+}
+
+/** A snapshot that is being loaded. Until `finish` the machine keeps its old state, and may be given commands. */
+export interface MachineRestore {
+  /** Takes the next piece, as `snapshot` returned it. */
+  add(piece: Uint8Array): void
+  /** Replaces the state. It is not called if the snapshot is damaged or the member stops. */
+  finish(): void
 }
 
 export interface RaftHost extends AsyncDisposable {

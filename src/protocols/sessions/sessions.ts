@@ -50,6 +50,8 @@ export interface ClientSessions<Result> {
   open(id: string, nowMs: number): boolean
   admit(number: CommandNumber, nowMs: number): Admission<Result>
   finish(number: CommandNumber, result: Result): void
+  /** Whether `admit` would return a stored result. It changes nothing. */
+  hasResult(number: CommandNumber): boolean
   close(id: string): void
   /** Forgets sessions that were not used for the time to live. `nowMs` never goes back. */
   expire(nowMs: number): void
@@ -58,6 +60,8 @@ export interface ClientSessions<Result> {
   /** Replaces all sessions. */
   restore(snapshots: Iterable<SessionPicture<Result>>): void
   readonly size: number
+  /** The total of `bytesOf` over all stored results. */
+  readonly resultBytes: number
 }
 
 interface Session<Result> {
@@ -66,10 +70,19 @@ interface Session<Result> {
   answers: Map<number, Result>
 }
 
-export function clientSessions<Result>(limits: SessionLimits): ClientSessions<Result> {
+export function clientSessions<Result>(
+  limits: SessionLimits,
+  bytesOf: (result: Result) => number = () => 0,
+): ClientSessions<Result> {
   const { sessionsMax, ttlMs, idleMinMs, openMax } = limits
   // In order of last use: time only grows, so the front is always the one idle longest.
   const sessions = new Map<string, Session<Result>>()
+  let resultBytes = 0
+
+  function remove(id: string): boolean {
+    for (const result of sessions.get(id)?.answers.values() ?? []) resultBytes -= bytesOf(result)
+    return sessions.delete(id)
+  }
 
   function touch(id: string, session: Session<Result>, nowMs: number): void {
     session.usedMs = nowMs
@@ -81,7 +94,7 @@ export function clientSessions<Result>(limits: SessionLimits): ClientSessions<Re
     if (sessions.size < sessionsMax) return true
     const [oldest] = sessions
     if (oldest === undefined || nowMs - oldest[1].usedMs < idleMinMs) return false
-    return sessions.delete(oldest[0])
+    return remove(oldest[0])
   }
 
   return {
@@ -96,7 +109,11 @@ export function clientSessions<Result>(limits: SessionLimits): ClientSessions<Re
       touch(id, session, nowMs)
       if (lowest > session.lowest) {
         session.lowest = lowest
-        for (const old of session.answers.keys()) if (old < lowest) session.answers.delete(old)
+        for (const [old, result] of session.answers) {
+          if (old >= lowest) continue
+          session.answers.delete(old)
+          resultBytes -= bytesOf(result)
+        }
       }
       if (sequence < session.lowest) return { kind: 'forgotten' }
       const result = session.answers.get(sequence)
@@ -104,13 +121,17 @@ export function clientSessions<Result>(limits: SessionLimits): ClientSessions<Re
       return sequence >= session.lowest + openMax ? { kind: 'full' } : { kind: 'new' }
     },
     finish({ session: id, sequence }, result) {
-      sessions.get(id)?.answers.set(sequence, result)
+      const session = sessions.get(id)
+      if (session === undefined) return
+      session.answers.set(sequence, result)
+      resultBytes += bytesOf(result)
     },
-    close: (id) => void sessions.delete(id),
+    hasResult: ({ session, sequence }) => sessions.get(session)?.answers.has(sequence) ?? false,
+    close: (id) => void remove(id),
     expire(nowMs) {
       for (const [id, { usedMs }] of sessions) {
         if (usedMs + ttlMs > nowMs) return
-        sessions.delete(id)
+        remove(id)
       }
     },
     picture() {
@@ -120,9 +141,14 @@ export function clientSessions<Result>(limits: SessionLimits): ClientSessions<Re
     },
     restore(snapshots) {
       sessions.clear()
+      resultBytes = 0
       for (const { id, usedMs, lowest, answers: results } of snapshots) {
         sessions.set(id, { usedMs, lowest, answers: new Map(results) })
+        for (const [, result] of results) resultBytes += bytesOf(result)
       }
+    },
+    get resultBytes() {
+      return resultBytes
     },
     get size() {
       return sessions.size

@@ -110,6 +110,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
     },
     childProcesses: async () =>
       (await import('./processes/child-processes.ts')).nodeChildProcesses(),
+    heapLimitBytes: async () => (await import('./processes/heap-limit.ts')).heapLimitBytes(),
     disk: nodeDisk(),
     startThread: async (url, name) => (await import('./threads/thread.ts')).startThread(url, name),
     startHandlerThread: async (url) =>

@@ -196,6 +196,24 @@ describe('holdfast cluster on three real members', () => {
     expect(again.code, 'it is not empty any more').not.toBe(0)
   })
 
+  it('backup --folder: refuses a running member, and saves a killed one', async () => {
+    for (const id of ['lost', 'rescued']) addresses.set(id, `127.0.0.1:${await freePort()}`)
+    const lost = await start('lost', '--peers', `lost=${addressOf('lost')}`)
+    await count(7, 'lost')
+    const path = join(folder, 'survivor')
+    const backup = () => run('backup', path, '--folder', join(folder, 'lost'))
+    expect(await backup()).toMatchObject({ code: 2, stderr: expect.stringContaining('in use') })
+    lost.child.kill('SIGKILL')
+    await lost.gone
+    expect(await backup()).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/member lost: term 1, last index \d+/),
+    })
+    await start('rescued', '--peers', `rescued=${addressOf('rescued')}`)
+    await run('restore', path, '--members', addressOf('rescued'), '--secret-file', secretFile)
+    expect(await count(0, 'rescued')).toBe(7n)
+  })
+
   it('start: SIGTERM hands over and leaves with 0; status then says who does not answer', async () => {
     await request('transfer', 'm5')
     members.get('m5')?.child.kill('SIGTERM')

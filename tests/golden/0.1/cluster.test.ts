@@ -1,6 +1,11 @@
 import { dirname } from 'node:path'
 import { holdfast } from 'holdfast'
-import { cluster, clusterMember, clusterOperator } from 'holdfast/drivers/cluster'
+import {
+  backupClusterFolder,
+  cluster,
+  clusterMember,
+  clusterOperator,
+} from 'holdfast/drivers/cluster'
 import { inVirtualTime } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { expectRecords, golden, namespace } from './fixture.ts'
@@ -57,12 +62,17 @@ it.each([
   }),
 )
 
-it('a backup of 0.1 can be restored', () =>
-  inVirtualTime(async (_, runtime) => {
-    await copyFolders(runtime)
-    const member = await start(runtime, 'a', { peers: {}, folder: '/new' })
-    const operator = clusterOperator(runtime, { members: [peers.a] })
-    expect(await operator.restore('/old/backup')).toBe(1)
-    await using(runtime, [peers.a], (node) => expectRecords(node, golden.tokens.cluster))
-    await Promise.all([operator.close(), member.close()])
-  }))
+it.each(['backup', 'a', 'b'])(
+  'a backup of 0.1, or one of its folders, can be restored: %s',
+  (name) =>
+    inVirtualTime(async (_, runtime) => {
+      await copyFolders(runtime)
+      const path = name === 'backup' ? '/old/backup' : '/backup'
+      if (name !== 'backup') await backupClusterFolder(runtime, { folder: `/old/${name}`, path })
+      const member = await start(runtime, 'a', { peers: {}, folder: '/new' })
+      const operator = clusterOperator(runtime, { members: [peers.a] })
+      expect(await operator.restore(path)).toBe(1)
+      await using(runtime, [peers.a], (node) => expectRecords(node, golden.tokens.cluster))
+      await Promise.all([operator.close(), member.close()])
+    }),
+)

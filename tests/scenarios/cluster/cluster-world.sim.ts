@@ -7,6 +7,7 @@ import { type ClusterStores, openStores } from '../../../src/drivers/cluster/clu
 import type { Link } from '../../../src/drivers/cluster/connection/client-connection.ts'
 import {
   type ClusterMember,
+  type ClusterMemberOptions,
   type MemberOverrides,
   startMember,
 } from '../../../src/drivers/cluster/member.ts'
@@ -30,6 +31,8 @@ export interface ClusterWorldOptions {
   readonly prefix?: string
   /** Small, so that snapshots happen. Default 100_000. */
   readonly snapshotEveryEntries?: number
+  /** More options for each member, at each start. */
+  readonly member?: () => Pick<ClusterMemberOptions, 'stateBytesMax' | 'observer'>
   /** Plants bugs. */
   readonly setup?: (runtime: Runtime, machine: ClusterMachine) => MemberOverrides
   /** Plants bugs between the ports and the cluster. */
@@ -85,6 +88,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
             electionMs,
             heartbeatMs: Math.ceil(electionMs / 5),
             snapshotEveryEntries: options.snapshotEveryEntries ?? 100_000,
+            ...options.member?.(),
           },
           { trustsNetwork: true, machine, ...planted },
         )

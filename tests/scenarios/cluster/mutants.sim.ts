@@ -37,10 +37,16 @@ function restoredThrough(change: (line: string) => string): Plant {
       get state() {
         return machine.state
       },
-      restore(pieces) {
+      beginRestore() {
         const decoder = new TextDecoder()
-        const text = pieces.map((piece) => decoder.decode(piece, { stream: true })).join('')
-        machine.restore([new TextEncoder().encode(text.split('\n').map(change).join('\n'))])
+        let text = ''
+        return {
+          add(piece) {
+            text += decoder.decode(piece, { stream: true })
+          },
+          finish: () =>
+            machine.restore([new TextEncoder().encode(text.split('\n').map(change).join('\n'))]),
+        }
       },
     },
   })

@@ -12,7 +12,7 @@
 import { outcomeOf } from '../../../src/errors.ts'
 import { writeSnapshot } from '../../../src/protocol-hosts/raft/storage/snapshot-format.ts'
 import { raftStorage } from '../../../src/protocol-hosts/raft/storage/storage.ts'
-import type { RaftStorage } from '../../../src/protocol-hosts/raft/storage/types.ts'
+import type { RaftStorage, StoredSnapshot } from '../../../src/protocol-hosts/raft/storage/types.ts'
 import type { Configuration, Entry, SnapshotMark } from '../../../src/protocols/raft/log/entry.ts'
 import type { RaftWrite } from '../../../src/protocols/raft/types.ts'
 import type { Disk } from '../../../src/runtime/disk.ts'
@@ -206,7 +206,7 @@ async function check(world: World, truth: Truth, storage: RaftStorage): Promise<
   const stored = await storage.readSnapshot()
   const { index } = restored.snapshot
   if ((stored?.mark.index ?? 0) !== index) world.fail('picture', `it is not that of ${index}`)
-  const pieces = (await stored?.pieces()) ?? []
+  const pieces = await piecesOf(stored)
   await stored?.close()
   const expected = index === 0 ? [] : [...picture(index)]
   const same = pieces.every((piece, at) => sameBytes(piece, expected[at]))
@@ -251,4 +251,10 @@ function sameBytes(a: Uint8Array, b: Uint8Array | undefined): boolean {
   if (b === undefined || a.length !== b.length) return false
   for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false
   return true
+}
+
+export async function piecesOf(stored: StoredSnapshot | undefined): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = []
+  for await (const piece of stored?.pieces() ?? []) pieces.push(piece)
+  return pieces
 }

@@ -35,12 +35,16 @@ export function convertedSnapshot(state: State): Iterable<string> {
   })
 }
 
-/** The text of a backup, in format 2 if it was written by 0.1. */
-export function convertedBackup(text: string): string {
-  if (!text.startsWith(firstLine)) return text
+/** Whether the backup whose text begins like this was written by 0.1. */
+export function isOldBackup(start: string): boolean {
+  return start.startsWith(firstLine)
+}
+
+/** Converts the text of a backup of 0.1 into format 2. */
+export function convertedBackup(texts: Iterable<string>): Iterable<string> {
   const state = emptyState()
-  loadText(state, [text])
-  return [...convertedSnapshot(state)].join('')
+  loadText(state, texts)
+  return convertedSnapshot(state)
 }
 
 function recordsOf({ records }: Keyspace, nowMs: number): Map<string, Map<string, RecordRow>> {

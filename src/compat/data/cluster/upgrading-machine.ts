@@ -5,7 +5,7 @@
  */
 import { decodeChunks, encodeChunks } from '../../../drivers/cluster/state-machine/snapshot.ts'
 import type { ClusterMachine } from '../../../drivers/cluster/state-machine/state-machine.ts'
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
+import type { MachineRestore, ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { convertedSnapshot } from './convert.ts'
 import { firstLine, loadText, snapshotTexts } from './format-1/snapshot.ts'
 import { emptyState, replay, type State } from './format-1/state.ts'
@@ -15,25 +15,55 @@ const oldCommand = encoder.encode('{"v":1,')
 const oldSnapshot = encoder.encode(firstLine)
 const emptyResult = new Uint8Array()
 
+export interface UpgradingMachine extends ReplicatedMachine {
+  /** Converts a state of 0.1 now, without waiting for a command of today's format. */
+  convert(): void
+}
+
 /** Every member needs it: one that joins with an empty folder may be sent the old log or an old snapshot. */
-export function upgradingMachine(machine: ClusterMachine): ReplicatedMachine {
+export function upgradingMachine(machine: ClusterMachine): UpgradingMachine {
   let old: State | undefined
+
+  function beginRestore(): MachineRestore {
+    const current = machine.beginRestore()
+    const oldPieces: Uint8Array[] = []
+    let isOld: boolean | undefined
+    return {
+      add(piece) {
+        isOld ??= startsWith(piece, oldSnapshot)
+        if (isOld) oldPieces.push(piece)
+        else current.add(piece)
+      },
+      finish() {
+        old = isOld ? emptyState() : undefined
+        if (old === undefined) current.finish()
+        else loadText(old, decodeChunks(oldPieces))
+      },
+    }
+  }
+
+  function convert(): void {
+    if (old !== undefined) machine.restore([...encodeChunks(convertedSnapshot(old))])
+    old = undefined
+  }
+
   return {
+    convert,
     apply(index, command) {
       if (machine.state.clusterId === '' && startsWith(command, oldCommand)) {
         old ??= emptyState()
         replay(old, index, command)
         return emptyResult
       }
-      if (old !== undefined) machine.restore([...encodeChunks(convertedSnapshot(old))])
-      old = undefined
+      convert()
       return machine.apply(index, command)
     },
     snapshot: () => (old === undefined ? machine.snapshot() : encodeChunks(snapshotTexts(old))),
+    beginRestore,
     restore(pieces) {
-      old = startsWith(pieces[0], oldSnapshot) ? emptyState() : undefined
-      if (old === undefined) machine.restore(pieces)
-      else loadText(old, decodeChunks(pieces))
+      const restore = beginRestore()
+      for (const piece of pieces) restore.add(piece)
+      restore.finish()
     },
   }
 }

@@ -2,6 +2,7 @@
 import type { RateAsk } from '../../../ports/rate-store.ts'
 import type { Addition, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
 import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
+import { overheadBytes } from '../quota/sizes.ts'
 import { type LeaseTable, leaseTable } from './lease-table.ts'
 import { takeRates } from './rate-limits.ts'
 import { type RecordTable, recordTable } from './record-table.ts'
@@ -13,6 +14,7 @@ export interface Keyspace {
   readonly records: RecordTable
   expire(nowMs: number): void
   nextExpiryMs(): number | undefined
+  sizeBytes(): number
 }
 
 export interface KeyspaceOptions {
@@ -40,6 +42,8 @@ export function keyspace({ nextNumber, changed, wake, turnMissed }: KeyspaceOpti
     leases,
     registry,
     records,
+    sizeBytes: () =>
+      overheadBytes.keyspace + leases.sizeBytes() + registry.sizeBytes() + records.sizeBytes(),
     expire(nowMs) {
       for (const table of tables) table.expire(nowMs)
     },

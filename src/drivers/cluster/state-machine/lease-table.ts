@@ -14,6 +14,7 @@ import {
 import type { LeaseInfo } from '../../../ports/lease-store.ts'
 import type { LeaseReply } from '../../shared/lease-replies.ts'
 import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
+import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'
 import { createExpiryIndex } from './expiry-index.ts'
 import { clusterLimits, turnMs, waitersMax } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
@@ -78,6 +79,9 @@ export interface LeaseTable {
   /** Removes expired holders and waiters. Call it first whenever the time advances. */
   expire(nowMs: number): void
   nextExpiryMs(): number | undefined
+  sizeBytes(): number
+  /** By how much `acquire` may grow the table. A holder or waiter that repeats its request adds nothing. */
+  acquireGrowth(request: WireLeaseRequest): number
   load(row: LeaseRow): void
   snapshot(): Iterable<LeaseRow>
 }
@@ -92,7 +96,8 @@ const pageMax = 1_000
 const readersMax = 10_000
 
 export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): LeaseTable {
-  const rows: OrderedMap<LeaseRow> = orderedMap()
+  const meter: Meter = { bytes: 0 }
+  const rows: OrderedMap<LeaseRow> = orderedMap(meter, rowBytes)
   const expiries = createExpiryIndex()
   const rowOf = (name: string): LeaseRow => rows.get(name) ?? { name, holders: [], line: [] }
 
@@ -222,9 +227,27 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
       }
     },
     nextExpiryMs: () => expiries.firstMs(),
+    sizeBytes: () => meter.bytes,
+    acquireGrowth: (request) => acquireGrowth(rows.get(request.name), request),
     load,
     snapshot: () => rows.snapshot(),
   }
+}
+
+/** A row can have thousands of holders, so their short texts count by length alone. */
+function rowBytes({ name, holders, line }: LeaseRow): number {
+  let bytes = overheadBytes.lease + overheadBytes.expiry + 2 * textBytes(name)
+  for (const { attemptId, holder } of holders) bytes += attemptId.length + holder.length
+  for (const { attemptId, channel } of line) bytes += attemptId.length + channel.length
+  return bytes + (holders.length + line.length) * overheadBytes.leaseParty
+}
+
+function acquireGrowth(row: LeaseRow | undefined, request: WireLeaseRequest): number {
+  const { name, attemptId, holder = '' } = request
+  const isOwn = (entry: Holder | Waiter): boolean => entry.attemptId === attemptId
+  if (row?.holders.some(isOwn) || row?.line.some(isOwn)) return 0
+  const ofRow = row ? 0 : rowBytes({ name, holders: [], line: [] })
+  return ofRow + overheadBytes.leaseParty + attemptId.length + holder.length
 }
 
 function refuseOrEnqueue(

@@ -4,6 +4,7 @@
  *
  * Keys are compared by UTF-16 code units, which gives the same order on every machine.
  */
+import type { Meter } from '../quota/sizes.ts'
 
 export interface OrderedMap<Value> {
   get(key: string): Value | undefined
@@ -27,8 +28,13 @@ interface Page<Value> {
 }
 
 const pageMax = 256
+const noBytes = (): number => 0
 
-export function orderedMap<Value>(): OrderedMap<Value> {
+/** With a meter, the map keeps it up to date with the sizes of its values, which must be immutable. */
+export function orderedMap<Value>(
+  meter?: Meter,
+  bytesOf: (value: Value) => number = noBytes,
+): OrderedMap<Value> {
   // No page is empty, except the only one.
   let pages: Page<Value>[] = [{ keys: [], values: [], shared: false }]
   let size = 0
@@ -79,7 +85,9 @@ export function orderedMap<Value>(): OrderedMap<Value> {
       const index = pageFor(key)
       const page = writablePage(index)
       const at = lowerBound(page.keys, key)
+      if (meter) meter.bytes += bytesOf(value)
       if (page.keys[at] === key) {
+        if (meter) meter.bytes -= bytesOf(page.values[at] as Value)
         page.values[at] = value
         return
       }
@@ -93,6 +101,7 @@ export function orderedMap<Value>(): OrderedMap<Value> {
       const at = lowerBound(pages[index]?.keys ?? [], key)
       if (pages[index]?.keys[at] !== key) return false
       const page = writablePage(index)
+      if (meter) meter.bytes -= bytesOf(page.values[at] as Value)
       page.keys.splice(at, 1)
       page.values.splice(at, 1)
       size -= 1
@@ -110,6 +119,7 @@ export function orderedMap<Value>(): OrderedMap<Value> {
       return valuesOf(pages.slice())
     },
     clear() {
+      if (meter) for (const value of valuesOf(pages)) meter.bytes -= bytesOf(value)
       pages = [{ keys: [], values: [], shared: false }]
       size = 0
     },

@@ -11,6 +11,7 @@ import type {
   TakeOptions,
 } from '../../../ports/record-store.ts'
 import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
+import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'
 import { createExpiryIndex, type ExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
@@ -45,6 +46,14 @@ export interface RecordTable {
   ): readonly StoredRecord[]
   /** The number of rows in all spaces. */
   size(): number
+  sizeBytes(): number
+  /** By how much `put` would grow the table. */
+  putGrowth(write: RecordWrite): number
+  addGrowth(space: string, key: string, id: string | undefined): number
+  /** The size of the result of `take`, which the client's session keeps. */
+  takeGrowth(space: string, limit: number, nowMs: number): number
+  /** Only the next addition in such a space frees these ids. */
+  spacesWithExpiredIds(nowMs: number): Iterable<string>
   /** Deletes expired records. Call it first whenever the time advances. */
   expire(nowMs: number): void
   nextExpiryMs(): number | undefined
@@ -77,17 +86,25 @@ const retainMsDefault = 86_400_000
  * state.
  */
 const takenLengthMax = 1_000_000
+const takenMax = 100
 
 export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTable {
   const spaces: OrderedMap<Space> = orderedMap()
   const expiries = createExpiryIndex()
+  const meter: Meter = { bytes: 0 }
   let size = 0
 
   function getOrCreateSpace(name: string): Space {
     const existing = spaces.get(name)
     if (existing) return existing
     const [due, forgets] = [createExpiryIndex(), createExpiryIndex()]
-    const created: Space = { rows: orderedMap(), due, additions: orderedMap(), forgets }
+    const rows = orderedMap(meter, (row: RecordRow) => recordBytes(name, row))
+    const created: Space = {
+      rows,
+      due,
+      additions: orderedMap<AdditionRow>(meter, additionBytes),
+      forgets,
+    }
     spaces.set(name, created)
     return created
   }
@@ -128,7 +145,9 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   }
 
   return {
+    ...growthEstimates(spaces),
     size: () => size,
+    sizeBytes: () => meter.bytes + spaces.size * overheadBytes.space,
     get(space, key) {
       const row = rowOf(space, key)
       return row && toStoredRecord(row)
@@ -155,6 +174,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const { by, min, max, id, retainMs = retainMsDefault } = addition
       const current = spaces.get(space)
       if (current) expireAdditions(current, nowMs)
+      if (current && current.rows.size + current.additions.size === 0) spaces.delete(space)
       const existing = id === undefined ? undefined : current?.additions.get(`${key}\0${id}`)
       if (existing) return existing.answer
       const row = rowOf(space, key)
@@ -172,7 +192,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       return sum
     },
     take(space, { limit, holdMs }, nowMs) {
-      requireInteger('limit', limit, 1, 100)
+      requireInteger('limit', limit, 1, takenMax)
       requireInteger('holdMs', holdMs, 1, 86_400_000)
       const { rows, due } = spaces.get(space) ?? {}
       const records: StoredRecord[] = []
@@ -223,12 +243,66 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   }
 }
 
+function growthEstimates(
+  spaces: OrderedMap<Space>,
+): Pick<RecordTable, 'putGrowth' | 'addGrowth' | 'takeGrowth' | 'spacesWithExpiredIds'> {
+  const newRowBytes = (space: string, row: Omit<RecordRow, 'version'>): number =>
+    recordBytes(space, row) + (spaces.get(space) ? 0 : overheadBytes.space)
+  return {
+    putGrowth({ space, key, expected, value, dueInMs, expiresInMs }) {
+      if (expiresInMs === 0) return 0
+      const row = expected === 'absent' ? undefined : spaces.get(space)?.rows.get(utf8SortKey(key))
+      if (expected !== (row?.version ?? 'absent')) return 0
+      const next = rowWith(
+        { key, value: value ?? row?.value ?? '', version: 0n },
+        dueInMs === undefined ? row?.dueMs : toDueMs(dueInMs, 0),
+        expiresInMs ?? row?.endsMs,
+      )
+      return row ? recordBytes(space, next) - recordBytes(space, row) : newRowBytes(space, next)
+    },
+    addGrowth(space, key, id) {
+      const { rows, additions } = spaces.get(space) ?? {}
+      if (id !== undefined && additions?.get(`${key}\0${id}`)) return 0
+      const ofRow = rows?.get(utf8SortKey(key)) ? 0 : newRowBytes(space, { key, value: '0' })
+      return ofRow + (id === undefined ? 0 : additionBytes({ key, id }))
+    },
+    takeGrowth(space, limit, nowMs) {
+      const { rows, due } = spaces.get(space) ?? {}
+      let bytes = 0
+      for (const key of first(due?.until(nowMs) ?? [], Math.min(limit, takenMax))) {
+        if (bytes > takenLengthMax) break
+        bytes += textBytes(key) + textBytes(rows?.get(utf8SortKey(key))?.value ?? '')
+      }
+      return bytes
+    },
+    *spacesWithExpiredIds(nowMs) {
+      for (const [name, { forgets }] of spaces.from('')) {
+        if ((forgets.firstMs() ?? Infinity) <= nowMs) yield name
+      }
+    },
+  }
+}
+
+/** The indexes hold copies of the key, and so does the map if the key has another sort key. */
+function recordBytes(space: string, row: Omit<RecordRow, 'version'>): number {
+  const keyBytes = textBytes(row.key)
+  const due = row.dueMs === undefined ? 0 : overheadBytes.expiry + keyBytes
+  const expiry =
+    row.endsMs === undefined ? 0 : overheadBytes.recordExpiry + 2 * (space.length + keyBytes)
+  const sortKey = /[\ud800-\uffff]/.test(row.key) ? keyBytes : 0
+  return overheadBytes.record + keyBytes + sortKey + textBytes(row.value) + due + expiry
+}
+
+function additionBytes({ key, id }: Pick<AdditionRow, 'key' | 'id'>): number {
+  return overheadBytes.addition + overheadBytes.expiry + 3 * (textBytes(key) + textBytes(id))
+}
+
 function* first<Value>(values: Iterable<Value>, limit: number): Generator<Value> {
   let left = limit
   for (const value of values) {
     yield value
     left -= 1
-    if (left === 0) return
+    if (!(left > 0)) return
   }
 }
 

@@ -4,6 +4,7 @@
 import { LimitExceededError } from '../../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
 import type { RegistryEntry } from '../../../ports/registry.ts'
+import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'
 import { createExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
@@ -18,6 +19,9 @@ export interface RegistryTable {
   /** Closes expired sessions. Call it first whenever the time advances. */
   expire(nowMs: number): void
   nextExpiryMs(): number | undefined
+  sizeBytes(): number
+  /** By how much `register` may grow the table. */
+  registerGrowth(key: string, value: string): number
   load(snapshot: RegistrySnapshot): void
   snapshot(): RegistrySnapshot
 }
@@ -43,10 +47,16 @@ export interface RegistryTableOptions {
 
 const ttlMaxMs = 3_600_000
 
+const sessionBytes = ({ owner }: SessionRow): number =>
+  overheadBytes.registrySession + textBytes(owner)
+const entryBytes = ({ key, value }: Pick<RegistryEntry, 'key' | 'value'>): number =>
+  overheadBytes.registryEntry + textBytes(key) + textBytes(value)
+
 export function registryTable({ nextIncarnation, changed }: RegistryTableOptions): RegistryTable {
-  const sessions: OrderedMap<SessionRow> = orderedMap()
+  const meter: Meter = { bytes: 0 }
+  const sessions: OrderedMap<SessionRow> = orderedMap(meter, sessionBytes)
   const expiries = createExpiryIndex()
-  const entries: OrderedMap<RegistryEntry> = orderedMap()
+  const entries: OrderedMap<RegistryEntry> = orderedMap<RegistryEntry>(meter, entryBytes)
   const keysBySession = new Map<bigint, Set<string>>()
 
   function storeSession(row: SessionRow): void {
@@ -120,6 +130,11 @@ export function registryTable({ nextIncarnation, changed }: RegistryTableOptions
       for (const name of [...expiries.until(nowMs)]) close(BigInt(name))
     },
     nextExpiryMs: () => expiries.firstMs(),
+    sizeBytes: () => meter.bytes,
+    registerGrowth(key, value) {
+      const existing = entries.get(key)
+      return entryBytes({ key, value }) - (existing ? entryBytes(existing) : 0)
+    },
     load(snapshot) {
       for (const session of snapshot.sessions) storeSession(session)
       for (const entry of snapshot.entries) storeEntry(entry)

@@ -1,21 +1,22 @@
 /**
- * Restores a backup into a new cluster. Each chunk is committed as a command, and a final command installs the state on all
- * members.
+ * Restores a backup into a new cluster. Each piece of its text is committed as a command and loaded beside the state, and a
+ * final command puts the result in place on all members.
  *
  * The old cluster may have issued tokens, incarnations and versions after the backup, so the counter jumps far ahead to keep
  * fencing safe. The clock continues from the later of the two times. Client sessions are not restored.
+ *
+ * Members of 0.4 keep the pieces as text and parse them at the end. To stay in step with them, a malformed piece fails only
+ * the final command, and a snapshot holds a pending restore as equivalent text in the same number of pieces.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { clientSessions } from '../../../protocols/sessions/sessions.ts'
-import type { Keyspace } from './keyspace.ts'
-import { orderedMap } from './ordered-map.ts'
-import { loadTexts } from './snapshot.ts'
+import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
+import { toMarkedJson } from '../connection/marked-json.ts'
+import { keyspaceLines, type Line, snapshotFormat } from './snapshot.ts'
+import { type KeyspaceFactory, type LoadedState, snapshotLoader } from './snapshot-loader.ts'
 import type { MachineState, PendingRestore } from './state.ts'
 
 /** More than a cluster gives out between a backup and its loss. */
 export const counterJump: bigint = 2n ** 40n
 
-type KeyspaceFactory = (namespace: string) => Keyspace
 type RestoreCall = (
   state: MachineState,
   createKeyspace: KeyspaceFactory,
@@ -23,49 +24,125 @@ type RestoreCall = (
 ) => unknown
 
 export const restoreCalls: Readonly<Record<string, RestoreCall>> = {
-  'restore.begin': (state, _, id: string) => {
+  'restore.begin': (state, createKeyspace, id: string) => {
     requireEmpty(state)
-    state.restoring = { id, texts: [] }
+    state.restoring = pendingRestore(id, createKeyspace)
   },
   'restore.piece': (state, _, id: string, at: number, text: string) => {
-    const { texts } = requireRestore(state, id)
-    if (at !== texts.length) throw new InvalidArgumentError(`piece ${at} after ${texts.length}`)
-    state.restoring = { id, texts: [...texts, text] }
+    const restoring = requireRestore(state, id)
+    if (at !== restoring.pieces()) throw pieceOrderError(at, restoring.pieces())
+    restoring.add(String(text))
   },
-  'restore.end': (state, createKeyspace, id: string) => {
+  'restore.end': (state, _, id: string) => {
     requireEmpty(state)
-    const { texts } = requireRestore(state, id)
-    const restored = emptyState()
-    loadTexts(restored, texts, createKeyspace)
+    const { machine, keyspaces } = requireRestore(state, id).end()
     state.restoring = undefined
-    state.timeMs = Math.max(state.timeMs, restored.timeMs)
-    const last = restored.lastNumber > state.lastNumber ? restored.lastNumber : state.lastNumber
+    state.timeMs = Math.max(state.timeMs, machine.timeMs)
+    const last = machine.lastNumber > state.lastNumber ? machine.lastNumber : state.lastNumber
     state.lastNumber = last + counterJump
-    for (const [name, space] of restored.keyspaces.from('')) state.keyspaces.set(name, space)
-    return restored.keyspaces.size
+    for (const [name, space] of keyspaces) state.keyspaces.set(name, space)
+    return keyspaces.size
   },
 }
 
+/** Clients recognize a repeated piece by this message, so it must not change. */
+export function pieceOrderError(at: number, pieces: number): InvalidArgumentError {
+  return new InvalidArgumentError(`piece ${at} after ${pieces}`)
+}
+
+export function pendingRestore(id: string, createKeyspace: KeyspaceFactory): PendingRestore {
+  let loader = snapshotLoader(createKeyspace)
+  let failure: unknown
+  let pieces = 0
+  let pieceChars = 1
+  return {
+    id,
+    pieces: () => pieces,
+    add(text) {
+      pieces += 1
+      pieceChars = Math.max(pieceChars, text.length)
+      try {
+        if (failure === undefined) loader.add(text)
+      } catch (error) {
+        failure = error
+      }
+    },
+    end() {
+      if (failure !== undefined) throw failure
+      // A backup ends with a line break. Without one, more pieces may still follow.
+      if (!loader.loaded.ended && !/^\["end",\d+\]$/.test(loader.loaded.rest)) throw incomplete()
+      return { machine: loader.end(), keyspaces: loader.loaded.keyspaces }
+    },
+    abandon() {
+      failure ??= notEmptyError()
+      if (loader.loaded.lines > 0) loader = snapshotLoader(createKeyspace)
+    },
+    sizeBytes() {
+      let bytes = loader.loaded.rest.length
+      for (const space of loader.loaded.keyspaces.values()) bytes += space.sizeBytes()
+      return bytes
+    },
+    texts: () => cutInto(equivalentText(loader.loaded), pieces, pieceChars),
+  }
+}
+
+/** Text that leads a loader to the same point. Later pieces do not affect it. */
+function equivalentText(loaded: Readonly<LoadedState>): Iterable<string> {
+  const { machine, space, lines, ended, rest } = loaded
+  const keyspaces = [...loaded.keyspaces].map(([name, keyspace], at) =>
+    keyspaceLines(name, keyspace, at === loaded.keyspaces.size - 1 ? space : undefined),
+  )
+  function* content(): Generator<Line> {
+    if (lines > 0) yield ['holdfast-cluster', snapshotFormat]
+    if (machine !== undefined) yield ['machine', machine]
+    for (const keyspace of keyspaces) yield* keyspace()
+  }
+  function* text(): Generator<string> {
+    const beforeEnd = ended ? lines - 1 : lines
+    let count = 0
+    for (const line of content()) {
+      count += 1
+      yield `${toMarkedJson(line)}\n`
+    }
+    // The last line counts all others, so each ignored line is replaced by one that is ignored too.
+    for (; count < beforeEnd; count += 1) yield '["restoring",""]\n'
+    yield ended ? `["end",${beforeEnd}]\n${rest}` : rest
+  }
+  return text()
+}
+
+/** Yields exactly `count` pieces, of which all but the last have at most `chars` characters. */
+function* cutInto(texts: Iterable<string>, count: number, chars: number): Generator<string> {
+  let left = count
+  let pending = ''
+  for (const text of texts) {
+    pending += text
+    for (; left > 1 && pending.length >= chars; left -= 1) {
+      yield pending.slice(0, chars)
+      pending = pending.slice(chars)
+    }
+  }
+  for (; left > 0; left -= 1) {
+    yield pending
+    pending = ''
+  }
+}
+
+function incomplete(): CorruptDataError {
+  return new CorruptDataError('a backup without its end')
+}
+
+function notEmptyError(): InvalidArgumentError {
+  return new InvalidArgumentError(
+    'only a cluster in which nothing was written takes a backup; start members with new folders, and keep clients away until the restore has ended',
+  )
+}
+
 function requireEmpty({ keyspaces }: MachineState): void {
-  if (keyspaces.size === 0) return
-  throw new InvalidArgumentError('only a cluster in which nothing was written takes a backup')
+  if (keyspaces.size > 0) throw notEmptyError()
 }
 
 function requireRestore({ restoring }: MachineState, id: string): PendingRestore {
   if (restoring?.id === id) return restoring
   throw new InvalidArgumentError('this restore was not begun, or another one was')
-}
-
-function emptyState(): MachineState {
-  return {
-    clusterId: '',
-    timeMs: 0,
-    wallOffsetMs: 0,
-    lastNumber: 0n,
-    clockTerm: 0,
-    doors: new Map(),
-    sessions: clientSessions({ sessionsMax: 0, ttlMs: 0, idleMinMs: 0, openMax: 0 }),
-    keyspaces: orderedMap(),
-    restoring: undefined,
-  }
 }

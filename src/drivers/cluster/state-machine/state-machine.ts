@@ -9,7 +9,7 @@
 
 import { InvalidArgumentError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
-import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
+import type { MachineRestore, ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
 import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import {
   subscribers as newSubscribers,
@@ -17,12 +17,14 @@ import {
   topicSubscribers,
 } from '../../../runtime/notifier.ts'
 import { toWireError } from '../connection/error-codec.ts'
+import { overheadBytes, textBytes } from '../quota/sizes.ts'
 import { type Command, type CommandReply, decodeCommand, encodeReply } from './command.ts'
 import { createExpiryIndex } from './expiry-index.ts'
+import { beginInstall } from './install.ts'
 import { type Keyspace, keyspace, writeCalls } from './keyspace.ts'
 import { orderedMap } from './ordered-map.ts'
 import { restoreCalls } from './restore.ts'
-import { loadSnapshot, snapshotChunks, snapshotTexts } from './snapshot.ts'
+import { snapshotChunks, snapshotTexts } from './snapshot.ts'
 import type { MachineState } from './state.ts'
 
 export interface ClusterMachine extends ReplicatedMachine {
@@ -40,8 +42,11 @@ export interface ClusterMachine extends ReplicatedMachine {
   onTurnMissed(listener: (namespace: string, name: string) => void): void
   /** The time of the next expiry, at which the leader must commit a command to advance the clock. */
   nextExpiryMs(): number | undefined
-  /** An estimate of the heap that the state takes. */
+  beginRestore(): MachineRestore
+  /** An estimate of the heap that the state takes, including a backup that is being restored. */
   sizeBytes(): number
+  /** The same without that backup, in two parts. */
+  usage(): Usage
   /** The state as text, for a backup. */
   texts(): Iterable<string>
   /**
@@ -49,6 +54,13 @@ export interface ClusterMachine extends ReplicatedMachine {
    * @returns A function that unsubscribes.
    */
   observe(applied: () => void): () => void
+}
+
+export interface Usage {
+  /** Namespaces, records, counters and rate limits. */
+  readonly records: number
+  /** Leases, the registry and client sessions. */
+  readonly other: number
 }
 
 export interface WakeListener {
@@ -66,7 +78,7 @@ export const sessionLimits = {
 } as const
 export const namespacesMax: number = 1_000
 const endpointsMax = 1_000
-const numbersPerMs = 1_024
+export const numbersPerMs = 1_024
 /** The year 2248: until then numbers are exact as doubles. */
 const wallMsMax = 2 ** 43
 const encoder = new TextEncoder()
@@ -78,6 +90,7 @@ export function clusterMachine(): ClusterMachine {
   const subscribers = topicSubscribers()
   let turnMissed: ((namespace: string, name: string) => void) | undefined
   const expiries = createExpiryIndex()
+  const sizes = keyspaceSizes()
   const observers = newSubscribers()
   const state: MachineState = {
     clusterId: '',
@@ -86,7 +99,7 @@ export function clusterMachine(): ClusterMachine {
     lastNumber: 0n,
     clockTerm: 0,
     doors: new Map(),
-    sessions: clientSessions(sessionLimits),
+    sessions: clientSessions(sessionLimits, (text) => overheadBytes.clientResult + textBytes(text)),
     keyspaces: orderedMap(),
     restoring: undefined,
   }
@@ -108,31 +121,20 @@ export function clusterMachine(): ClusterMachine {
     })
   }
 
-  function updateExpiry(namespace: string): void {
-    expiries.put(namespace, state.keyspaces.get(namespace)?.nextExpiryMs())
+  /** Call it after each change of a keyspace. */
+  function reindex(namespace: string): void {
+    const space = state.keyspaces.get(namespace)
+    expiries.put(namespace, space?.nextExpiryMs())
+    if (space !== undefined) sizes.update(namespace, space)
   }
 
   function advance(nowMs: number): void {
     if (nowMs > state.timeMs) state.timeMs = nowMs
     for (const namespace of [...expiries.until(state.timeMs)]) {
       state.keyspaces.get(namespace)?.expire(state.timeMs)
-      updateExpiry(namespace)
+      reindex(namespace)
     }
     state.sessions.expire(state.timeMs)
-  }
-
-  function applyLeadership({
-    term,
-    id,
-    door: endpoint,
-    clusterId,
-    wallMs,
-  }: Leadership): CommandReply {
-    if (term > state.clockTerm) state.clockTerm = term
-    state.wallOffsetMs = Math.max(state.wallOffsetMs, wallMs - state.timeMs)
-    if (state.clusterId === '') state.clusterId = clusterId
-    if (state.doors.has(id) || state.doors.size < endpointsMax) state.doors.set(id, endpoint)
-    return { answer: { clockTerm: state.clockTerm, timeMs: state.timeMs } }
   }
 
   function execute(index: number, { call, with: values, in: namespace = '' }: Command): unknown {
@@ -144,7 +146,7 @@ export function clusterMachine(): ClusterMachine {
     const restore = getOwn(restoreCalls, call)
     if (restore !== undefined) {
       const reply = restore(state, createKeyspace, ...(values as never[]))
-      for (const [name] of state.keyspaces.from('')) updateExpiry(name)
+      for (const [name] of state.keyspaces.from('')) reindex(name)
       return reply
     }
     const write = getOwn(writeCalls, call)
@@ -155,10 +157,15 @@ export function clusterMachine(): ClusterMachine {
       throw new LimitExceededError(`there are ${namespacesMax} namespaces already`)
     }
     const space = existing ?? createKeyspace(namespace)
-    if (existing === undefined) state.keyspaces.set(namespace, space)
-    const result = write(space, state.timeMs, ...(values as never[]))
-    updateExpiry(namespace)
-    return result
+    if (existing === undefined) {
+      state.keyspaces.set(namespace, space)
+      state.restoring?.abandon()
+    }
+    try {
+      return write(space, state.timeMs, ...(values as never[]))
+    } finally {
+      reindex(namespace)
+    }
   }
 
   function respond(index: number, command: Command): CommandReply {
@@ -203,7 +210,7 @@ export function clusterMachine(): ClusterMachine {
       const [leadership] = values
       return encodeReply(
         isLeadership(leadership)
-          ? applyLeadership(leadership)
+          ? applyLeadership(state, leadership)
           : { error: { code: 'invalid-argument', message: `${call}: malformed` } },
       )
     }
@@ -224,6 +231,24 @@ export function clusterMachine(): ClusterMachine {
     observers.notify()
   }
 
+  function beginRestore(): MachineRestore {
+    const install = beginInstall(state, createKeyspace)
+    return {
+      add: install.add,
+      finish() {
+        install.finish()
+        expiries.clear()
+        sizes.clear()
+        for (const [namespace] of state.keyspaces.from('')) reindex(namespace)
+        topics.clear()
+        wakes = []
+        subscribers.notifyAll()
+        for (const listener of [...listeners.values()]) listener.missed()
+        notify()
+      },
+    }
+  }
+
   return {
     state,
     subscribers,
@@ -233,17 +258,17 @@ export function clusterMachine(): ClusterMachine {
       return encoder.encode(encoded)
     },
     snapshot: () => snapshotChunks(state),
-    sizeBytes: () => 0,
+    usage: () => sizes.usage(state),
+    sizeBytes() {
+      const { records, other } = sizes.usage(state)
+      return records + other + (state.restoring?.sizeBytes() ?? 0)
+    },
     texts: () => snapshotTexts(state),
+    beginRestore,
     restore(pieces) {
-      loadSnapshot(state, pieces, createKeyspace)
-      expiries.clear()
-      for (const [namespace] of state.keyspaces.from('')) updateExpiry(namespace)
-      topics.clear()
-      wakes = []
-      subscribers.notifyAll()
-      for (const listener of [...listeners.values()]) listener.missed()
-      notify()
+      const restore = beginRestore()
+      for (const piece of pieces) restore.add(piece)
+      restore.finish()
     },
     listen(namespace, channel, listener) {
       const key = `${namespace} ${channel}`
@@ -261,6 +286,32 @@ export function clusterMachine(): ClusterMachine {
   }
 }
 
+/** Keeps the totals of all keyspaces, so that no write has to visit them. */
+function keyspaceSizes() {
+  const counted = new Map<string, Usage>()
+  let records = 0
+  let other = 0
+  return {
+    update(namespace: string, space: Keyspace): void {
+      const before = counted.get(namespace)
+      const ofRecords = overheadBytes.keyspace + space.records.sizeBytes()
+      const now = { records: ofRecords, other: space.sizeBytes() - ofRecords }
+      records += now.records - (before?.records ?? 0)
+      other += now.other - (before?.other ?? 0)
+      counted.set(namespace, now)
+    },
+    clear(): void {
+      counted.clear()
+      records = 0
+      other = 0
+    },
+    usage: ({ sessions }: MachineState): Usage => ({
+      records,
+      other: other + sessions.size * overheadBytes.clientSession + sessions.resultBytes,
+    }),
+  }
+}
+
 /** The argument of `clock.lead`, which describes the new leader. */
 export interface Leadership {
   readonly term: number
@@ -270,6 +321,17 @@ export interface Leadership {
   /** Only the first leader's value is kept. */
   readonly clusterId: string
   readonly wallMs: number
+}
+
+function applyLeadership(
+  state: MachineState,
+  { term, id, door: endpoint, clusterId, wallMs }: Leadership,
+): CommandReply {
+  if (term > state.clockTerm) state.clockTerm = term
+  state.wallOffsetMs = Math.max(state.wallOffsetMs, wallMs - state.timeMs)
+  if (state.clusterId === '') state.clusterId = clusterId
+  if (state.doors.has(id) || state.doors.size < endpointsMax) state.doors.set(id, endpoint)
+  return { answer: { clockTerm: state.clockTerm, timeMs: state.timeMs } }
 }
 
 function isLeadership(value: unknown): value is Leadership {

@@ -5,6 +5,12 @@ import type { ClientSessions } from '../../../protocols/sessions/sessions.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { OrderedMap } from './ordered-map.ts'
 
+/** The part of the state that precedes the tables in a snapshot. */
+export interface MachineHeader
+  extends Pick<MachineState, 'clusterId' | 'timeMs' | 'wallOffsetMs' | 'lastNumber' | 'clockTerm'> {
+  readonly doors: readonly (readonly [id: string, address: string])[]
+}
+
 export interface MachineState {
   clusterId: string
   timeMs: number
@@ -27,5 +33,14 @@ export interface MachineState {
 /** A restore in progress. It is replicated, because a member may restart before it ends. */
 export interface PendingRestore {
   readonly id: string
-  readonly texts: readonly string[]
+  /** The number of pieces so far. */
+  pieces(): number
+  add(text: string): void
+  /** @throws {CorruptDataError} The pieces are not a whole backup. @throws {FormatTooNewError} */
+  end(): { readonly machine: MachineHeader; readonly keyspaces: ReadonlyMap<string, Keyspace> }
+  /** Frees what was loaded, because the cluster was written to and the restore cannot end any more. */
+  abandon(): void
+  sizeBytes(): number
+  /** The pieces for a snapshot. Later pieces do not affect them. */
+  texts(): Iterable<string>
 }

@@ -53,6 +53,13 @@ export async function readIdentity(
   throw new ConfigurationError(`${folder} belongs to member "${identity.id}", not to "${id}"`)
 }
 
+/** Reads the identity of any member. @returns `undefined` if there is none. @throws {CorruptDataError} */
+export async function findIdentity(disk: Disk, folder: string): Promise<Identity | undefined> {
+  if (!(await disk.list(folder)).includes(fileName)) return undefined
+  const path = `${folder}/${fileName}`
+  return decode(path, await readAll(disk, path))
+}
+
 const temporary = `${fileName}.new`
 
 /** Replaces the file atomically. */

@@ -7,7 +7,13 @@ import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import { encodeMark } from '../../../protocols/raft/log/entry-codec.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import { checkOpenSnapshot, snapshotPath } from './snapshot-files.ts'
-import { blockBytes, checkBlock, damagedSnapshot, parseSnapshotId } from './snapshot-format.ts'
+import {
+  blockBytes,
+  checkBlock,
+  damagedSnapshot,
+  parseSnapshotId,
+  syncEveryBytes,
+} from './snapshot-format.ts'
 
 export interface IncomingFile {
   readonly mark: SnapshotMark
@@ -31,7 +37,7 @@ export interface IncomingFile {
 
 const acceptBytesMax = 16_777_216
 
-/** A transfer cannot resume after a crash, because the file was not synced. */
+/** A transfer cannot resume after a crash, because the end of the file was not synced. */
 export async function incomingFile(
   disk: Disk,
   folder: string,
@@ -76,6 +82,7 @@ export async function incomingFile(
     else checkBlock(block, id, blocks, path)
     await file.writeAt(blocks * blockBytes, block)
     blocks++
+    if ((blocks * blockBytes) % syncEveryBytes === 0) await file.sync()
   }
 
   async function append(bytes: Uint8Array): Promise<void> {

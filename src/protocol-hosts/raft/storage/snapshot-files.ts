@@ -5,6 +5,7 @@
 import { CorruptDataError } from '../../../errors.ts'
 import type { SnapshotMark } from '../../../protocols/raft/log/entry.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
+import type { ReplicatedMachine } from '../types.ts'
 import {
   blockBytes,
   checkBlock,
@@ -109,13 +110,35 @@ export async function openSnapshot(disk: Disk, path: string): Promise<StoredSnap
       }
       return blocks.subarray(position - start, end - start)
     },
-    async pieces() {
+    async *pieces() {
       const fromStart = await readSnapshot(file, path)
-      const pieces: Uint8Array[] = []
-      for (let piece = await fromStart.next(); piece; piece = await fromStart.next())
-        pieces.push(piece)
-      return pieces
+      for (let piece = await fromStart.next(); piece; piece = await fromStart.next()) yield piece
     },
     close: () => file.close(),
+  }
+}
+
+/**
+ * Reads a snapshot for the machine, and closes it. Each read of the disk lets the event loop run.
+ * @returns A function that replaces the machine's state.
+ */
+export async function loadSnapshot(
+  stored: StoredSnapshot,
+  machine: ReplicatedMachine,
+  signal?: AbortSignal,
+): Promise<() => void> {
+  const pieces: Uint8Array[] = []
+  try {
+    const restore = machine.beginRestore?.() ?? {
+      add: (piece: Uint8Array) => void pieces.push(piece),
+      finish: () => machine.restore(pieces),
+    }
+    for await (const piece of stored.pieces()) {
+      signal?.throwIfAborted()
+      restore.add(piece)
+    }
+    return () => restore.finish()
+  } finally {
+    await stored.close()
   }
 }

@@ -20,6 +20,8 @@ import { crc32c } from '../../wal/checksum.ts'
 export const blockBytes = 65_536
 const crcBytes = 4
 export const pieceBytesMax = 262_144
+/** A snapshot is synced in steps of this size, because one large sync would hold up the log's on the same disk. */
+export const syncEveryBytes: number = 16_777_216
 /** Blocks read or written at once. */
 const runBlocks = 16
 const version = 1
@@ -28,7 +30,7 @@ const idAt = crcBytes + magic.length + 1
 const endLength = 0xffff_ffff
 const markBytesMax = 16_777_216
 
-/** @returns the size of the file; it is not synced. @throws {InvalidArgumentError} a piece is too long. */
+/** @returns the size of the file; its end is not synced. @throws {InvalidArgumentError} a piece is too long. */
 export async function writeSnapshot(
   file: DiskFile,
   mark: SnapshotMark,
@@ -73,6 +75,7 @@ function blockWriter(file: DiskFile, id: Uint8Array): BlockWriter {
       new DataView(run.buffer).setUint32(at, crc, true)
     }
     await file.writeAt(start, run.subarray(0, used))
+    if ((start % syncEveryBytes) + used >= syncEveryBytes) await file.sync()
     start += used
     used = crcBytes
   }

@@ -47,8 +47,8 @@ export interface StoredSnapshot {
   readonly sizeBytes: number
   /** The bytes at a position, at most `length`; checked against the stored checksums. */
   readAt(position: number, length: number): Promise<Uint8Array>
-  /** All of it, as the machine gave it. */
-  pieces(): Promise<readonly Uint8Array[]>
+  /** Reads the pieces that the machine gave. Only the end of the iteration proves that the snapshot is whole. */
+  pieces(): AsyncIterable<Uint8Array>
   close(): Promise<void>
 }
 

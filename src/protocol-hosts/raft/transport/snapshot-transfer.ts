@@ -95,7 +95,13 @@ export async function receiveSnapshot(
       position += piece.bytes.length
       link.send(frameKinds.snapshotWanted, encodeNumber(position))
     }
-    await receiver.finish(offer.sizeBytes)
+    // Verifying a large file takes longer than the sender waits for a frame.
+    const keepAlive = (): void => {
+      link.send(frameKinds.snapshotWanted, encodeNumber(position))
+      if (!link.over) timer = timers.schedule(silentMs / 4, keepAlive)
+    }
+    let timer = timers.schedule(silentMs / 4, keepAlive)
+    await receiver.finish(offer.sizeBytes).finally(() => timer.cancel())
     link.send(frameKinds.snapshotDone, encodeNumber(offer.mark.index))
     return { offer, receiver }
   } finally {

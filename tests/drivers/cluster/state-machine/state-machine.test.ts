@@ -217,6 +217,7 @@ describe('members', () => {
       young.nowMs = half.nowMs
       young.term = half.term
       expect(text(young), `seed ${seed}, restored`).toBe(text(whole))
+      expect(young.machine.sizeBytes(), `seed ${seed}, size`).toBe(whole.machine.sizeBytes())
       const old = fixture(whole.machine, 10_000)
       old.nowMs = whole.nowMs
       old.lead(whole.term + 1)
@@ -271,6 +272,37 @@ describe('a backup', () => {
     const two = restored(backup)
     two.nowMs = two.machine.state.timeMs + 1_000
     expect(tokenOf(two.ask('leases.acquire', acquire('z', 'new')))).toBeGreaterThan(later)
+  })
+
+  it('RF-7: is restored alike by a member that installs a snapshot between any two pieces', () => {
+    const source = fixture()
+    live(source, 6, 150)
+    source.ask('records.add', ['s', 'n', { by: 1 }], { in: 'second' })
+    const pieces = text(source).match(/[\s\S]{1,61}/g) ?? []
+    let one = fixture()
+    one.ask('restore.begin', ['r'])
+    for (const [at, piece] of pieces.entries()) {
+      value(one.ask('restore.piece', ['r', at, piece]))
+      const next = fixture()
+      next.machine.restore([...one.machine.snapshot()])
+      one = next
+    }
+    expect(value(one.ask('restore.end', ['r']))).toBe(2)
+    expect(text(one)).toBe(text(restored(pieces)))
+  })
+
+  it('is loaded as it arrives, and freed when a write makes its end impossible', () => {
+    const source = fixture()
+    source.ask('records.put', [
+      { space: 's', key: 'k', value: 'x'.repeat(1e5), expected: 'absent' },
+    ])
+    const one = fixture()
+    one.ask('restore.begin', ['r'])
+    one.ask('restore.piece', ['r', 0, text(source)])
+    expect(one.machine.sizeBytes()).toBe(source.machine.sizeBytes())
+    one.ask('records.add', ['s', 'n', { by: 1 }])
+    expect(one.machine.sizeBytes()).toBeLessThan(1e5 / 2)
+    expect(() => value(one.ask('restore.end', ['r']))).toThrow('nothing was written')
   })
 
   it('G-9: is taken only by a cluster in which nothing was written, and only whole', () => {

@@ -25,7 +25,8 @@ for (const entry of entries) {
   last = entry.index
 }
 const stored = await storage.readSnapshot()
-const [piece] = (await stored?.pieces()) ?? []
+let piece
+for await (const next of stored?.pieces() ?? []) piece ??= next
 if (snapshot.index !== 0 && Buffer.from(piece).readDoubleLE() !== snapshot.index)
   say('wrong picture')
 await stored?.close()

@@ -17,6 +17,7 @@ import type {
 import type { RaftWrite } from '../../../../src/protocols/raft/types.ts'
 import type { Runtime } from '../../../../src/runtime/index.ts'
 import { inVirtualTime } from '../../../../src/testing/index.ts'
+import { piecesOf } from '../../../scenarios/raft/storage.sim.ts'
 
 const bootstrap: Configuration = {
   voters: ['a', 'b'],
@@ -141,7 +142,7 @@ it('RF-7: a snapshot takes the place of the log before it; whole segments go', a
     )
     expect(again.restored).toMatchObject({ term: 2, commit: 60 })
     const stored = await again.readSnapshot()
-    expect(sums(await stored?.pieces())).toEqual(sums(pieces(1)))
+    expect(sums(await piecesOf(stored))).toEqual(sums(pieces(1)))
     await stored?.close()
   })
 })
@@ -231,7 +232,7 @@ it('RF-7: a snapshot is received, resumed, adopted, and replaces what does not a
     expect(again.restored.snapshot).toEqual(markAt(40, 2))
     expect(again.restored.entries).toEqual([entry(41, 2), entry(42, 2)])
     const stored = await again.readSnapshot()
-    expect(sums(await stored?.pieces())).toEqual(sums(pieces(7)))
+    expect(sums(await piecesOf(stored))).toEqual(sums(pieces(7)))
   })
 })
 
@@ -252,7 +253,7 @@ it('RF-7: two senders with different pictures of the same state are not mixed', 
     expect(anew.position).toBe(0)
     await anew.finish(await send(two, anew))
     await anew.adopt()
-    expect(sums(await (await follower.readSnapshot())?.pieces())).toEqual(sums(pieces(1)))
+    expect(sums(await piecesOf(await follower.readSnapshot()))).toEqual(sums(pieces(1)))
   })
 })
 
@@ -296,7 +297,7 @@ it('RF-7: cut off between saying so and doing so, an adoption is completed at th
     expect(await errorOf(follower.write([append(41, 41, 2)]))).toBe('unavailable')
     const again = await open(own, 'b', 'follower')
     expect(again.restored).toMatchObject({ snapshot: markAt(40, 2), entries: [], commit: 40 })
-    expect(sums(await (await again.readSnapshot())?.pieces())).toEqual(sums(pieces(7)))
+    expect(sums(await piecesOf(await again.readSnapshot()))).toEqual(sums(pieces(7)))
     await again.close()
     await own.disk.remove('follower/snapshots/0000000000000040-0000000000000002.snapshot')
     expect(await errorOf(open(own, 'b', 'follower'))).toBe('corrupt-data')

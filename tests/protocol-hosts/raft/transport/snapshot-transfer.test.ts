@@ -14,6 +14,7 @@ import {
 } from '../../../../src/protocol-hosts/raft/transport/wire-format.ts'
 import type { SnapshotMark } from '../../../../src/protocols/raft/log/entry.ts'
 import type { Runtime } from '../../../../src/runtime/runtime.ts'
+import { sleep } from '../../../../src/runtime/sleep.ts'
 import { inVirtualTime } from '../../../../src/testing/index.ts'
 import { firstMembers } from '../../../scenarios/raft/members.sim.ts'
 import { type Middle, streamPair } from '../../../scenarios/raft/stream-pair.sim.ts'
@@ -30,13 +31,15 @@ function stored(reads: number[] = []): StoredSnapshot {
       reads.push(position)
       return content.slice(position, position + length)
     },
-    pieces: async () => [content],
+    async *pieces() {
+      yield content
+    },
     async close() {},
   }
 }
 
 /** What a receiver keeps, also over a broken link. */
-function kept() {
+function kept(verify = async () => {}) {
   const here = { bytes: new Uint8Array(0), finished: false }
   const storage: Pick<RaftStorage, 'receiveSnapshot'> = {
     async receiveSnapshot() {
@@ -48,6 +51,7 @@ function kept() {
         },
         async finish(sizeBytes) {
           expect(sizeBytes).toBe(here.bytes.length)
+          await verify()
           here.finished = true
         },
         async adopt() {},
@@ -87,6 +91,13 @@ describe('RF-7: a snapshot on its way', () => {
       expect(came).toMatchObject({ status: 'fulfilled', value: { offer: { term: 3, mark } } })
       expect(Buffer.compare(here.bytes, content)).toBe(0)
       expect(here.finished).toBe(true)
+    }))
+
+  it('is not given up while the receiver verifies a large file', () =>
+    inVirtualTime(async (_world, runtime) => {
+      const { storage } = kept(() => sleep(runtime.timers, 30_000))
+      const { sent, came } = await talk(runtime, channels(), storage, stored())
+      expect([sent.status, came.status]).toEqual(['fulfilled', 'fulfilled'])
     }))
 
   it('goes on where a broken link cut it off', () =>
