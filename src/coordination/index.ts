@@ -23,6 +23,7 @@ export {
 } from './clocks/vector-clock.ts'
 export type { Configuration, ConfigurationOptions } from './configuration/configuration.ts'
 export { configuration } from './configuration/configuration.ts'
+export type { StateMachineBackup } from './consensus/backup.ts'
 export { type Consensus, type ConsensusOptions, consensus } from './consensus/consensus.ts'
 export {
   type Protocol,

@@ -85,7 +85,7 @@ export function consensus<Value>(
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
     const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
-    const { submit, replica, part } = createGroup(node, {
+    const { submit, read, part } = createGroup(node, {
       kind: 'consensus',
       name,
       subject,
@@ -94,6 +94,7 @@ export function consensus<Value>(
       idsMax: 1,
       initial,
       apply: decide,
+      isVerified: false,
     })
     return {
       ...part,
@@ -103,7 +104,11 @@ export function consensus<Value>(
         checkSignalOption(node, `propose() of ${subject}`, waitOptions)
         const signal = waitOptions?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
-        const local = ((await replica('eventual', signal)).state as Decisions).chosen[proposal[0]]
+        const local = await read(
+          'eventual',
+          signal,
+          ({ state }) => (state as Decisions).chosen[proposal[0]],
+        )
         const chosen = local ?? (await submit(proposal, { signal, isRepeatable: true }))
         if (typeof chosen === 'string') {
           return values.read(JSON.parse(chosen)).catch((error: unknown) => {

@@ -37,10 +37,12 @@ export interface GroupCalls {
       readonly isRepeatable: boolean
     },
   ): Promise<unknown>
-  replica(
+  /** @param select must copy what it returns, and may be called again. */
+  read<Seen>(
     consistency: 'linearizable' | 'eventual',
     signal: AbortSignal | undefined,
-  ): Promise<Replica>
+    select: (replica: Replica) => Seen,
+  ): Promise<Seen>
 }
 
 const loadMember = lazyModule(() => import('./member/member.ts'))
@@ -55,13 +57,16 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
     return member.append
   })
   const reads = (isLinearizable: boolean) =>
-    lifecycle.calls<undefined, Replica>(async () => {
+    lifecycle.calls<(replica: Replica) => unknown, () => unknown>(async () => {
       const member = await lifecycle.open()
       const reason = isLinearizable ? undefined : member.whyNoReplica()
       if (reason !== undefined) throw reason
       return async (items) => {
         if (isLinearizable) await member.barrier()
-        return items.map(() => member.replica)
+        // The replica moves on while the others confirm it, so it is read first.
+        const results = items.map((select) => capture(() => select(member.replica)))
+        if (isLinearizable) await member.confirm()
+        return results
       }
     })
   const readers = { linearizable: reads(true), eventual: reads(false) }
@@ -84,13 +89,22 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
       const effect = isRepeatable ? 'repeatable' : 'once'
       return unwrapResult(subject, JSON.parse(await commands({ item, sizeBytes, effect, signal })))
     },
-    async replica(consistency, signal) {
+    async read<Seen>(
+      consistency: keyof typeof readers,
+      signal: AbortSignal | undefined,
+      select: (replica: Replica) => Seen,
+    ) {
       const member =
         consistency === 'eventual' && !signal?.aborted ? lifecycle.running() : undefined
       const local = member?.whyNoReplica() === undefined ? member?.replica : undefined
-      return (
-        local ?? readers[consistency]({ item: undefined, sizeBytes: 0, effect: 'none', signal })
-      )
+      if (local !== undefined) return select(local)
+      const result = await readers[consistency]({
+        item: select,
+        sizeBytes: 0,
+        effect: 'none',
+        signal,
+      })
+      return result() as Seen
     },
     part: {
       async changeMembers(members) {
@@ -107,6 +121,18 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
       stop: (options) => lifecycle.stop(options),
       [Symbol.asyncDispose]: () => lifecycle.stop(),
     },
+  }
+}
+
+/** Runs `work` now. @returns a function that returns its result or throws its error. */
+function capture(work: () => unknown): () => unknown {
+  try {
+    const result = work()
+    return () => result
+  } catch (error) {
+    return () => {
+      throw error
+    }
   }
 }
 

@@ -15,7 +15,7 @@ import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { BootstrapPolicy } from '../../protocol-hosts/raft/types.ts'
 
-const shared = { members: true, folder: true, timeoutMs: true } as const
+const shared = { members: true, folder: true, timeoutMs: true, electionMs: true } as const
 const aliases = {
   peers: 'members',
   dataDir: 'folder',
@@ -41,6 +41,12 @@ export interface ProtocolOptions {
    * @defaultValue 10_000
    */
   readonly timeoutMs?: number
+  /**
+   * How long a member waits for the leader before it starts an election, 100 to 60_000. Heartbeats are ten times as
+   * frequent. Raise it, and `timeoutMs` with it, on slow machines or networks; a lost leader is then replaced later.
+   * @defaultValue 1_000
+   */
+  readonly electionMs?: number
 }
 
 export interface RaftProtocolOptions extends ProtocolOptions {
@@ -54,8 +60,8 @@ export interface RaftProtocolOptions extends ProtocolOptions {
 }
 
 export interface Protocol
-  extends Required<ProtocolOptions>,
-    Pick<RaftProtocolOptions, 'bootstrap'> {
+  extends Required<Omit<ProtocolOptions, 'electionMs'>>,
+    Pick<RaftProtocolOptions, 'bootstrap' | 'electionMs'> {
   readonly protocol: 'raft' | 'paxos'
 }
 
@@ -77,11 +83,12 @@ export const entryBytesMax = { raft: 262_144, paxos: 10_240 } as const
 
 function createProtocol(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
   requireObject(`options of ${protocol}`, options)
-  const { members, folder = '.holdfast', timeoutMs = 10_000 } = options
+  const { members, folder = '.holdfast', timeoutMs = 10_000, electionMs = 1_000 } = options
   requireMembers(members)
   requireText('folder', folder, 1_000)
   requireInteger('timeoutMs', timeoutMs, 100, 600_000)
-  const checked = { protocol, members: members.toSorted(), folder, timeoutMs }
+  requireInteger('electionMs', electionMs, 100, 60_000)
+  const checked = { protocol, members: members.toSorted(), folder, timeoutMs, electionMs }
   const { bootstrap } = options
   if (protocol === 'paxos' || bootstrap === undefined) return checked
   requireOneOf('bootstrap', bootstrap, ['all', 'majority', 'never'])

@@ -3,7 +3,8 @@
  *
  * Guaranteed: commands and reads are linearizable; a command that has returned is on the disks of a majority; a command
  * takes effect once per call, and once per id among the last `idsMax`.
- * Not guaranteed: progress without a majority, or that members agree if `apply` is not deterministic.
+ * A member whose `apply` computes something else than the majority's, or than in its own earlier run, stops.
+ * Not guaranteed: progress without a majority that agrees.
  */
 
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'
@@ -21,14 +22,15 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { type StateMachineBackup, validateBackup } from './backup.ts'
 import { createGroup, type Group } from './group.ts'
 import { exactJson } from './json.ts'
-import type { Definition } from './member/replica.ts'
+import type { Definition, Replica } from './member/replica.ts'
 import { type Protocol, validateProtocol } from './protocol.ts'
 import { readState } from './read-only.ts'
 
 const names = optionNames<StateMachineOptions<unknown, unknown, unknown>>(
-  { protocol: true, version: true, initial: true, apply: true, idsMax: true },
+  { protocol: true, version: true, initial: true, apply: true, idsMax: true, restore: true },
   { reducer: 'apply', initialState: 'initial' },
 )
 
@@ -44,7 +46,7 @@ export interface StateMachineOptions<State, Command, Result> {
   /** `raft(…)` or `paxos(…)`, with the founding members. */
   readonly protocol: Protocol
   /**
-   * Increase it when `apply` gains a command; old commands must keep their effect. A new version can write once a
+   * Increase it when `apply` changes; commands of older versions must keep their effect. A new version can write once a
    * majority runs it, and older members then stop. 1 to 1_000_000.
    * @defaultValue 1
    */
@@ -56,9 +58,19 @@ export interface StateMachineOptions<State, Command, Result> {
   readonly initial: State
   /**
    * Applies a command by mutating the state, and returns the result. It must be deterministic: no clock, randomness or
-   * I/O. Nothing is rolled back, so refuse before you change the state.
+   * I/O. Nothing is rolled back, so refuse before you change the state. `entry.version` is the `version` of the process
+   * that proposed the command.
    */
-  readonly apply: (state: State, command: Command) => Result | Refusal
+  readonly apply: (
+    state: State,
+    command: Command,
+    entry: { readonly version: number },
+  ) => Result | Refusal
+  /**
+   * Starts a new group from a backup instead of `initial`. The folders must be empty at first. Like `members`, it is the same
+   * on every member and stays for the life of the group.
+   */
+  readonly restore?: StateMachineBackup<NoInfer<State>> | undefined
   /**
    * How many command ids are remembered; the oldest is dropped first. Of results above about 100 characters, the latest
    * 8 Mi characters are kept. 1 to 1_000_000.
@@ -86,6 +98,13 @@ export interface StateMachine<State, Command, Result> extends Group {
     select: (state: State) => Seen,
     options?: { readonly consistency?: 'linearizable' | 'eventual' } & Waiting,
   ): Promise<Seen>
+  /**
+   * Returns a copy of the state and the remembered ids, for `restore`. It is linearizable by default.
+   * @param options `consistency: 'eventual'` needs no majority, and may lack the latest commands.
+   */
+  backup(
+    options?: { readonly consistency?: 'linearizable' | 'eventual' } & Waiting,
+  ): Promise<StateMachineBackup<State>>
 }
 
 /**
@@ -133,6 +152,9 @@ export function stateMachine<State, Command, Result>(
     idsMax,
     initial,
     apply,
+    restore:
+      options.restore === undefined ? undefined : validateBackup(subject, options.restore, version),
+    isVerified: true,
   }
   return node.part('state machine', name, options, () =>
     createStateMachine<State, Command, Result>(node, definition),
@@ -143,11 +165,25 @@ function createStateMachine<State, Command, Result>(
   node: HoldfastNode,
   definition: Definition,
 ): StateMachine<State, Command, Result> & Part {
-  const { submit, replica, part } = createGroup(node, definition)
+  const { submit, read, part } = createGroup(node, definition)
   const subjects = {
     run: `run() of ${definition.subject}`,
     read: `read() of ${definition.subject}`,
+    backup: `backup() of ${definition.subject}`,
   }
+
+  function readReplica<Seen>(
+    method: 'read' | 'backup',
+    options: Parameters<StateMachine<State, Command, Result>['backup']>[0],
+    select: (replica: Replica) => Seen,
+  ): Promise<Seen> {
+    requireOptions(`options of ${method}`, options)
+    checkCallOptions(node, subjects[method], options, readNames)
+    const { consistency = 'linearizable', signal } = options ?? {}
+    requireOneOf('consistency', consistency, ['linearizable', 'eventual'])
+    return read(consistency, signal, select)
+  }
+
   return {
     ...part,
     async run(command, options) {
@@ -159,16 +195,16 @@ function createStateMachine<State, Command, Result>(
     },
     async read(select, options) {
       requireFunction('look', select)
-      requireOptions('options of read', options)
-      checkCallOptions(node, subjects.read, options, readNames)
-      const { consistency = 'linearizable', signal } = options ?? {}
-      requireOneOf('consistency', consistency, ['linearizable', 'eventual'])
-      const result = readState((await replica(consistency, signal)).state as State, select)
-      // The caller is told below that a promise is no JSON.
-      catchRejection(result, () => {})
-      return typeof result === 'object'
-        ? JSON.parse(exactJson('what look returns', result))
-        : result
+      return readReplica('read', options, ({ state }) => {
+        const result = readState(state as State, select)
+        // The caller is told below that a promise is no JSON.
+        catchRejection(result, () => {})
+        return typeof result === 'object'
+          ? JSON.parse(exactJson('what look returns', result))
+          : result
+      })
     },
+    backup: async (options) =>
+      readReplica('backup', options, (replica) => replica.backup() as StateMachineBackup<State>),
   }
 }

@@ -62,7 +62,7 @@ export async function claimFolder(
   const remove = (user: string) => disk.remove(`${path}/user-${toPathSegment(user)}`)
   const founderMismatchError = (where: string) =>
     new ConfigurationError(
-      `${subject} has ${protocol.protocol}({ members: ${JSON.stringify(protocol.members)} }), unlike ${where}; expected the protocol and the members that it was founded with, also after changeMembers`,
+      `${subject} has ${protocol.protocol}({ members: ${JSON.stringify(protocol.members)} }), unlike ${where}; expected the protocol and the members that it was founded with, also after changeMembers, and the same restore if it had one. To restore a backup, stop the old group and start all members on empty folders`,
     )
 
   await disk.makeDirectory(`${path}/log`)

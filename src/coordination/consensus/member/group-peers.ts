@@ -17,6 +17,7 @@ import {
   type CancellableWait,
   cancellableWait,
 } from '../../../protocol-hosts/raft/cancellable-wait.ts'
+import type { Checkpoint } from './digests.ts'
 import type { Definition } from './replica.ts'
 
 export interface MemberDescription {
@@ -30,6 +31,8 @@ export interface MemberDescription {
   readonly members?: readonly string[] | undefined
   /** Whether its Raft log has ever had an entry. Absent in release 0.2. */
   readonly hasLog?: boolean | undefined
+  /** In the reply to `compare`. Absent up to release 0.4. */
+  readonly checkpoints?: readonly Checkpoint[] | undefined
 }
 
 export interface LogPort {
@@ -46,12 +49,19 @@ export interface Change {
 
 export interface Handlers {
   describe(): MemberDescription
+  compare(theirs: readonly Checkpoint[]): Promise<MemberDescription>
   change(change: Change): Promise<void>
 }
 
 export interface GroupPeers extends Pick<Peers<never>, 'self' | 'current' | 'hasList' | 'close'> {
   /** @returns `undefined` if no answer came within a second. */
   describe(to: string): Promise<MemberDescription | undefined>
+  /** As `describe`, with the member's checkpoints at the positions of `own`. */
+  compare(
+    to: string,
+    own: readonly Checkpoint[],
+    timeoutMs: number,
+  ): Promise<MemberDescription | undefined>
   change(to: string, change: Change, timeoutMs: number): Promise<unknown>
   /** The receivers of packets, by their address: `PORT/PROCESS`. */
   readonly ports: Map<string, (source: string, text: string) => void>
@@ -59,8 +69,10 @@ export interface GroupPeers extends Pick<Peers<never>, 'self' | 'current' | 'has
 }
 
 type Failure = readonly [code: string, outcome: Outcome, message: string]
+/** An empty one asks for a description, which is also how earlier releases answer `checkpoints`. */
+type Request = { readonly change?: Change; readonly checkpoints?: readonly Checkpoint[] }
 type Message =
-  | { readonly kind: 'request'; readonly id: string; readonly change: Change | undefined }
+  | ({ readonly kind: 'request'; readonly id: string } & Request)
   | {
       readonly kind: 'reply'
       readonly id: string
@@ -87,16 +99,18 @@ export async function openGroupPeers(
     transport: 'streams',
     receive(from, message) {
       if (message.kind === 'packet') ports.get(message.target)?.(message.source, message.text)
-      else if (message.kind === 'request') void reply(from.address, message.id, message.change)
+      else if (message.kind === 'request') void reply(from.address, message.id, message)
       else if (message.failure)
         requests.get(message.id)?.reject(new HoldfastError(...message.failure))
       else requests.get(message.id)?.resolve(message.value)
     },
   })
 
-  async function reply(to: string, id: string, change: Change | undefined): Promise<void> {
+  async function reply(to: string, id: string, { change, checkpoints }: Request): Promise<void> {
     try {
-      const value = change ? await handlers.change(change) : handlers.describe()
+      let value: unknown
+      if (change) await handlers.change(change)
+      else value = checkpoints ? await handlers.compare(checkpoints) : handlers.describe()
       peers.send(to, { kind: 'reply', id, value })
     } catch (error) {
       const code = isHoldfastError(error) ? error.code : 'outcome-unknown'
@@ -108,14 +122,14 @@ export async function openGroupPeers(
     }
   }
 
-  function request(to: string, change: Change | undefined, timeoutMs: number): Promise<unknown> {
+  function request(to: string, body: Request, timeoutMs: number): Promise<unknown> {
     const id = node.runtime.random.id('consensus-request')
     const timeoutError = () => new OutcomeUnknownError(`"${to}" does not answer`)
     const wait = cancellableWait(node.runtime, { timeoutMs }, timeoutError, () =>
       requests.delete(id),
     )
     requests.set(id, wait)
-    peers.send(to, { kind: 'request', id, change })
+    peers.send(to, { kind: 'request', id, ...body })
     return wait.promise
   }
 
@@ -124,9 +138,12 @@ export async function openGroupPeers(
     current: peers.current,
     hasList: peers.hasList,
     ports,
-    change: request,
-    describe: (to) =>
-      (request(to, undefined, 1_000) as Promise<MemberDescription>).catch(() => undefined),
+    change: (to, change, timeoutMs) => request(to, { change }, timeoutMs),
+    compare: (to, checkpoints, timeoutMs) =>
+      (request(to, { checkpoints }, timeoutMs) as Promise<MemberDescription>).catch(
+        () => undefined,
+      ),
+    describe: (to) => (request(to, {}, 1_000) as Promise<MemberDescription>).catch(() => undefined),
     post(source, target, text) {
       peers.send(target.slice(target.indexOf('/') + 1), { kind: 'packet', source, target, text })
     },

@@ -20,6 +20,8 @@ export interface LogOptions {
   readonly subject: string
   /** A tenth as many entries are kept after a snapshot, for slow members. */
   readonly snapshotEveryEntries: number
+  readonly electionMs: number
+  readonly heartbeatMs: number
   /** The time limit of one attempt. */
   readonly timeoutMs: number
 }

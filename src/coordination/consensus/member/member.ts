@@ -1,17 +1,24 @@
 /**
  * A member of a consensus group: finds the others, claims its folder, and runs the log that feeds its replica.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { openLocked } from '../../../runtime/disk.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { type DigestFile, openDigestFile } from './digest-file.ts'
 import { claimFolder, memberFolder } from './folder.ts'
-import { openGroupPeers } from './group-peers.ts'
+import { type MemberDescription, openGroupPeers } from './group-peers.ts'
 import type { LogOptions, ReplicatedLog } from './log.ts'
 import { openPaxosLog } from './paxos-log.ts'
 import { openRaftLog } from './raft-log.ts'
 import { createChangeRequester, leadChange, requireNewMembers } from './reconfiguration.ts'
 import { type Definition, digestOf, Replica } from './replica.ts'
+import { createVerifier, type Verifier } from './verifier.ts'
+
+/** How long a stop waits for files beside the log, in case the disk hangs. The log has its own lock. */
+const closeWaitMs = 2_000
 
 /** Each method makes one attempt. */
 export interface Member
@@ -23,6 +30,8 @@ export interface Member
   requireNewMembers(members: readonly string[]): Promise<void>
   /** Why the replica may be `initial` although the group's state is not. */
   whyNoReplica(): Error | undefined
+  /** Resolves when a majority agrees with what the replica has now. */
+  confirm(): Promise<void>
   /** One call at a time. Commands and answers are JSON. */
   append(commands: readonly string[]): Promise<readonly string[]>
 }
@@ -34,21 +43,38 @@ export async function openMember(node: HoldfastNode, definition: Definition): Pr
   return openLocked(disk, memberFolder(node, definition), () => startMember(node, definition))
 }
 
+interface RunningMember {
+  readonly options: LogOptions
+  readonly log: ReplicatedLog
+  readonly verifier: Verifier | undefined
+}
+
 async function startMember(node: HoldfastNode, definition: Definition): Promise<Member> {
-  const { kind, name, version } = definition
-  const { protocol, members: founders, timeoutMs } = definition.protocol
+  const { kind, name, version, restore } = definition
+  const { protocol, members: founders, timeoutMs, electionMs = 1_000 } = definition.protocol
   const { process } = node.runtime.identity
-  const groupId = digestOf(node, JSON.stringify([node.namespace, kind, name, protocol, founders]))
-  let running: { readonly options: LogOptions; readonly log: ReplicatedLog } | undefined
+  // A restored group is another group, which neither meets the old members nor opens their folders.
+  const origin = restore === undefined ? [] : [digestOf(node, restore)]
+  const groupId = digestOf(
+    node,
+    JSON.stringify([node.namespace, kind, name, protocol, founders, ...origin]),
+  )
+  let running: RunningMember | undefined
+  let digestFile: DigestFile | undefined
+  const describe = (): MemberDescription => ({
+    process,
+    groupId,
+    version,
+    isRunning: running !== undefined,
+    port: running?.log.port,
+    members: running?.log.status().members,
+    hasLog: running?.log.hasLog?.(),
+  })
   const peers = await openGroupPeers(node, definition, {
-    describe: () => ({
-      process,
-      groupId,
-      version,
-      isRunning: running !== undefined,
-      port: running?.log.port,
-      members: running?.log.status().members,
-      hasLog: running?.log.hasLog?.(),
+    describe,
+    compare: async (theirs) => ({
+      ...describe(),
+      checkpoints: await running?.verifier?.compare(theirs),
     }),
     async change(change) {
       if (!running) throw new UnavailableError(`the member "${process}" is starting`)
@@ -57,7 +83,9 @@ async function startMember(node: HoldfastNode, definition: Definition): Promise<
   })
   try {
     const folder = await claimFolder(node, definition, peers, groupId)
-    const replica = new Replica(node, definition)
+    if (definition.isVerified)
+      digestFile = await openDigestFile(node, definition, memberFolder(node, definition))
+    const replica = new Replica(node, definition, digestFile?.checkpoints() ?? [])
     const options = {
       node,
       peers,
@@ -68,32 +96,35 @@ async function startMember(node: HoldfastNode, definition: Definition): Promise<
       subject: definition.subject,
       folder: folder.path,
       snapshotEveryEntries: node.runtime.probe.chance('early-snapshots') ? 10 : 1_000,
+      electionMs,
+      heartbeatMs: Math.floor(electionMs / 10),
       timeoutMs: Math.ceil(timeoutMs / 2),
     }
     const log = await (protocol === 'raft' ? openRaftLog : openPaxosLog)(options)
-    running = { options, log }
+    const verifier = digestFile && createVerifier(options, log, digestFile)
+    running = { options, log, verifier }
     const removeSnapshot = node.observer.snapshot(`${kind}/${name}`, () => ({
       protocol,
       ...log.status(),
       applied: replica.applied,
     }))
     return {
-      ...createMemberCalls(options, log, version),
+      ...createMemberCalls(running, version),
       async close() {
         removeSnapshot()
         await log.close()
-        await Promise.all([folder.release(), peers.close()])
+        const files = Promise.all([verifier?.close(), folder.release()])
+        await Promise.all([settledWithin(node.runtime.timers, closeWaitMs, files), peers.close()])
       },
     }
   } catch (error) {
-    await peers.close()
+    await Promise.all([digestFile?.close(), peers.close()])
     throw error
   }
 }
 
 function createMemberCalls(
-  options: LogOptions,
-  log: ReplicatedLog,
+  { options, log, verifier }: RunningMember,
   version: number,
 ): Omit<Member, 'close'> {
   const { peers, replica } = options
@@ -115,6 +146,9 @@ function createMemberCalls(
   }
 
   function whyNoReplica(): Error | undefined {
+    if (replica.failure !== undefined) return replica.failure
+    if (replica.isReplaying && log.status().leader !== undefined)
+      return new UnavailableError(`the member "${process}" is replaying its log`)
     if (hasJoined && replica.applied > 0) return undefined
     const { leader, entries: stored } = log.status()
     const isInGroup = leader !== undefined || stored > 0 || replica.applied > 0
@@ -125,7 +159,8 @@ function createMemberCalls(
   return {
     replica,
     whyNoReplica,
-    stopped: log.stopped,
+    stopped: verifier ? Promise.race([log.stopped, verifier.diverged]) : log.stopped,
+    confirm: async () => verifier?.confirm(),
     changeMembers: createChangeRequester(options, log),
     requireNewMembers: (members) => requireNewMembers(options, log, members),
     async barrier() {
@@ -146,10 +181,18 @@ function createMemberCalls(
       const awaited: Replica['awaited'] = { tag: `${incarnation}.${++entries}` }
       replica.awaited = awaited
       await log.append(replica.encodeEntry(awaited.tag, commands))
-      if (awaited.answers) return awaited.answers
-      throw new OutcomeUnknownError(
-        'the command was applied through a snapshot, so its result is not known here',
-      )
+      if (awaited.answers === undefined) {
+        throw new OutcomeUnknownError(
+          'the command was applied through a snapshot, so its result is not known here',
+        )
+      }
+      await verifier?.confirm().catch((cause: unknown) => {
+        throw new OutcomeUnknownError(
+          `the command was committed, but its result is not known here: ${errorMessage(cause)}`,
+          { cause },
+        )
+      })
+      return awaited.answers
     },
   }
 }

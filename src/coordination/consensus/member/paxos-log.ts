@@ -39,6 +39,8 @@ export async function openPaxosLog(options: LogOptions): Promise<ReplicatedLog> 
     genesis: { configuration, alpha: 16 },
     snapshotEvery: snapshotEveryEntries,
     keep: snapshotEveryEntries / 10,
+    electionMs: options.electionMs,
+    heartbeatMs: options.heartbeatMs,
     segmentBytes: 8_388_608,
   })
   // A client begins at this member, which names the leader.

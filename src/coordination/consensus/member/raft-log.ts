@@ -38,6 +38,9 @@ export async function openRaftLog(options: LogOptions): Promise<ReplicatedLog> {
       observer: { ...node.observer, snapshot: () => () => {} },
       snapshotEveryEntries,
       keepEntries: snapshotEveryEntries / 10,
+      snapshotEveryBytes: 16_777_216,
+      keepBytes: 4_194_304,
+      raft: { electionMs: options.electionMs, heartbeatMs: options.heartbeatMs },
       segmentBytes: 4_194_304,
     },
     {

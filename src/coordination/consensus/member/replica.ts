@@ -15,8 +15,10 @@ import {
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { canonicalJson } from '../../../primitives/canonical-json.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
+import type { StateMachineBackup } from '../backup.ts'
 import { exactJson, guardStringify } from '../json.ts'
 import { entryBytesMax, type Protocol } from '../protocol.ts'
+import { type Checkpoint, Digests, differ } from './digests.ts'
 import { ResultCache, type StoredResults } from './result-cache.ts'
 import { restoreState, type StoredState, storeState } from './stored-state.ts'
 
@@ -30,7 +32,11 @@ export interface Definition {
   readonly idsMax: number
   /** As JSON. */
   readonly initial: string
-  readonly apply: (state: never, command: never) => unknown
+  /** The backup that the group began with, as JSON. It replaces `initial`. */
+  readonly restore?: string | undefined
+  readonly apply: (state: never, command: never, entry: { readonly version: number }) => unknown
+  /** Whether `apply` is the user's, so that members and replays must be compared. */
+  readonly isVerified: boolean
 }
 
 export type CommandResult =
@@ -53,6 +59,8 @@ interface EntryHead extends Head {
   readonly initial: string
   /** The first state itself, in an entry that may be the first and has room for it. */
   readonly first?: unknown
+  /** The proposer has no running digest, so all members begin a new one with this entry. */
+  readonly restartsDigest?: true
 }
 
 type Entry = readonly [
@@ -60,7 +68,7 @@ type Entry = readonly [
   commands: readonly (readonly [command: unknown, id?: string])[],
 ]
 type Snapshot = readonly [
-  head: Head & { readonly applied: number },
+  head: Head & { readonly applied: number; readonly digest?: string },
   answers: StoredResults,
   state: StoredState,
 ]
@@ -94,48 +102,85 @@ export class Replica {
   version = 1
   /** The entry that this process waits for, and its answers as JSON once it is applied. */
   awaited: { readonly tag: string; answers?: readonly string[] } | undefined
+  /** Why the state must not be used any more. */
+  failure: Error | undefined
+  readonly digests: Digests
+  /** What an earlier run computed at positions that this one has not reached. */
+  private expected: readonly Checkpoint[]
   private readonly node: HoldfastNode
   private readonly definition: Definition
   private readonly initial: string
   private answers = new ResultCache()
 
-  constructor(node: HoldfastNode, definition: Definition) {
+  constructor(node: HoldfastNode, definition: Definition, expected: readonly Checkpoint[]) {
     this.node = node
     this.definition = definition
     this.state = JSON.parse(definition.initial)
-    this.initial = digestOf(node, definition.initial)
+    this.initial = digestOf(node, definition.restore ?? definition.initial)
+    this.expected = expected
+    this.digests = new Digests({
+      digest: (text) => digestOf(node, text),
+      stateText: () => this.stateTextIfJson(),
+    })
+    if (definition.restore === undefined) return
+    const { version, state, marks, ids } = JSON.parse(definition.restore)
+    this.state = restoreState([state, marks])
+    this.answers = new ResultCache(ids)
+    this.version = version
+  }
+
+  /** Whether it has not yet caught up with its earlier run, and so may still turn out to differ from it. */
+  get isReplaying(): boolean {
+    return this.expected.length > 0
   }
 
   /** @param commands each with its id, as JSON. */
   encodeEntry(tag: string, commands: readonly string[]): Uint8Array {
-    const { version, idsMax, initial, protocol } = this.definition
+    const { version, idsMax, initial, restore, protocol, isVerified } = this.definition
     const list = commands.join()
     const hasFirst =
       this.applied === 0 &&
+      restore === undefined &&
       encoder.encode(initial + list).length <= entryBytesMax[protocol.protocol]
     const first: unknown = hasFirst ? JSON.parse(initial) : undefined
-    const head = JSON.stringify({ format, version, tag, idsMax, initial: this.initial, first })
+    const restartsDigest = (isVerified && this.digests.results === undefined) || undefined
+    const head = JSON.stringify({
+      format,
+      version,
+      tag,
+      idsMax,
+      initial: this.initial,
+      first,
+      restartsDigest,
+    })
     return this.encode('entry', `[${head},[${list}]]`)
   }
 
   apply(entry: Uint8Array): void {
-    const [{ tag, idsMax, initial, first }, commands] = this.decode<Entry>('entry', entry)
+    const [head, commands] = this.decode<Entry>('entry', entry)
+    const { version, tag, idsMax, initial, first } = head
     if (this.applied === 0 && initial !== this.initial) this.adoptInitialState(first)
     const results = commands.map(([command, id]) =>
-      id === undefined ? this.runToJson(command) : this.runOnce(command, id),
+      id === undefined ? this.runToJson(command, version) : this.runOnce(command, version, id),
     )
     this.answers.trim(idsMax)
     this.applied += 1
+    if (head.restartsDigest) this.digests.results = ''
+    if (this.definition.isVerified) this.verifyReplay(results)
     if (this.awaited?.tag === tag) this.awaited.answers = results
   }
 
   /** @throws {UnavailableError} the state is no JSON. The host keeps its log, so a later command can repair the state. */
   snapshot(): Uint8Array {
-    const head = JSON.stringify({ format, version: this.version, applied: this.applied })
+    // A snapshot would make a divergence permanent, and could pass it on to other members.
+    if (this.failure !== undefined || this.isReplaying)
+      throw new UnavailableError(`the state of ${this.definition.subject} is not verified`)
+    const digest = this.definition.isVerified ? this.digests.results : undefined
+    const head = JSON.stringify({ format, version: this.version, applied: this.applied, digest })
     const subject = `the state of ${this.definition.subject}`
     let state: string
     try {
-      state = guardStringify(subject, () => storeState(subject, this.state))
+      state = this.stateText()
     } catch (cause) {
       const { name } = this.definition
       this.node.observer.event('consensusStateNotJson', { name, ...errorFields(cause) })
@@ -145,10 +190,47 @@ export class Replica {
   }
 
   restore(snapshot: Uint8Array): void {
-    const [{ applied }, results, state] = this.decode<Snapshot>('snapshot', snapshot)
+    const [{ applied, digest }, results, state] = this.decode<Snapshot>('snapshot', snapshot)
     this.state = restoreState(state)
     this.applied = applied
     this.answers = new ResultCache(results)
+    this.expected = this.expected.filter((checkpoint) => checkpoint.applied > applied)
+    if (this.definition.isVerified) this.digests.reset(applied, digest)
+  }
+
+  /** @throws {InvalidArgumentError} the state is no JSON. */
+  backup(): StateMachineBackup {
+    const [state, marks] = JSON.parse(this.stateText())
+    const { version, applied } = this
+    return { format: 1, version, applied, state, marks, ids: this.answers.toStored() }
+  }
+
+  private stateText(): string {
+    const subject = `the state of ${this.definition.subject}`
+    return guardStringify(subject, () => storeState(subject, this.state))
+  }
+
+  /** The next snapshot reports a state that is no JSON. */
+  private stateTextIfJson(): string | undefined {
+    try {
+      return this.stateText()
+    } catch {
+      return undefined
+    }
+  }
+
+  private verifyReplay(results: readonly string[]): void {
+    const { applied } = this
+    const earlier = this.expected[0]?.applied === applied ? this.expected[0] : undefined
+    const checkpoint = this.digests.add(applied, results, earlier?.state !== undefined)
+    if (earlier === undefined) return
+    this.expected = this.expected.slice(1)
+    if (!differ(checkpoint, earlier)) return
+    this.failure = new ConfigurationError(
+      `apply of ${this.definition.subject} has changed, or is not deterministic: the first ${applied} entries of the log now give another state or other results. The log is intact. Start the previous code, or increase version and let apply(state, command, { version }) keep the old behaviour for older versions`,
+      { details: { applied, diverged: true } },
+    )
+    throw this.failure
   }
 
   /** `apply` can see the order of properties, so all members take the order that the log has. */
@@ -161,29 +243,31 @@ export class Replica {
     this.state = first
   }
 
-  private runOnce(command: unknown, id: string): string {
+  private runOnce(command: unknown, version: number, id: string): string {
     const fingerprintOf = (text: string): string =>
       text.length < digestLength ? text : digestOf(this.node, text)
     const json = JSON.stringify(command)
     const sorted = json.includes('{') ? sortedOrAsGiven(command, json) : json
     const fingerprint = fingerprintOf(json)
     const sortedFingerprint = sorted === json ? fingerprint : fingerprintOf(sorted)
-    return this.answers.runOnce(id, fingerprint, sortedFingerprint, () => this.runToJson(command))
+    return this.answers.runOnce(id, fingerprint, sortedFingerprint, () =>
+      this.runToJson(command, version),
+    )
   }
 
   /** A command that throws does so on all members, so stopping at it would stop the group permanently. */
-  private runToJson(command: unknown): string {
+  private runToJson(command: unknown, version: number): string {
     try {
-      return exactJson('its result', this.runCommand(command))
+      return exactJson('its result', this.runCommand(command, version))
     } catch (error) {
       return JSON.stringify(['failed', errorText(error)])
     }
   }
 
-  private runCommand(command: unknown): CommandResult {
+  private runCommand(command: unknown, version: number): CommandResult {
     let result: unknown
     try {
-      result = this.definition.apply(this.state as never, command as never)
+      result = this.definition.apply(this.state as never, command as never, { version })
     } catch (error) {
       if (!isRefusal(error)) throw error
       result = error
