@@ -140,8 +140,8 @@ export const drivers = [
     'member-answers-old-state',
     'cluster',
     'src/drivers/cluster/member-service.ts',
-    '    await host.readBarrier(parts.readBy, { timeoutMs: waitMs })\n',
-    '',
+    'await host.readBarrier(parts.readBy, { timeoutMs: waitMs })',
+    'await Promise.resolve()',
     'a member that lags shows records as they were',
   ),
   mutant(
