@@ -14,7 +14,7 @@ import type {
 } from '../../protocols/keyspace/types.ts'
 import type { Vector } from '../../protocols/keyspace/vector.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import {
   createMultiplexer,
@@ -39,6 +39,8 @@ export interface ReplicaHost extends Pick<ReplicaHealth, 'filled'> {
 const everyMs = 1_000
 /** A member that cannot reach any other stops after this time, with its last writes on its own disk only. */
 const handOverMs = 500
+/** How long a stop waits for a disk that hangs. The file stays locked until it is closed. */
+const closeWaitMs = 5_000
 
 /** @param onFatalError is called if the file can never be written again. */
 export async function openReplicaHost(
@@ -110,7 +112,7 @@ async function createHost(
   async function store(shard: number, stored: Stored): Promise<void> {
     while (!isClosed) {
       try {
-        await file?.write(shard, stored)
+        if (file !== undefined) await writes.watch(file.write(shard, stored))
         isStoredReady[shard] = stored.header.isReady
         writes.recovered()
         break
@@ -175,7 +177,10 @@ async function createHost(
       isClosed = true
       for (const { cancel } of calls.values()) cancel()
       unpublish()
-      await Promise.all([host.close(), file?.close()])
+      await Promise.all([
+        host.close(),
+        file && settledWithin(timers, closeWaitMs, file.close().catch(writes.failed)),
+      ])
     },
   }
 }

@@ -149,6 +149,51 @@ it(
   }),
 )
 
+it.each(members)('keys and sessions work while the disk of %s hangs, and it says so', (hung) =>
+  withProcesses(async (named, pass) => {
+    let isHanging = false
+    const never = new Promise<never>(() => {})
+    const hanging = (sql: SqlEngine): SqlEngine => ({
+      async open(options) {
+        const file = await sql.open(options)
+        return {
+          ...file,
+          run: (batch) => (isHanging ? never : file.run(batch)),
+          close: () => (isHanging ? never : file.close()),
+        }
+      },
+    })
+    const reported = new Set<unknown>()
+    const observe: HoldfastOptions['observe'] = [
+      { event: (name, fields) => void (name === 'copyNotWritten' && reported.add(fields?.name)) },
+    ]
+    const all = await trio(
+      (process) => (process === hung ? named(process, { observe }, hanging) : named(process)),
+      (node) => ({
+        keys: keyspace(node, 'k', { ...three, consistency: 'linearizable' }),
+        logins: sessions<number>(node, 'logins', { idleMs: 600_000, store: replicated(three) }),
+      }),
+    )
+    const healthy = all.filter((_, index) => members[index] !== hung)
+    const { id } = await all[0].logins.create(0)
+    await all[0].keys.set('x', 0)
+    await pass(2_000)
+    isHanging = true
+    for (const [round, { keys, logins }] of [...healthy, ...healthy].entries()) {
+      // A write that the member accepted as its disk stopped has an unknown outcome.
+      await keys.set('x', round).catch(() => keys.set('x', round))
+      await logins.update(id, () => round).catch(() => logins.update(id, () => round))
+      expect([await keys.get('x'), (await logins.get(id))?.data]).toEqual([round, round])
+    }
+    await pass(7_000)
+    expect([...reported].sort()).toEqual(['k', 'logins'])
+    for (const { keys, logins } of all) {
+      await keys.set('x', 9)
+      await logins.update(id, () => 9)
+    }
+  })(),
+)
+
 it(
   'the file takes large writes, follows a rotation of secrets, and has one owner',
   withProcesses(async (named) => {
