@@ -16,7 +16,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
-import { type Decisions, decide, keysMax, sizeMax } from './decisions.ts'
+import { type Decisions, decide, fitsHeap, keysMax, sizeMax } from './decisions.ts'
 import { createGroup, type Group } from './group.ts'
 import { type Protocol, validateProtocol } from './protocol.ts'
 
@@ -96,6 +96,7 @@ export function consensus<Value>(
       apply: decide,
       isVerified: false,
     })
+    let heapLimit: Promise<number> | undefined
     return {
       ...part,
       async propose(key, value, waitOptions) {
@@ -104,12 +105,21 @@ export function consensus<Value>(
         checkSignalOption(node, `propose() of ${subject}`, waitOptions)
         const signal = waitOptions?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
-        const local = await read(
-          'eventual',
-          signal,
-          ({ state }) => (state as Decisions).chosen[proposal[0]],
-        )
-        const chosen = local ?? (await submit(proposal, { signal, isRepeatable: true }))
+        heapLimit ??= node.runtime.heapLimitBytes?.()
+        const heapBytes = (await heapLimit) ?? Number.POSITIVE_INFINITY
+        const find = (consistency: 'eventual' | 'linearizable') =>
+          read(consistency, signal, ({ state }) => ({
+            value: (state as Decisions).chosen[proposal[0]],
+            fits: fitsHeap(state as Decisions, proposal, heapBytes),
+          }))
+        let local = await find('eventual')
+        if (local.value === undefined && !local.fits) local = await find('linearizable')
+        if (local.value === undefined && !local.fits) {
+          throw new LimitExceededError(
+            `${subject} has filled its tenth of this process's heap; raise --max-old-space-size on all members, or use a group with another name`,
+          )
+        }
+        const chosen = local.value ?? (await submit(proposal, { signal, isRepeatable: true }))
         if (typeof chosen === 'string') {
           return values.read(JSON.parse(chosen)).catch((error: unknown) => {
             throw chosen === proposal[1] ? withUnknownOutcome(error) : error

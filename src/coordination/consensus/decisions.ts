@@ -26,3 +26,12 @@ export function decide(
   }
   return decisions.chosen[key]
 }
+
+/** A snapshot holds several copies of the state at once. Heaps differ, so this is the proposer's check and not part of `decide`. */
+export function fitsHeap(
+  { count, size }: Decisions,
+  [key, value]: readonly [string, string],
+  heapBytes: number,
+): boolean {
+  return size + key.length + value.length + 100 * count <= heapBytes / 10
+}

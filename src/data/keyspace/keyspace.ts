@@ -53,7 +53,7 @@ export interface KeyspaceOptions<Value, Input = unknown>
   /**
    * The capacity of one member in characters of keys and values, plus 200 for each key. All of it is in memory. 1_000
    * to 2 ** 31.
-   * @defaultValue 268_435_456
+   * @defaultValue 268_435_456, or a fifth of the heap limit in bytes if that is less
    */
   readonly sizeMax?: number
 }

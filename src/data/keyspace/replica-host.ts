@@ -52,7 +52,9 @@ export async function openReplicaHost(
   const hasFile = folder !== undefined && members.includes(node.runtime.identity.process)
   const file = hasFile ? await openReplicaFile(node, folder, [kind, name]) : undefined
   try {
-    const machines = createMachines(node, definition, await file?.load(encodeLayout(definition)))
+    const sizeMax = definition.sizeMax ?? (await defaultSizeMax(node, definition))
+    const stored = await file?.load(encodeLayout(definition))
+    const machines = createMachines(node, { ...definition, sizeMax }, stored)
     return await createHost(node, definition, { machines, file, onFatalError })
   } catch (error) {
     await file?.close()
@@ -60,13 +62,22 @@ export async function openReplicaHost(
   }
 }
 
+/** A character takes up to two bytes, and a member holds replaced values while it writes or sends them. */
+async function defaultSizeMax(
+  { runtime }: HoldfastNode,
+  { evicts }: StoreDefinition,
+): Promise<number> {
+  const heapBytes = (await runtime.heapLimitBytes?.()) ?? Number.POSITIVE_INFINITY
+  return Math.min(evicts ? 67_108_864 : 268_435_456, Math.floor(heapBytes / 5))
+}
+
 function createMachines(
   { runtime: { clock, identity, random } }: HoldfastNode,
-  definition: StoreDefinition,
+  definition: StoreDefinition & { readonly sizeMax: number },
   stored: ReadonlyMap<number, Stored> | undefined,
 ): readonly KeyspaceMachine[] {
   const shards = assignShards(definition)
-  const { sizeMax = 268_435_456, copies, timeoutMs } = definition
+  const { sizeMax, copies, timeoutMs } = definition
   return shards.map((members, shard) =>
     keyspaceMachine({
       ...definition,

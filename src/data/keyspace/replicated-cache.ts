@@ -23,7 +23,7 @@ export async function openReplicatedCache(
   options: ReplicaPlacement & { readonly timeoutMs: number },
 ): Promise<CacheStore> {
   const quorum = { read: Math.ceil(options.copies / 2), write: 1 }
-  const definition = { ...options, kind: 'cache', name, quorum, evicts: true, sizeMax: 67_108_864 }
+  const definition = { ...options, kind: 'cache', name, quorum, evicts: true }
   const { call, position, start } = getReplicatedStore(node, definition)
   await start()
 

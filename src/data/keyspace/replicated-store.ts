@@ -78,7 +78,9 @@ export function createReplicatedStore(
 
   function toError({ status }: CallResult, signal: AbortSignal | undefined): unknown {
     if (status === 'full')
-      return new LimitExceededError(`${subject} is full, or the key has too many siblings`)
+      return new LimitExceededError(
+        `${subject} is full, or the key has too many siblings; delete keys, or give the members more capacity (--max-old-space-size, or sizeMax of a keyspace)`,
+      )
     if (status === 'unknown')
       return new OutcomeUnknownError(`too few replicas of ${subject} have confirmed the write`)
     if (signal?.aborted) return abortedWaitError(signal)

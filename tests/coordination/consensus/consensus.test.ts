@@ -353,3 +353,15 @@ it('a consensus takes no more than a snapshot can hold, and keeps what it has de
   expect(decide(decisions, [':299', value])).toBeUndefined()
   expect(decide(decisions, [':0', 'other'])).toBe(value)
 })
+
+it('a consensus refuses new keys before they fill the heap, and still knows the old ones', () =>
+  inVirtualTime(async (world, runtime) => {
+    const node = world.node({ ...runtime, heapLimitBytes: async () => 100_000 }, { process: 'a' })
+    const protocol = raft({ members: ['a'], folder: '/data' })
+    const winners = consensus<string>(node, 'winners', { protocol })
+    const value = 'v'.repeat(4_000)
+    for (const key of 'xy') await winners.propose(key, value)
+    await fails(winners.propose('z', value), 'limit-exceeded', '--max-old-space-size')
+    expect(await winners.propose('x', 'w'.repeat(4_000))).toBe(value)
+    await winners.stop()
+  }))

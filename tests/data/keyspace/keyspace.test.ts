@@ -156,6 +156,7 @@ it.each(members)('keys and sessions work while the disk of %s hangs, and it says
     const hanging = (sql: SqlEngine): SqlEngine => ({
       async open(options) {
         const file = await sql.open(options)
+        if (!options.path.startsWith('/data/')) return file
         return {
           ...file,
           run: (batch) => (isHanging ? never : file.run(batch)),
@@ -192,6 +193,38 @@ it.each(members)('keys and sessions work while the disk of %s hangs, and it says
       await logins.update(id, () => 9)
     }
   })(),
+)
+
+it(
+  'on a small heap, keyspaces and sessions refuse to grow, and a cache evicts',
+  withProcesses(async (named) => {
+    const runtime = { ...named('a').runtime, heapLimitBytes: async () => 500_000 }
+    const node = named('a', { runtime })
+    const placement = { members: ['a'], copies: 1 }
+    const value = 'v'.repeat(9_000)
+    const keys = keyspace(node, 'k', alone)
+    const store = replicated({ ...placement, folder: '/data' })
+    const logins = sessions<string>(node, 'logins', { idleMs: 600_000, store })
+    const load = async () => value
+    const prices = cache(node, 'prices', { ...placement, freshMs: 600_000, outbox: false, load })
+    const outcomes = new Set<string>()
+    for (let key = 0; key < 20; key++) {
+      outcomes.add(`keys ${await code(keys.set(`k${key}`, value))}`)
+      outcomes.add(`logins ${await code(logins.create(value))}`)
+      expect(await prices.get(`k${key}`)).toBe(value)
+    }
+    expect([...outcomes].sort()).toEqual([
+      'keys limit-exceeded',
+      'keys ok',
+      'logins limit-exceeded',
+      'logins ok',
+    ])
+    const sections = await node.publications.read()
+    const [{ size }] = sections['copies/cache/prices'] as [{ size: number }]
+    expect(size).toBeLessThanOrEqual(100_000)
+    await keys.delete('k0')
+    await keys.set('k1', 'shorter')
+  }),
 )
 
 it(
