@@ -2,6 +2,7 @@
  * State machines whose `apply` changes or differs between members, and their backups.
  */
 import { describe, expect, it } from 'vitest'
+import { Replica } from '../../../src/coordination/consensus/member/replica.ts'
 import {
   paxos,
   raft,
@@ -186,3 +187,40 @@ describe.each([
     })(),
   )
 })
+
+it('a member that starts from a snapshot without a digest matches the others, and restarts theirs', () =>
+  inVirtualTime(async (world, runtime) => {
+    const node = world.node(runtime, { process: 'a' })
+    const protocol = raft({ members: ['a'] })
+    const names = { kind: 'state-machine', name: 'account', subject: 'it' }
+    const definition = { ...names, protocol, version: 1, idsMax: 9, initial: '{"balance":9}' }
+    const replicaOf = (isVerified: boolean) =>
+      new Replica(node, { ...definition, apply: charging(0), isVerified }, [])
+    // Without verification, a replica writes the formats of release 0.4.
+    const [old, current, restored] = [replicaOf(false), replicaOf(true), replicaOf(true)]
+    const first = old.encodeEntry('first', ['[1]'])
+    for (const replica of [old, current]) replica.apply(first)
+    restored.restore(old.snapshot())
+    expect(restored.digests.latest()).toEqual([{ ...current.digests.at(1), results: undefined }])
+    const second = restored.encodeEntry('second', ['[2]'])
+    for (const replica of [old, current, restored]) replica.apply(second)
+    expect(restored.digests.at(2)).toEqual(current.digests.at(2))
+    expect(restored.digests.at(2)?.results).toBeDefined()
+  }))
+
+it('large commands leave the Raft log long before there are 1,000 of them', () =>
+  inVirtualTime(async (world, runtime) => {
+    const node = world.node(
+      { ...runtime, probe: { ...probe, chance: () => false } },
+      { process: 'a' },
+    )
+    const machine = stateMachine(node, 'texts', {
+      protocol: raft({ members: ['a'], folder: '/data' }),
+      initial: {},
+      apply: (_, text: string) => text.length,
+    })
+    for (let count = 0; count < 72; count++) await machine.run('x'.repeat(262_000))
+    const sections = await node.publications.read()
+    expect((sections['state-machine/texts'] as { entries: number }).entries).toBeLessThan(30)
+    await node.stop()
+  }))
