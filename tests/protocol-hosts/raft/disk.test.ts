@@ -1,12 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { outcomeOf } from '../../../src/errors.ts'
-import type { RaftHostParts } from '../../../src/protocol-hosts/raft/raft-host.ts'
+import { type RaftHostParts, startRaftHost } from '../../../src/protocol-hosts/raft/raft-host.ts'
 import { raftStorage } from '../../../src/protocol-hosts/raft/storage/storage.ts'
+import { lockFolder } from '../../../src/runtime/disk.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { inVirtualTime } from '../../../src/testing/index.ts'
 import {
   bytes,
+  firstMembers,
   leaderOf,
+  listMachine,
   type Member,
   startMember,
   startMembers,
@@ -134,6 +137,25 @@ describe('RF-10: a hung disk', () => {
       await host.close()
       expect(world.nowMs() - beganMs).toBeLessThan(6_000)
       expect(seen.get('raftDiskStalled')).toBe(1)
+    }))
+
+  it('keeps the folder locked after close(), until the write has ended', () =>
+    inVirtualTime(async (_world, runtime) => {
+      let delayMs = 0
+      const options = { id: 'a', clusterId: 'test', folder: '/raft', listen: '0.0.0.0:7000' }
+      const host = await startRaftHost(
+        { ...options, runtime, bootstrap: firstMembers(['a']), machine: listMachine() },
+        { ...slowWrites(() => delayMs), trustsNetwork: true },
+      )
+      await host.propose(bytes('x'), wait)
+      delayMs = 20_000
+      const waiting = outcome(host.propose(bytes('y'), wait))
+      await sleep(runtime.timers, 50)
+      await host.close()
+      expect(await waiting).toBe('unknown')
+      await expect(lockFolder(runtime.disk, '/raft')).rejects.toThrow('already in use')
+      await sleep(runtime.timers, 20_000)
+      await lockFolder(runtime.disk, '/raft')
     }))
 
   it('is not suspected after a pause of the process', () =>
