@@ -58,7 +58,7 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
       const configuration = await withProgress(`adding ${id}`, () =>
         operator.addLearner(id, address),
       )
-      if (request.waits) await waitForCatchUp(id, operator, runtime)
+      if (request.waits) await waitForCatchUp(id, request, operator, runtime)
       const caughtUp = request.waits
       const text = `${id} listens in${caughtUp ? ' and has caught up: promote it' : ''}`
       return { json: { done: 'add', id, caughtUp, configuration }, text }
@@ -170,22 +170,23 @@ async function withOperator(
   }
 }
 
+const fetchClusterStatus = (...query: Parameters<typeof fetchStatuses>): Promise<ClusterStatus> =>
+  fetchStatuses(...query).then(mergeStatuses)
+
 /** Queries the members on the command line, and then the others in the newest configuration. */
-async function fetchClusterStatus(
+async function fetchStatuses(
   request: OperatorRequest,
   runtime: NodeRuntime,
   operator: ClusterOperator,
-): Promise<ClusterStatus> {
+): Promise<readonly MemberStatus[]> {
   const statuses = await operator.status()
-  const status = mergeStatuses(statuses)
-  const others = status.members
-    .map(({ address }) => address)
-    .filter((address) => !request.members.includes(address))
-  if (others.length === 0) return status
+  const others = mergeStatuses(statuses)
+    .members.map(({ address }) => address)
+    .filter((address) => !statuses.some((queried) => queried.address === address))
+  if (others.length === 0) return statuses
   const othersOperator = clusterOperator(runtime, { members: others, ...request.credentials })
   try {
-    const otherStatuses: readonly MemberStatus[] = await othersOperator.status()
-    return mergeStatuses([...statuses, ...otherStatuses])
+    return [...statuses, ...(await othersOperator.status())]
   } finally {
     await othersOperator.close()
   }
@@ -193,6 +194,7 @@ async function fetchClusterStatus(
 
 async function waitForCatchUp(
   id: string,
+  request: OperatorRequest,
   operator: ClusterOperator,
   runtime: NodeRuntime,
 ): Promise<void> {
@@ -200,7 +202,7 @@ async function waitForCatchUp(
   const wait = async (): Promise<void> => {
     const untilMs = runtime.clock.monotonicMs() + catchUpMaxMs
     while (runtime.clock.monotonicMs() < untilMs) {
-      for (const { report } of await operator.status()) {
+      for (const { report } of await fetchStatuses(request, runtime, operator)) {
         if (report?.raft.role !== 'leader') continue
         const { followers, commit } = report.raft
         const match = followers.find((follower) => follower.id === id)?.match ?? 0

@@ -1,6 +1,7 @@
 /**
  * The network as clients and operators of a cluster use it: the shared port, with TLS if there are credentials.
  */
+import { ConfigurationError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import { requireList, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
@@ -15,15 +16,30 @@ export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials)
     tls: resolveTls(credentials),
     serverName: credentials.clusterId ?? defaultClusterId,
   }
+  const connect = withSlowHandshakes(runtime.clock, (address, options) =>
+    network.connect(address, { ...options, ...secured }),
+  )
   return {
     ...runtime,
     network: {
       ...network,
-      connect: withSlowHandshakes(runtime.clock, (address, options) =>
-        network.connect(address, { ...options, ...secured }),
-      ),
+      connect: (address, options) =>
+        connect(address, options).catch((error: unknown) => {
+          throw withClusterId(error, secured.serverName)
+        }),
     },
   }
+}
+
+/** The `clusterId` is part of the TLS handshake, so a wrong one looks like a wrong secret or certificate. */
+function withClusterId(error: unknown, clusterId: string): unknown {
+  if (!isHoldfastError(error)) return error
+  const { message } = error
+  const text = `${message}. Check also that the members have this client's clusterId, "${clusterId}": a restored cluster has a new one`
+  if (error.code === 'configuration' && message.includes('pre-shared key'))
+    return new ConfigurationError(text, { cause: error })
+  const isWrongName = message.includes(`subjectAltName DNS:${clusterId}`)
+  return isWrongName ? new UnavailableError(text, { cause: error }) : error
 }
 
 /** @throws {InvalidArgumentError | ConfigurationError} The list is invalid, or an address needs credentials. */

@@ -16,13 +16,15 @@ import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { createSequencer } from './command-session.ts'
-import { createLink, type Link, type LinkSubscriber } from './connection/client-connection.ts'
+import type { Link, LinkSubscriber } from './connection/client-connection.ts'
+import { memberDirectory } from './connection/member-directory.ts'
 import { type CommandReply, unwrapReply } from './state-machine/command.ts'
 import { readCalls } from './state-machine/keyspace.ts'
 
 export interface ClusterLinkOptions {
   /** `host:port` of members; not all need be named, and not all need be alive. */
   readonly members: readonly string[]
+  readonly clusterId?: string | undefined
   readonly namespace: string
   /** How long a call is retried. */
   readonly callTimeoutMs: number
@@ -35,27 +37,19 @@ export interface ClusterLinkOptions {
 const backoff = { baseMs: 20, capMs: 400 } as const
 
 export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link {
-  const { members, namespace, connectTimeoutMs, answerTimeoutMs } = options
+  const { namespace, connectTimeoutMs, answerTimeoutMs } = options
   const { clock, timers, random } = runtime
   const stopped = new AbortController()
-  let next = Math.floor(random.fraction('cluster-member') * members.length)
-  let leaderHint: string | undefined
-
-  function nextMember(): string {
-    const address = members[next % members.length]
-    next += 1
-    return address ?? ''
+  const directory = memberDirectory(runtime, options)
+  const linkOptions = {
+    namespace,
+    connectTimeoutMs,
+    answerTimeoutMs,
+    handshakeTimeoutMs: answerTimeoutMs,
   }
-  function leaderAddress(): string {
-    const address = leaderHint ?? nextMember()
-    // The hint is used once. If it is wrong, the client tries the members in turn.
-    leaderHint = undefined
-    return address
-  }
-  const linkOptions = { namespace, connectTimeoutMs, answerTimeoutMs }
-  const toLeader = createLink(runtime, { ...linkOptions, address: leaderAddress })
+  const toLeader = directory.link({ ...linkOptions, followsLeader: true })
   const here = options.readFrom === 'any'
-  const toReader = here ? createLink(runtime, { ...linkOptions, address: nextMember }) : toLeader
+  const toReader = here ? directory.link({ ...linkOptions, followsLeader: false }) : toLeader
   const numbers = createSequencer(openSession)
 
   /**
@@ -73,7 +67,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
       } catch (error) {
         if (!isHoldfastError(error) || !isTransient(error)) throw error
         onFailure(error)
-        if (typeof error.details.to === 'string') leaderHint = error.details.to
+        directory.redirect(error)
         const delayMs = exponentialMs(backoff, failures)
         if (clock.monotonicMs() + delayMs >= untilMs) throw error
         await backOff(delayMs)
@@ -163,9 +157,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
       return toReader.follow('watch', [request], {
         news: follower.news,
         over(reason) {
-          if (isHoldfastError(reason) && typeof reason.details.to === 'string') {
-            leaderHint = reason.details.to
-          }
+          directory.redirect(reason)
           follower.over(reason)
         },
       })

@@ -33,7 +33,7 @@ import type { ClusterCredentials } from './credentials.ts'
 import { clusterLimits, turnMs } from './state-machine/limits.ts'
 
 export interface ClusterOptions extends ClusterCredentials {
-  /** The `host:port` of some members. The client finds the leader through any of them. */
+  /** The `host:port` of some members. The client learns of the others from them, and keeps these as a fallback. */
   readonly members: readonly string[]
   /**
    * How long a call retries while it finds no leader, 1 to 60_000. It then fails with `UnavailableError` if nothing
@@ -167,6 +167,7 @@ export function openStores(
   const times = { callTimeoutMs, connectTimeoutMs, answerTimeoutMs }
   const link = clusterLink(clientRuntime(runtime, options), {
     members,
+    clusterId: options.clusterId,
     namespace,
     readFrom,
     ...times,

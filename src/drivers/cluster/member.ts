@@ -19,6 +19,7 @@ import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { checkCredentialNames } from '../shared/credentials.ts'
+import { membershipMethod, membershipSource } from './connection/membership.ts'
 import { type LinkServerOptions, serveLink } from './connection/server-connection.ts'
 import {
   defaultClusterId,
@@ -195,7 +196,7 @@ export async function startMember(
   const quota = createQuota({ ...budget, runtime, observer, host, machine })
   const parts = { runtime, host, machine, clock, readBy, quota }
   demoteDeadWaiters(parts)
-  const clients = createClientAcceptor(runtime, services(parts, requireRole))
+  const clients = createClientAcceptor(runtime, services(parts, requireRole, options))
   acceptClient = clients.accept
   const stopped = host.stopped.then((reason) => {
     clock.close()
@@ -266,13 +267,20 @@ function initialConfiguration(
 
 type ServiceResolver = (stream: ByteStream) => LinkServerOptions['service']
 
-function services(parts: MemberParts, requireRole: RoleCheck): ServiceResolver {
+function services(
+  parts: MemberParts,
+  requireRole: RoleCheck,
+  { clusterId = defaultClusterId }: MemberCredentials,
+): ServiceResolver {
+  const incarnation = (): string => parts.machine.state.clusterId
+  const membership = membershipSource({ ...parts, clusterId, incarnation })
   const forUsers = memberService(parts)
   const forOperators = operatorService(parts)
   return (stream) => async (namespace) => {
     const isOperator = namespace === operatorNamespace
     requireRole(stream, isOperator ? 'operators' : 'clients')
-    return isOperator ? forOperators : forUsers(namespace)
+    const { calls, sources } = isOperator ? forOperators : forUsers(namespace)
+    return { calls, sources: { ...sources, [membershipMethod]: membership } }
   }
 }
 

@@ -13,13 +13,18 @@ import { writeBackup } from './backup/backup-file.ts'
 import { restoreBackup } from './backup/restore-backup.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
 import type { ClusterOptions } from './cluster.ts'
-import { createLink } from './connection/client-connection.ts'
+import { createLink, type Link } from './connection/client-connection.ts'
+import { memberDirectory } from './connection/member-directory.ts'
+import { membershipOf } from './connection/membership.ts'
 import { type MemberReport, operatorNamespace } from './operator-service.ts'
 
 export type { MemberReport } from './operator-service.ts'
 
 export interface ClusterOperator extends AsyncDisposable {
-  /** Returns the status of each listed member. One that does not respond has no report. */
+  /**
+   * Returns the status of each listed member. One that does not respond has no report. If none of them is left, the members
+   * that this client has learned of follow.
+   */
   status(): Promise<readonly MemberStatus[]>
   /**
    * Adds a non-voting member. Start it first, with an empty folder and without `peers`. The id of a former member is
@@ -58,7 +63,7 @@ export interface ClusterOperator extends AsyncDisposable {
 }
 
 export interface MemberStatus {
-  /** As named in `members`. */
+  /** As named in `members`, or as learned from the cluster. */
   readonly address: string
   readonly report: MemberReport | undefined
 }
@@ -66,6 +71,7 @@ export interface MemberStatus {
 type OperatorOptions = Pick<ClusterOptions, 'members' | 'secret' | 'tls' | 'clusterId'>
 
 const connectTimeoutMs = 2_000
+const handshakeTimeoutMs = 5_000
 /** Longer than any change takes. */
 const answerTimeoutMs = 40_000
 const retryForMs = 30_000
@@ -87,21 +93,40 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
   const { clock, timers, disk } = runtime
   const linkRuntime = clientRuntime(runtime, options)
   const linkOptions = { namespace: operatorNamespace, connectTimeoutMs, answerTimeoutMs }
-  const toMembers = members.map((address) => ({
-    address,
-    link: createLink(linkRuntime, { ...linkOptions, address: () => address }),
-  }))
-  let leaderHint: string | undefined
-  let next = 0
-  const toLeader = createLink(linkRuntime, {
-    ...linkOptions,
-    address() {
-      const address = leaderHint ?? members[next % members.length] ?? ''
-      leaderHint = undefined
-      next += 1
-      return address
-    },
-  })
+  const directory = memberDirectory(linkRuntime, options)
+  const toLeader = directory.link({ ...linkOptions, followsLeader: true, handshakeTimeoutMs })
+  const toMembers = new Map<string, Link>()
+  let isClosed = false
+
+  function linkTo(address: string): Link {
+    const link =
+      toMembers.get(address) ?? createLink(linkRuntime, { ...linkOptions, address: () => address })
+    toMembers.set(address, link)
+    if (isClosed) link.close()
+    return link
+  }
+
+  async function statusOf(addresses: readonly string[]): Promise<MemberStatus[]> {
+    const reports = await collectResponses(
+      addresses.map((address) => linkTo(address).call<MemberReport>('operator.report')),
+    )
+    return addresses.map((address, index) => ({ address, report: reports[index] }))
+  }
+
+  const isOurs = ({ report }: MemberStatus): boolean =>
+    report !== undefined && directory.isSameCluster(report.clusterIncarnation)
+
+  async function status(): Promise<readonly MemberStatus[]> {
+    const all = await statusOf(members)
+    if (!all.some(isOurs)) {
+      all.push(...(await statusOf(directory.learned().filter((one) => !members.includes(one)))))
+    }
+    for (const { report } of all) {
+      if (report === undefined) continue
+      directory.learn(membershipOf(report.raft, report.address, report.clusterIncarnation))
+    }
+    return all
+  }
 
   /** Retries at other members only while the call has certainly had no effect. */
   async function callLeader<Result>(call: string, ...values: readonly unknown[]): Promise<Result> {
@@ -113,7 +138,7 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
         if (!isHoldfastError(error) || error.code !== 'unavailable') throw error
         if (error.details.reason === 'no-majority') throw error
         if (clock.monotonicMs() + retryMs > untilMs) throw error
-        if (typeof error.details.to === 'string') leaderHint = error.details.to
+        directory.redirect(error)
         await sleep(timers, retryMs)
       }
     }
@@ -139,16 +164,12 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
 
   async function close(): Promise<void> {
     toLeader.close()
-    for (const { link } of toMembers) link.close()
+    isClosed = true
+    for (const link of toMembers.values()) link.close()
   }
 
   return {
-    async status() {
-      const reports = await collectResponses(
-        toMembers.map(({ link }) => link.call<MemberReport>('operator.report')),
-      )
-      return members.map((address, index) => ({ address, report: reports[index] }))
-    },
+    status,
     addLearner: (member, address) => change({ kind: 'add-learner', member, address }),
     promote: (member, options) => change({ kind: 'promote', member }, options),
     remove: (member, options) => change({ kind: 'remove', member }, options),
@@ -157,8 +178,9 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
       await callLeader('operator.transfer', id)
     },
     async snapshot() {
+      const reachable = (await status()).filter(isOurs)
       const taken = await collectResponses(
-        toMembers.map(({ link }) => link.call<number>('operator.snapshot')),
+        reachable.map(({ address }) => linkTo(address).call<number>('operator.snapshot')),
       )
       return taken.filter((index) => index !== undefined).length
     },

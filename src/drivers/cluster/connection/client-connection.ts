@@ -4,8 +4,14 @@
  *
  * Concurrent calls may complete in any order.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { asError, errorMessage } from '../../../errors/describe-error.ts'
+import {
+  ClosedError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -40,13 +46,31 @@ export interface LinkOptions {
   readonly connectTimeoutMs?: number
   /** How long to wait for an answer. 1 to 600_000, default 3_000. */
   readonly answerTimeoutMs?: number
+  readonly handshake?: Handshake
+}
+
+/** A subscription that comes first on each connection, and lasts as long. No request is sent before its first notification. */
+export interface Handshake {
+  readonly method: string
+  readonly timeoutMs: number
+  /**
+   * @param news `undefined` if the server does not have the method.
+   * @throws To refuse the server.
+   */
+  accept(address: string, news: unknown): void
+  /** Receives the later notifications. */
+  update(news: unknown): void
+  /** @returns The error for the callers, when a connection could not be opened. */
+  explain(address: string, error: Error): Error
+  /** An accepted connection has ended. */
+  lost(): void
 }
 
 interface PendingRequest {
   resolve(value: unknown): void
   fail(error: Error): void
   news(value: unknown): void
-  readonly follows: boolean
+  readonly kind: 'call' | 'subscription' | 'handshake'
 }
 
 interface Connection {
@@ -55,28 +79,39 @@ interface Connection {
   readonly pending: Map<number, PendingRequest>
   broken: boolean
   pinging: boolean
+  idlePing?: Timer
 }
 
 /** Without pings, a client that only subscribes would not notice a dead server. */
 const pingEveryMs = 1_000
+/** The same for a client that only waits for updates of the handshake. */
+const idlePingEveryMs = 10_000
 
-export function createLink(runtime: Runtime, options: LinkOptions): Link {
-  const { namespace, connectTimeoutMs = 1_000, answerTimeoutMs = 3_000 } = options
+export function createLink(
+  runtime: Runtime,
+  options: LinkOptions,
+): Link & { connect(): Promise<unknown> } {
+  const { namespace, handshake, connectTimeoutMs = 1_000, answerTimeoutMs = 3_000 } = options
   let connecting: Promise<Connection> | undefined
   let current: Connection | undefined
+  let newest: Connection | undefined
   let lastId = 0
   let closed = false
 
   function dropConnection(connection: Connection, reason: string): void {
     if (connection.broken) return
     connection.broken = true
-    if (current === connection) current = undefined
+    connection.idlePing?.cancel()
+    if (current === connection) {
+      current = undefined
+      handshake?.lost()
+    }
     connection.stream.destroy()
     for (const pending of [...connection.pending.values()]) {
       pending.fail(
-        pending.follows
-          ? new UnavailableError(reason)
-          : new OutcomeUnknownError(`no answer: ${reason}`),
+        pending.kind === 'call'
+          ? new OutcomeUnknownError(`no answer: ${reason}`)
+          : new UnavailableError(reason),
       )
     }
     connection.pending.clear()
@@ -84,7 +119,38 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
 
   async function connect(): Promise<Connection> {
     const address = await options.address()
-    const stream = await runtime.network.connect(address, { timeoutMs: connectTimeoutMs })
+    let connection: Connection | undefined
+    try {
+      const stream = await runtime.network.connect(address, { timeoutMs: connectTimeoutMs })
+      connection = attach(stream, address)
+      newest = connection
+      if (handshake !== undefined && !closed) {
+        const send = sendRequest.bind(undefined, connection)
+        const first = await subscribeFirst(runtime, handshake, address, send)
+        handshake.accept(address, first.news)
+        first.resume()
+      }
+      if (closed) throw new ClosedError('the connection to the cluster is closed')
+    } catch (error) {
+      if (connection !== undefined) dropConnection(connection, 'the connection was not accepted')
+      throw handshake?.explain(address, asError(error)) ?? error
+    }
+    if (connection.broken) throw new UnavailableError('the connection broke before the request')
+    current = connection
+    if (handshake !== undefined) pingWhenIdle(connection)
+    return connection
+  }
+
+  function pingWhenIdle(connection: Connection): void {
+    const check = (): void => {
+      // A failed ping drops the connection.
+      if (connection.pending.size <= 1) request(connection, pingMethod, []).catch(() => {})
+      pingWhenIdle(connection)
+    }
+    connection.idlePing = runtime.timers.schedule(idlePingEveryMs, check, { background: true })
+  }
+
+  function attach(stream: ByteStream, address: string): Connection {
     const connection: Connection = {
       stream,
       writer: frameWriter(stream),
@@ -114,11 +180,6 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
       failed: (error) =>
         dropConnection(connection, `the connection to ${address} broke: ${errorMessage(error)}`),
     })
-    if (closed) {
-      dropConnection(connection, 'closed')
-      throw new ClosedError('the connection to the cluster is closed')
-    }
-    current = connection
     return connection
   }
 
@@ -148,7 +209,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
     return new Promise<Result>((resolve, reject) => {
       let timer: Timer | undefined
       const pending: PendingRequest = {
-        follows: false,
+        kind: 'call',
         resolve(value) {
           timer?.cancel()
           resolve(value as Result)
@@ -168,7 +229,9 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
 
   /** Keeps pinging while the connection has subscribers. */
   function ping(connection: Connection): void {
-    const hasSubscribers = [...connection.pending.values()].some((pending) => pending.follows)
+    const hasSubscribers = [...connection.pending.values()].some(
+      ({ kind }) => kind === 'subscription',
+    )
     connection.pinging = hasSubscribers && !connection.broken
     if (!connection.pinging) return
     const next = (): void => ping(connection)
@@ -180,6 +243,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
   }
 
   return {
+    connect: getConnection,
     async call<Result>(method: string, ...values: readonly unknown[]): Promise<Result> {
       return request<Result>(await getConnection(), method, values)
     },
@@ -193,7 +257,7 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
       const begin = (connection: Connection): void => {
         if (subscription.stopped) return
         const pending: PendingRequest = {
-          follows: true,
+          kind: 'subscription',
           resolve() {},
           fail: over,
           news: (news) => subscription.stopped || subscriber.news(news),
@@ -213,12 +277,55 @@ export function createLink(runtime: Runtime, options: LinkOptions): Link {
     },
     close() {
       closed = true
-      if (current !== undefined) dropConnection(current, 'the connection to the cluster was closed')
+      if (newest !== undefined) dropConnection(newest, 'the connection to the cluster was closed')
     },
     get closed() {
       return closed
     },
   }
+}
+
+/**
+ * Waits for the first notification of the handshake. Later ones are held back until `resume` is called.
+ * @throws {UnavailableError} It did not come in time.
+ */
+function subscribeFirst(
+  { timers }: Runtime,
+  { method, timeoutMs, update }: Handshake,
+  address: string,
+  send: (frame: object, pending: PendingRequest) => void,
+): Promise<{ readonly news: unknown; resume(): void }> {
+  return new Promise((resolve, reject) => {
+    const received: unknown[] = []
+    let isResumed = false
+    const timer = timers.schedule(timeoutMs, () =>
+      reject(new UnavailableError(`${address} did not respond in ${timeoutMs} ms`)),
+    )
+    function resume(): void {
+      isResumed = true
+      for (const news of received.slice(1)) update(news)
+    }
+    function settle(): void {
+      timer.cancel()
+      resolve({ news: received[0], resume })
+    }
+    const pending: PendingRequest = {
+      kind: 'handshake',
+      resolve: settle,
+      news(news) {
+        if (isResumed) return update(news)
+        received.push(news)
+        settle()
+      },
+      fail(error) {
+        if (error instanceof InvalidArgumentError) return settle()
+        timer.cancel()
+        const isUnknown = outcomeOf(error) === 'unknown'
+        reject(isUnknown ? new UnavailableError(error.message, { cause: error }) : error)
+      },
+    }
+    send({ call: method, with: [] }, pending)
+  })
 }
 
 interface Frame {
