@@ -90,6 +90,7 @@ export const areas = {
       'resilience',
       'protocol-hosts',
       'compat/data',
+      'observability/metrics',
       'runtime/nodejs/tls',
       'runtime/nodejs/package-files',
       'runtime/nodejs/sqlite/sqlite-library',

@@ -2,13 +2,15 @@
  * Merges the members' reports into the status of the cluster. Each member is authoritative for its own state, and the
  * membership comes from the report with the highest term.
  */
-import type { MemberStatus } from '../../drivers/cluster/index.ts'
+import type { MemberReport, MemberStatus } from '../../drivers/cluster/index.ts'
 
 export interface ClusterStatus {
   readonly leader: string | undefined
   readonly term: number
   readonly clusterIncarnation: string
   readonly members: readonly MemberSummary[]
+  /** How many more voters can fail before the cluster stops. Absent without a leader. */
+  readonly failuresTolerated?: number
   /** Set if the responding members belong to different clusters. */
   readonly conflict?: string
 }
@@ -28,6 +30,10 @@ export interface MemberSummary {
   readonly lag?: number
   readonly snapshotIndex?: number
   readonly logBytes?: number
+  /** These three are absent for members of 0.4 and earlier. */
+  readonly stateBytes?: number | undefined
+  readonly stateBytesMax?: number | undefined
+  readonly diskStalled?: boolean | undefined
 }
 
 export function mergeStatuses(statuses: readonly MemberStatus[]): ClusterStatus {
@@ -51,7 +57,9 @@ export function mergeStatuses(statuses: readonly MemberStatus[]): ClusterStatus 
     const { role, term, commit, applied, snapshotIndex, logBytes } = report.raft
     const lag = leader === undefined ? {} : { lag: Math.max(0, leader.raft.commit - applied) }
     const state = { role, term, commit, applied, ...lag, snapshotIndex, logBytes }
-    return { address, id, answers: true, membership, ...state }
+    const { stateBytes, stateBytesMax } = report
+    const storage = { stateBytes, stateBytesMax, diskStalled: report.raft.diskStalled }
+    return { address, id, answers: true, membership, ...state, ...storage }
   }
 
   const queried = new Set(statuses.map(({ address }) => address))
@@ -66,8 +74,40 @@ export function mergeStatuses(statuses: readonly MemberStatus[]): ClusterStatus 
     term: newest?.raft.term ?? 0,
     clusterIncarnation: newest?.clusterIncarnation ?? '',
     members: [...statuses, ...silent].map(summarize).sort(byId),
+    ...(leader && { failuresTolerated: failuresTolerated(leader, reports) }),
     ...findConflict(reports),
   }
+}
+
+/** A busy follower is always somewhat behind. */
+const lagEntriesMax = 5_000
+
+/** Counts the voters that could acknowledge a write now. During a joint change, both sets of voters need a majority. */
+function failuresTolerated(leader: MemberReport, reports: readonly MemberReport[]): number {
+  const { configuration, followers, commit } = leader.raft
+  function isHealthy(id: string): boolean {
+    const raft = reports.find((report) => report.id === id)?.raft
+    if (raft === undefined || raft.diskStalled) return false
+    if (id === leader.id) return true
+    const progress = followers.find((follower) => follower.id === id)
+    const isCaughtUp = progress?.mode === 'replicating' && commit - progress.match <= lagEntriesMax
+    return raft.leader === leader.id && isCaughtUp
+  }
+  const spare = [configuration.voters, configuration.outgoing]
+    .filter((voters) => voters.length > 0)
+    .map((voters) => voters.filter(isHealthy).length - Math.floor(voters.length / 2) - 1)
+  return Math.max(0, Math.min(...spare))
+}
+
+/** A healthy cluster of one voter is not at risk in this sense, because it is as available as it was set up to be. */
+function isAtRisk({ failuresTolerated: tolerated, members }: ClusterStatus): boolean {
+  const voters = members.filter(({ membership }) => membership === 'voter')
+  return tolerated === 0 && (voters.length > 1 || voters.some(({ diskStalled }) => diskStalled))
+}
+
+export function exitCodeOfStatus(status: ClusterStatus): number {
+  if (status.leader === undefined || status.conflict !== undefined) return 1
+  return isAtRisk(status) ? 2 : 0
 }
 
 /**
@@ -100,16 +140,35 @@ function byId(left: MemberSummary, right: MemberSummary): number {
   return (left.id ?? left.address) < (right.id ?? right.address) ? -1 : 1
 }
 
-const columns = ['member', 'address', 'vote', 'role', 'term', 'commit', 'applied', 'lag', 'log']
+const columns = [
+  'member',
+  'address',
+  'vote',
+  'role',
+  'term',
+  'commit',
+  'applied',
+  'lag',
+  'log',
+  'state',
+]
 
-export function formatClusterStatus({ leader, term, members, conflict }: ClusterStatus): string {
+function formatBytes(bytes: number): string {
+  const kib = Math.ceil(bytes / 1_024)
+  return kib < 10_240 ? `${kib} KiB` : `${Math.ceil(kib / 1_024)} MiB`
+}
+
+export function formatClusterStatus(status: ClusterStatus): string {
+  const { leader, term, members, conflict } = status
   const head = leader === undefined ? 'no leader is known' : `leader ${leader}, term ${term}`
   const rows = members.map((member) => {
     const { id = '?', address, membership, answers: isReachable } = member
     if (!isReachable) return [id, address, membership, 'does not answer']
     const numbers = [member.term, member.commit, member.applied, member.lag ?? '?']
-    const log = `${Math.ceil((member.logBytes ?? 0) / 1_024)} KiB`
-    return [id, address, membership, member.role ?? '', ...numbers.map(String), log]
+    const log = formatBytes(member.logBytes ?? 0)
+    const sizes = [member.stateBytes, member.stateBytesMax].filter((bytes) => bytes !== undefined)
+    const state = sizes.map(formatBytes).join(' of ') || '?'
+    return [id, address, membership, member.role ?? '', ...numbers.map(String), log, state]
   })
   const widths = columns.map((name, column) =>
     Math.max(name.length, ...rows.map((row) => (row[column] ?? '').length)),
@@ -119,7 +178,12 @@ export function formatClusterStatus({ leader, term, members, conflict }: Cluster
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join('  ')
       .trimEnd()
-  return [head, formatRow(columns), ...rows.map(formatRow), ...(conflict ? [conflict] : [])].join(
-    '\n',
-  )
+  const problems = [
+    ...members.flatMap(({ id, diskStalled }) =>
+      diskStalled ? `the disk of ${id} is stalled` : [],
+    ),
+    ...(isAtRisk(status) ? ['one more failure would stop the cluster'] : []),
+    ...(conflict ? [conflict] : []),
+  ]
+  return [head, formatRow(columns), ...rows.map(formatRow), ...problems].join('\n')
 }

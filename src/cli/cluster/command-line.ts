@@ -79,6 +79,14 @@ const start = command({
       '100000',
       'length of the log after which it is replaced by a snapshot',
     ),
+    'state-bytes-max': optional(
+      wholeNumber(1, Number.MAX_SAFE_INTEGER),
+      'the quota of the state, above which growing writes are refused (default: about a quarter of the heap limit)',
+    ),
+    monitor: optional(
+      address,
+      'serve /health, /health/live and /metrics over HTTP at this address',
+    ),
     ...accessOptions,
     'client-secret-file': optional(text('FILE'), 'secrets that admit clients only'),
     'operator-secret-file': optional(text('FILE'), 'secrets that admit operators only'),
@@ -98,6 +106,7 @@ const start = command({
         operatorSecret: readSecretsFile('--operator-secret-file', values['operator-secret-file']),
         allow: { clients: values['allow-clients'], operators: values['allow-operators'] },
       },
+      stateBytesMax: values['state-bytes-max'],
       electionMs: values['election-ms'],
       readBy: values['read-by'],
       snapshotEveryEntries: values['snapshot-every-entries'],
@@ -187,9 +196,18 @@ const backup = command({
   },
 })
 
+const status = command({
+  name: 'cluster status',
+  about: 'Shows the members, the leader and the replication progress.',
+  options: connectOptions,
+  notes:
+    'It exits with 1 if there is no leader, or the members belong to separate clusters. It exits with 2 if one more failure would stop a cluster of several voters; unlike for invalid usage, it then prints the status.',
+  run: (values, operands) => execute('status', values, { operands }),
+})
+
 export const clusterCommands: readonly Command[] = [
   start,
-  simpleCommand('status', 'Shows the members, the leader and the replication progress.'),
+  status,
   add,
   votersCommand('promote', 'Promotes a learner to a voter.'),
   votersCommand('remove', 'Removes a member permanently. Its id cannot be reused.'),

@@ -13,7 +13,12 @@ import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { fileSize, withProgress } from '../progress.ts'
-import { type ClusterStatus, formatClusterStatus, mergeStatuses } from './cluster-status.ts'
+import {
+  type ClusterStatus,
+  exitCodeOfStatus,
+  formatClusterStatus,
+  mergeStatuses,
+} from './cluster-status.ts'
 import type { OperatorRequest } from './request.ts'
 
 export interface CommandOutput {
@@ -49,7 +54,7 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
       return {
         json: status,
         text: formatClusterStatus(status),
-        code: status.leader === undefined || status.conflict !== undefined ? 1 : 0,
+        code: exitCodeOfStatus(status),
       }
     }),
   add: (request) =>

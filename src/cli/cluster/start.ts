@@ -1,11 +1,12 @@
 /**
- * `holdfast cluster start` runs one member and prints a line for each of its events.
+ * `holdfast cluster start` runs one member and prints its events: all of them as JSON, or as text its roles, warnings and errors.
  */
 
 import process from 'node:process'
 import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/index.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { eventWriter } from '../../runtime/nodejs/observers/standard-error.ts'
 import { stopRequested } from '../stop-request.ts'
 import type { ClusterAccess } from './request.ts'
 
@@ -21,15 +22,19 @@ export interface MemberRequest extends ClusterAccess {
   readonly electionMs: number
   readonly readBy: 'quorum' | 'lease'
   readonly snapshotEveryEntries: number
+  readonly stateBytesMax: number | undefined
+  readonly monitor: string | undefined
 }
 
 /** @returns the exit code: 0 after a requested shutdown or a removal from the cluster, otherwise 1. */
 export async function startMember(request: MemberRequest): Promise<number> {
-  const { id, peers, advertise, credentials, roles, asJson } = request
+  const { id, peers, advertise, monitor, stateBytesMax, credentials, roles, asJson } = request
   const runtime = nodeRuntime({ process: id })
+  const warnings = eventWriter(process.stdout)
   const printEvent = (event: string, fields: Readonly<Record<string, unknown>>): void => {
     const text = asJson ? JSON.stringify({ event, ...fields }) : formatEvent(event, fields)
-    if (text !== undefined) process.stdout.write(`${text}\n`)
+    if (text === undefined) warnings.event(event, fields)
+    else process.stdout.write(`${text}\n`)
   }
   try {
     const member = await clusterMember(runtime, {
@@ -42,11 +47,13 @@ export async function startMember(request: MemberRequest): Promise<number> {
       bootstrap: request.bootstrap,
       ...(peers ? { peers } : {}),
       ...(advertise ? { advertise } : {}),
+      ...(monitor ? { monitor } : {}),
+      ...(stateBytesMax ? { stateBytesMax } : {}),
       ...credentials,
       ...roles,
       observer: { ...silentObserver, event: (name, fields = {}) => printEvent(name, fields) },
     })
-    printEvent('memberStarted', { id, address: member.address })
+    printEvent('memberStarted', { id, address: member.address, monitor: member.monitorAddress })
     void stopRequested().then(() => member.close())
     const reason = await member.stopped
     printEvent('memberStopped', { id, reason: reason.kind })
@@ -58,39 +65,17 @@ export async function startMember(request: MemberRequest): Promise<number> {
 
 function formatEvent(
   event: string,
-  {
-    id,
-    address,
-    role,
-    term,
-    leader,
-    reason,
-    message,
-    task,
-    error,
-  }: Readonly<Record<string, unknown>>,
+  { id, address, monitor, role, term, leader, reason }: Readonly<Record<string, unknown>>,
 ): string | undefined {
   switch (event) {
     case 'memberStarted':
-      return `member ${id} is reached at ${address}`
+      return `member ${id} is reached at ${address}${monitor ? `, and monitored at ${monitor}` : ''}`
     case 'memberStopped':
       return `member ${id} has stopped: ${reason}`
     case 'raftRoleChanged': {
       const of = role === 'follower' && leader !== undefined ? ` of ${leader}` : ''
       return `${id} is ${role}${of} in term ${term}`
     }
-    case 'raftFault':
-    case 'raftDiskFailed':
-      return `${id}: ${event}: ${reason}`
-    case 'raftFolderLost':
-      return `${id}: ${error}`
-    case 'backgroundFailed':
-    case 'taskFailed':
-      return `${task} fails: ${error}`
-    case 'backgroundRecovered':
-      return `${task} works again`
-    case 'raftStrangerRefused':
-      return `turned away: ${message}`
     default:
       return undefined
   }

@@ -31,6 +31,7 @@ import {
 import { demoteDeadWaiters } from './dead-waiters.ts'
 import { type LeaderClock, leaderClock } from './leader-clock.ts'
 import { commandBytesMax, type MemberParts, memberService } from './member-service.ts'
+import type { Monitor } from './monitor/monitor.ts'
 import { operatorNamespace, operatorService } from './operator-service.ts'
 import { heapBudget } from './quota/heap-budget.ts'
 import { createQuota } from './quota/quota.ts'
@@ -87,6 +88,12 @@ export interface ClusterMemberOptions extends MemberCredentials {
    * @defaultValue 25 % of what the heap limit leaves after 32 MiB
    */
   readonly stateBytesMax?: number
+  /**
+   * `host:port` for HTTP without authentication: `/health` for readiness, `/health/live` for liveness, and `/metrics` for
+   * Prometheus.
+   * @defaultValue none
+   */
+  readonly monitor?: string
   readonly observer?: Observer
 }
 
@@ -103,6 +110,7 @@ const names = optionNames<ClusterMemberOptions>(
     readBy: true,
     snapshotEveryEntries: true,
     stateBytesMax: true,
+    monitor: true,
     observer: true,
     secret: true,
     tls: true,
@@ -125,6 +133,8 @@ export interface ClusterMember extends AsyncDisposable {
   readonly id: MemberId
   /** The member's address, with the port that was actually bound. */
   readonly address: string
+  /** The address of `monitor`, with the port that was actually bound. */
+  readonly monitorAddress?: string
   status(): ClusterMemberStatus
   /** Resolves when the member stops because it was closed or removed, or its disk failed. */
   readonly stopped: Promise<StopReason>
@@ -172,6 +182,28 @@ export async function startMember(
   requireText('listen', options.listen, 300)
   requireText('folder', options.folder, 4_096)
   requireBootstrapPolicy('bootstrap', options.bootstrap)
+  if (options.monitor === undefined) return runMember(runtime, options, overrides)
+  const { monitor: listen, observer } = options
+  const { heartbeatMs } = timing(options)
+  const monitor = await (await monitorCode()).openMonitor(runtime, {
+    listen,
+    heartbeatMs,
+    observer,
+  })
+  try {
+    return await runMember(runtime, { ...options, observer: monitor.observer }, overrides, monitor)
+  } catch (error) {
+    await monitor.close()
+    throw error
+  }
+}
+
+async function runMember(
+  runtime: Runtime,
+  options: ClusterMemberOptions,
+  overrides: MemberOverrides,
+  monitor?: Monitor,
+): Promise<ClusterMember> {
   const budget = await heapBudget(runtime, options.stateBytesMax)
   const folder = await raftFolder(runtime, options.folder)
   const { upgradingMachine } = await upgradeCode()
@@ -188,7 +220,7 @@ export async function startMember(
     },
     { ...overrides.host, trustsNetwork: overrides.trustsNetwork ?? false },
   )
-  const tickMs = options.electionMs ?? defaultElectionMs
+  const tickMs = timing(options).electionMs
   const real = leaderClock(runtime, host, machine, { door: host.address, tickMs })
   const clock = overrides.clock?.(real, host, machine) ?? real
   const { readBy = 'quorum', observer = silentObserver } = options
@@ -198,24 +230,35 @@ export async function startMember(
   demoteDeadWaiters(parts)
   const clients = createClientAcceptor(runtime, services(parts, requireRole, options))
   acceptClient = clients.accept
-  const stopped = host.stopped.then((reason) => {
+  const stopped = host.stopped.then(async (reason) => {
     clock.close()
     clients.close()
+    await monitor?.close()
     return reason
   })
-  const close = (): Promise<void> => host.close()
-  return {
+  async function close(): Promise<void> {
+    await host.close()
+    await stopped
+  }
+  const member: ClusterMember = {
     id: host.id,
     address: host.address,
+    ...(monitor && { monitorAddress: monitor.address }),
     status: () => ({ ...host.status(), stateBytes: machine.sizeBytes(), stateBytesMax }),
     stopped,
     close,
     [Symbol.asyncDispose]: close,
   }
+  monitor?.watch(host, member.status)
+  return member
 }
 
-const defaultElectionMs = 1_000
+function timing(options: ClusterMemberOptions): { electionMs: number; heartbeatMs: number } {
+  const { electionMs = 1_000, heartbeatMs = Math.ceil(electionMs / 10) } = options
+  return { electionMs, heartbeatMs }
+}
 
+const monitorCode = lazyModule(() => import('./monitor/monitor.ts'))
 export const upgradeCode: () => Promise<
   typeof import('../../compat/data/cluster/upgrading-machine.ts')
 > = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
@@ -229,7 +272,6 @@ function raftOptions(
   options: ClusterMemberOptions,
 ): Omit<RaftHostOptions, 'runtime' | 'machine' | 'folder'> {
   const { id, listen, advertise, peers, clusterId = defaultClusterId } = options
-  const { electionMs = defaultElectionMs, heartbeatMs = Math.ceil(electionMs / 10) } = options
   return {
     id,
     clusterId,
@@ -244,8 +286,7 @@ function raftOptions(
       ? {}
       : { snapshotEveryEntries: options.snapshotEveryEntries }),
     raft: {
-      electionMs,
-      heartbeatMs,
+      ...timing(options),
       ...(options.readBy === 'lease' ? { leaseDrift: 0.05 } : {}),
     },
   }

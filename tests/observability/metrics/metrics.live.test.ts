@@ -156,6 +156,9 @@ engineSuite('prometheus', 'Prometheus', () => {
   it('ME-4: promtool finds every rule quiet in health, and firing in trouble', () => {
     expect(promtool('check rules monitoring/alerts.yml')).toContain('SUCCESS')
     expect(promtool('test rules tests/observability/metrics/alerts.test.yml')).toContain('SUCCESS')
+    expect(promtool('test rules tests/observability/metrics/cluster-alerts.test.yml')).toContain(
+      'SUCCESS',
+    )
   })
 
   it('ME-3: promtool accepts a scrape with hostile names and labels', async () => {
