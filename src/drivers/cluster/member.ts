@@ -232,7 +232,7 @@ async function runMember(
   acceptClient = clients.accept
   const stopped = host.stopped.then(async (reason) => {
     clock.close()
-    clients.close()
+    clients.close(reason.kind === 'removed')
     await monitor?.close()
     return reason
   })
@@ -327,11 +327,12 @@ function services(
 
 interface ClientAcceptor {
   accept(stream: ByteStream): void
-  /** Disconnects all clients. */
-  close(): void
+  /** Disconnects all clients. A leader that has removed itself must flush, or the operator would not get the response. */
+  close(flushes: boolean): void
 }
 
 const clientsMax = 4_096
+const flushMs = 1_000
 
 function createClientAcceptor(runtime: Runtime, resolveService: ServiceResolver): ClientAcceptor {
   const streams = new Set<ByteStream>()
@@ -352,10 +353,15 @@ function createClientAcceptor(runtime: Runtime, resolveService: ServiceResolver)
         }
       })
     },
-    close() {
+    close(flushes) {
       closed = true
-      for (const stream of [...streams]) stream.destroy()
-      streams.clear()
+      const destroyAll = (): void => {
+        for (const stream of [...streams]) stream.destroy()
+        streams.clear()
+      }
+      if (!flushes) return destroyAll()
+      for (const stream of streams) stream.end()
+      runtime.timers.schedule(flushMs, destroyAll, { background: true })
     },
   }
 }
