@@ -168,7 +168,7 @@ function requireSameCluster(
   }
   if (expected.incarnation !== undefined && found.incarnation !== expected.incarnation) {
     throw new ConfigurationError(
-      `"${address}" now belongs to another cluster, with the clusterId "${found.clusterId}". If that one was restored or created anew on purpose, restart this client`,
+      `"${address}" now belongs to another cluster, with the clusterId "${found.clusterId}". If that one was restored or recreated on purpose, restart this client`,
     )
   }
 }
