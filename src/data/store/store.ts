@@ -237,10 +237,12 @@ function createStorePart(
     },
     async clear(options = {}) {
       const prefix = prefixOf(options)
-      // A warning is not enough here, because a misspelled prefix would delete everything.
+      // A warning is not enough here, because a misspelled or undefined prefix would delete everything.
       if (Object.keys(options).some((option) => option !== 'prefix')) {
         throw new InvalidArgumentError(`clear() of ${subject} has only the option "prefix"`)
       }
+      if ('prefix' in options)
+        requireLength(`prefix of clear() of ${subject}`, options.prefix as string, keyLengthMax)
       await clears.run(prefix, 'clear', () => clearEntries(context, prefix))
     },
   }

@@ -98,6 +98,7 @@ it(
       s.touch('k'),
       s.get('k'.repeat(16_385)),
       s.clear({ prefx: 'a' }),
+      s.clear({ prefix: undefined }),
       store(plain, 's').take('k'),
     ]
     expect(await Promise.all(calls.map(outcome))).toEqual(calls.map(() => 'invalid'))
