@@ -1,7 +1,7 @@
 /**
  * The operations on all sessions of one owner.
  */
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError, FormatTooNewError, SchemaMismatchError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import { normalizeOwner } from './session-owner.ts'
@@ -28,12 +28,23 @@ export function createOwnerOperations<Data>(
     throw new ConfigurationError(`${method} needs the option \`owner\` of the sessions "${name}"`)
   }
 
+  /** A session from before or after a deploy must not hide the list, from which its owner can end it. */
+  async function readData(stored: StoredValue): Promise<Data | undefined> {
+    try {
+      return await context.readData(stored)
+    } catch (error) {
+      if (error instanceof SchemaMismatchError || error instanceof FormatTooNewError)
+        return undefined
+      throw error
+    }
+  }
+
   return {
     async list(input) {
       const owned = await records.ownedBy(requireOwner('list', input))
       const summaries = owned.map(async ({ key, record }) => ({
         identifier: record.identifier ?? key,
-        data: record.tokens || !record.data ? undefined : await context.readData(record.data),
+        data: record.tokens || !record.data ? undefined : await readData(record.data),
         loginAtMs: record.loginMs,
         usedAtMs: record.usedMs,
       }))

@@ -2,6 +2,7 @@
  * Looks up the record of a session id and decides whether the id is still valid. Every write is a compare-and-set, so none can
  * revive a record that was deleted or has expired.
  */
+import { throwReadError } from '../../errors/read-error.ts'
 import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
@@ -83,7 +84,7 @@ export function createSessionRecords(
   async function ownership(owner: string | undefined): Promise<Ownership> {
     if (owner === undefined) return {}
     const records = await storage()
-    return { owner, epoch: (await records.get(epochs, owner))?.value }
+    return { owner, epoch: (await records.get(epochs, owner).catch(throwReadError))?.value }
   }
 
   async function isLoggedOut({ owner, epoch }: Ownership): Promise<boolean> {
@@ -103,7 +104,7 @@ export function createSessionRecords(
   }
 
   async function readLive(key: string): Promise<LiveSession | RefusalReason> {
-    const stored = await (await storage()).get(space, key)
+    const stored = await (await storage()).get(space, key).catch(throwReadError)
     if (stored === undefined) return 'unknown'
     const { version } = stored
     const record = decodeRecord(`a session of "${name}"`, stored.value)
@@ -120,7 +121,7 @@ export function createSessionRecords(
         `the store of the sessions "${name}" cannot list them; use deleteAll, or the store central()`,
       )
     }
-    const keys = await index.keysOf(owner, identifier)
+    const keys = await index.keysOf(owner, identifier).catch(throwReadError)
     const found: (LiveSession | RefusalReason)[] = []
     for (let start = 0; start < keys.length; start += readsAtOnce)
       found.push(...(await Promise.all(keys.slice(start, start + readsAtOnce).map(readLive))))

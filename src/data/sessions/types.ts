@@ -18,7 +18,7 @@ export interface Session<Data> {
 export interface SessionSummary<Data> {
   /** What `identify` returns for the session's id. Pass it to `end`. */
   readonly identifier: string
-  /** `undefined` with `sealedCookie` and `jwt`, where the client has the data. */
+  /** `undefined` with `sealedCookie` and `jwt`, where the client has the data, and if it does not match the schema or has a newer version. */
   readonly data: Data | undefined
   readonly loginAtMs: number
   /** The last use, or up to five minutes earlier. */

@@ -1,12 +1,14 @@
 /**
  * `EntryStore` from reads and compare-and-set, for engines without their own. Such an engine deletes expired records itself.
  */
+
+import { throwReadError } from '../../errors/read-error.ts'
 import type { TolerantPage } from '../../ports/data/encryption.ts'
 import { type EntryStore, mayCreate } from '../../ports/data/entry-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { utf8SortKey } from '../../runtime/text/utf8-order.ts'
-import { conflict, retryConflicts, throwReadError } from './conflicts.ts'
+import { conflict, retryConflicts } from './conflicts.ts'
 
 export function composedEntries(
   runtime: Runtime,

@@ -1,8 +1,7 @@
 /**
- * The retries and outcomes of a read followed by a compare-and-set.
+ * The retries of a read followed by a compare-and-set.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { outcomeOf, StoreBusyError, UnavailableError } from '../../errors.ts'
+import { StoreBusyError } from '../../errors.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -28,10 +27,4 @@ export async function retryConflicts<Result>(
     }
     await sleep(timers, backoffMs(backoff, random, 'store-backoff', conflicts))
   }
-}
-
-/** A read changes nothing, even if its reply is lost. */
-export function throwReadError(cause: unknown): never {
-  if (outcomeOf(cause) !== 'unknown') throw cause
-  throw new UnavailableError(`a store could not be read: ${errorMessage(cause)}`, { cause })
 }

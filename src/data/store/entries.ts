@@ -1,6 +1,8 @@
 /**
  * The entries of one store on its engine, by stored key. It opens the port, checks sizes and drives the sweeper.
  */
+
+import { throwReadError } from '../../errors/read-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   type EntryWrite,
@@ -13,7 +15,6 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { Lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { composedEntries } from './composed-entries.ts'
-import { throwReadError } from './conflicts.ts'
 import { createSweeper } from './sweeper.ts'
 
 export interface Entries {

@@ -1,6 +1,8 @@
 import { expect, it, vi } from 'vitest'
+import { z } from 'zod'
 import { central } from '../../../src/data/sessions/session-store.ts'
 import { sessions } from '../../../src/data/sessions/sessions.ts'
+import { OutcomeUnknownError } from '../../../src/errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
@@ -76,5 +78,32 @@ it(
     get.mockClear()
     expect(await logins.end('ann', identifier)).toBe(true)
     expect(get.mock.calls.length).toBeLessThan(20)
+  }),
+)
+
+it(
+  'lists and ends a session whose data a deploy has made unreadable',
+  withNode(async ({ node, another }) => {
+    await using deployed = another()
+    await sessions(node, 'logins', options).create({ user: 'ann' })
+    const schema = z.object({ user: z.string(), device: z.string() })
+    const logins = sessions(deployed, 'logins', { ...options, schema })
+    const [old] = await logins.list('ann')
+    expect(old.data).toBeUndefined()
+    expect(await logins.end('ann', old.identifier)).toBe(true)
+  }),
+)
+
+it(
+  'reports a call whose read got no reply as not applied',
+  withNode(async ({ node }) => {
+    const logins = sessions(node, 'logins', options)
+    const { id } = await logins.create({ user: 'ann' })
+    vi.spyOn(await node.port('records'), 'get').mockRejectedValue(
+      new OutcomeUnknownError('no reply'),
+    )
+    const calls = [() => logins.get(id), () => logins.renew(id), () => logins.list('ann')]
+    for (const call of calls)
+      await expect(call()).rejects.toMatchObject({ code: 'unavailable', outcome: 'not-applied' })
   }),
 )
