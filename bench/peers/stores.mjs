@@ -30,10 +30,16 @@ function sessionsOn(store) {
   const [get, set, touch] = ['get', 'set', 'touch'].map((name) =>
     promisify(store[name].bind(store)),
   )
+  /** The library moves the cookie's expiry before both. */
+  async function use(id) {
+    const loaded = await get(id)
+    loaded.cookie.expires = new Date(Date.now() + ttlMs)
+    return loaded
+  }
   return {
     create: (id) => set(id, { ...value, cookie: new session.Cookie({ maxAge: ttlMs }) }),
-    read: async (id) => touch(id, await get(id)),
-    write: async (id) => set(id, await get(id)),
+    read: async (id) => touch(id, await use(id)),
+    write: async (id) => set(id, await use(id)),
   }
 }
 

@@ -1,6 +1,6 @@
 import { promisify } from 'node:util'
 import 'express-session'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import {
   expressSessionStore,
   fastifySessionStore,
@@ -46,21 +46,93 @@ it(
   }),
 )
 
+const minuteMs = 60_000
+
+/** `cookie` makes one as the libraries do, and `use` extends a loaded session's at the end of a request. */
+function cookies(node) {
+  const cookie = (originalMaxAge) => ({
+    originalMaxAge,
+    expires: new Date(node.runtime.clock.wallMs() + originalMaxAge),
+  })
+  function use(session, maxAgeMs = session.cookie.originalMaxAge) {
+    Object.assign(session.cookie, cookie(maxAgeMs))
+    return session
+  }
+  return { cookie, use, pass: (ms) => sleep(node.runtime.timers, ms) }
+}
+
 it(
   'expressSessionStore returns promises, and a save keeps the expiry that touch gave',
   withNode(async ({ node }) => {
-    const { clock, timers } = node.runtime
+    const { cookie, pass } = cookies(node)
     const store = expressSessionStore(node, 'sessions')
-    const lasting = (ms) => ({ cookie: { expires: new Date(clock.wallMs() + ms) } })
-    await store.set('a', lasting(1_000))
-    await store.touch('a', lasting(5_000))
-    await sleep(timers, 3_000)
+    await store.set('a', { cookie: cookie(1_000) })
     const session = await store.get('a')
+    await store.touch('a', { cookie: cookie(5_000) })
+    await pass(3_000)
     await store.set('a', Object.assign(session, { user: 'ann' }))
     expect(await store.ids()).toEqual(['a'])
     expect(await store.get('a')).toMatchObject({ user: 'ann' })
-    await sleep(timers, 3_000)
+    await pass(3_000)
     await store.set('a', session)
+    await store.touch('a', { cookie: cookie(5_000) })
     expect(await store.length()).toBe(0)
+  }),
+)
+
+it.each(['set', 'touch', 'compareAndSet'])(
+  'a request that loaded its session before the expiry keeps it with %s, for ten minutes',
+  (method) =>
+    withNode(async ({ node }) => {
+      const { cookie, use, pass } = cookies(node)
+      const isFastify = method === 'compareAndSet'
+      const store = (isFastify ? fastifySessionStore : expressSessionStore)(node, 'sessions')
+      const [get, set, save] = [store.get, store.set, store[method]].map(promisify)
+      for (const lateMs of [9 * minuteMs, 11 * minuteMs]) {
+        await set('a', { cookie: cookie(minuteMs) })
+        const session = await get('a')
+        await pass(minuteMs + lateMs)
+        expect(await get('a')).toBeNull()
+        await save('a', ...(isFastify ? ['a'] : []), use(session)).catch(({ code }) =>
+          expect(code).toBe('ENOENT'),
+        )
+        expect((await get('a')) !== null).toBe(lateMs < 10 * minuteMs)
+      }
+    })(),
+)
+
+it.each([
+  [minuteMs, 60 * minuteMs],
+  [60 * minuteMs, minuteMs],
+])('a change of maxAge from %i to %i survives a request that only reads', (beforeMs, afterMs) =>
+  withNode(async ({ node }) => {
+    const { cookie, use, pass } = cookies(node)
+    const store = expressSessionStore(node, 'sessions')
+    await store.set('a', { cookie: cookie(beforeMs) })
+    await pass(10_000)
+    const [reading, changing] = [await store.get('a'), await store.get('a')]
+    await store.touch('a', use(changing, afterMs))
+    await store.touch('a', use(reading))
+    expect((await store.get('a')).cookie.originalMaxAge).toBe(afterMs)
+    await pass(2 * minuteMs)
+    expect(await store.length()).toBe(afterMs > beforeMs ? 1 : 0)
+  })(),
+)
+
+it(
+  'most requests that only read write nothing, and no key contains a session id',
+  withNode(async ({ node }) => {
+    const { cookie, use, pass } = cookies(node)
+    const store = expressSessionStore(node, 'sessions')
+    const put = vi.spyOn((await node.port('records')).entries, 'put')
+    await store.set('secret-id', { cookie: cookie(30 * minuteMs) })
+    for (let request = 0; request < 100; request += 1) {
+      await pass(1_000)
+      await store.touch('secret-id', use(await store.get('secret-id')))
+    }
+    expect(put.mock.calls.length).toBeLessThan(10)
+    expect(put.mock.calls[0][1].key).not.toContain('secret-id')
+    await pass(30 * minuteMs - 1_000)
+    expect(await store.ids()).toEqual(['secret-id'])
   }),
 )

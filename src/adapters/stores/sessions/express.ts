@@ -5,7 +5,13 @@
 import type { SessionData, Store } from 'express-session'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { loadPackage } from '../packages.ts'
-import { type Callback, type SessionStoreOptions, sessionEntries } from './session-entries.ts'
+import {
+  type Callback,
+  cookieExpiryMs,
+  type SessionEntry,
+  type SessionStoreOptions,
+  sessionEntries,
+} from './session-entries.ts'
 
 /** Without a callback, each method returns a promise. */
 export type ExpressSessionStore = {
@@ -20,6 +26,16 @@ export type ExpressSessionStore = {
   clear(): Promise<void>
 } & Store &
   Required<Pick<Store, 'all' | 'clear' | 'length' | 'touch'>>
+
+/** A session as it was loaded, before the request changed it. */
+interface Loaded {
+  readonly untilMs: number
+  readonly expiryMs: number
+  readonly maxAgeMs: number
+}
+
+/** `touch` adds a hundredth of the lifetime, up to this, so that the next requests need not write. */
+const slackMsMax = 60_000
 
 /**
  * Creates a durable store for express-session. A late request cannot revive a session that was destroyed, regenerated or
@@ -37,66 +53,71 @@ export function expressSessionStore(
   name: string,
   options: SessionStoreOptions = {},
 ): ExpressSessionStore {
-  const { entries, read, serialize, ttlMsOf, reply } = sessionEntries(node, name, options)
+  const entries = sessionEntries<SessionData>(node, name, options)
+  const nowMs = (): number => node.runtime.clock.wallMs()
   /** The id under which a session is stored. Its cookie is a key too, because a copy of the session shares it. */
   const storedIds = new WeakMap<object, string>()
-  /** The expiry that a cookie had when it was loaded. */
-  const loadedExpiries = new WeakMap<object, number>()
+  const loadedCookies = new WeakMap<object, Loaded>()
+  const isStored = (id: string, session: SessionData): boolean =>
+    storedIds.get(session) === id || storedIds.get(session.cookie) === id
+  const loadedOf = (id: string, session: SessionData): Loaded | undefined =>
+    isStored(id, session) ? loadedCookies.get(session.cookie) : undefined
 
-  function markStored<Session extends SessionData | null>(id: string, session: Session): Session {
-    if (session !== null) storedIds.set(session, id).set(session.cookie ?? session, id)
-    return session
+  function markStored(id: string, session: SessionData): void {
+    storedIds.set(session, id).set(session.cookie ?? session, id)
   }
 
-  function markLoaded<Session extends SessionData | null>(id: string, session: Session): Session {
-    if (session?.cookie) loadedExpiries.set(session.cookie, expiresMsOf(session))
-    return markStored(id, session)
+  function markLoaded({ id, untilMs, session }: SessionEntry<SessionData>): SessionData {
+    markStored(id, session)
+    const loaded = { untilMs, expiryMs: cookieExpiryMs(session), maxAgeMs: maxAgeMsOf(session) }
+    if (session.cookie) loadedCookies.set(session.cookie, loaded)
+    return session
   }
 
   /** `util.promisify` warns of a function that returns a promise although it got a callback. */
   function respond<Result>(callback: Callback<Result> | undefined, call: Promise<Result>) {
-    reply(callback, call)
+    entries.reply(callback, call)
     return callback ? undefined : call
   }
 
   async function save(id: string, session: SessionData): Promise<void> {
-    const [text, ttlMs] = [serialize(session), ttlMsOf(session)]
-    const isStored = storedIds.get(session) === id || storedIds.get(session.cookie) === id
-    // `touch` extends the entry but not the cookie in it, so an expiry that is still as loaded may be out of date.
-    const keepsTtl = isStored && loadedExpiries.get(session.cookie) === expiresMsOf(session)
-    if (ttlMs <= 0 && !keepsTtl) return destroy(id)
-    if (!isStored) {
-      await entries.set(id, text, { ttlMs })
-      markStored(id, session)
-      return
+    // Another request may have extended the session since, so an expiry that is still as loaded may be out of date.
+    const keepsExpiry = loadedOf(id, session)?.expiryMs === cookieExpiryMs(session)
+    if (!keepsExpiry && entries.untilMsOf(session) <= nowMs()) return entries.delete(id)
+    if (!isStored(id, session)) {
+      await entries.create(id, session)
+      return markStored(id, session)
     }
-    const saving = keepsTtl
-      ? entries.update(id, (old) => old && text)
-      : entries.replace(id, text, { ttlMs })
-    if (!(await saving)) node.observer.event('sessionRefused', { name, reason: 'unknown' })
+    const isSaved = await (keepsExpiry ? saveData(id, session) : entries.replace(id, session))
+    if (!isSaved) node.observer.event('sessionRefused', { name, reason: 'unknown' })
   }
 
+  function saveData(id: string, session: SessionData): Promise<boolean> {
+    const text = entries.serialize(session)
+    return entries.update(id, undefined, () => text)
+  }
+
+  /** Stores the cookie but no data. A request that has not changed `maxAge` never undoes another's change of it. */
   async function touch(id: string, session: SessionData): Promise<void> {
-    const ttlMs = ttlMsOf(session)
-    await (ttlMs > 0 ? entries.touch(id, { ttlMs }) : destroy(id))
-  }
-
-  async function destroy(id: string): Promise<void> {
-    await entries.delete(id)
+    const untilMs = entries.untilMsOf(session)
+    if (untilMs <= nowMs()) return entries.delete(id)
+    const loaded = loadedOf(id, session)
+    const onlyExtends = loaded !== undefined && hasMaxAge(session, loaded.maxAgeMs)
+    if (onlyExtends && untilMs <= loaded.untilMs) return
+    const slackMs = Math.min(slackMsMax, Math.floor((untilMs - nowMs()) / 100))
+    await entries.update(id, untilMs + slackMs, (stored) => {
+      if (!isStored(id, session) && stored.untilMs <= nowMs()) return undefined
+      if (onlyExtends && !hasMaxAge(stored.session, loaded.maxAgeMs)) return undefined
+      if (onlyExtends && untilMs <= stored.untilMs) return undefined
+      return entries.serialize({ ...stored.session, cookie: session.cookie })
+    })
   }
 
   async function readAll(): Promise<SessionData[]> {
-    const sessions: SessionData[] = []
-    for await (const { key, value } of entries.list())
-      sessions.push(markLoaded(key, { ...JSON.parse(value), id: key }))
-    return sessions
+    return (await entries.list()).map((entry) => Object.assign(markLoaded(entry), { id: entry.id }))
   }
 
-  async function readIds(): Promise<string[]> {
-    const ids: string[] = []
-    for await (const { key } of entries.list()) ids.push(key)
-    return ids
-  }
+  const readIds = async (): Promise<string[]> => (await entries.list()).map(({ id }) => id)
 
   class HoldfastStore extends loadPackage('express-session').Store {
     override createSession(
@@ -104,11 +125,14 @@ export function expressSessionStore(
     ): ReturnType<Store['createSession']> {
       // Applications also call this for data that was never stored.
       const id = storedIds.get(data)
+      const loaded = loadedCookies.get(data.cookie)
       const session = super.createSession(request, data)
-      return id === undefined ? session : markLoaded(id, session)
+      if (id !== undefined) markStored(id, session)
+      if (loaded !== undefined) loadedCookies.set(session.cookie, loaded)
+      return session
     }
     get(id: string, callback?: Callback<SessionData | null>) {
-      const loading = read<SessionData>(id).then((session) => markLoaded(id, session))
+      const loading = entries.read(id).then((entry) => (entry ? markLoaded(entry) : null))
       return respond(callback, loading)
     }
     set(id: string, session: SessionData, callback?: Callback<void>) {
@@ -118,7 +142,7 @@ export function expressSessionStore(
       return respond(callback, touch(id, session))
     }
     destroy(id: string, callback?: Callback<void>) {
-      return respond(callback, destroy(id))
+      return respond(callback, entries.delete(id))
     }
     override all(callback?: Callback<SessionData[]>) {
       return respond(callback, readAll())
@@ -139,5 +163,8 @@ export function expressSessionStore(
   return new HoldfastStore() as ExpressSessionStore
 }
 
-const expiresMsOf = ({ cookie }: SessionData): number =>
-  new Date(cookie?.expires || Number.NaN).getTime()
+const maxAgeMsOf = ({ cookie }: SessionData): number => cookie?.originalMaxAge ?? 0
+
+/** The library derives `originalMaxAge` from two readings of the clock, so it drifts by milliseconds. */
+const hasMaxAge = (session: SessionData, maxAgeMs: number): boolean =>
+  Math.abs(maxAgeMsOf(session) - maxAgeMs) < 1_000

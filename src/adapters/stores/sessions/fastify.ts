@@ -22,6 +22,10 @@ export interface FastifySessionStore {
   destroy(id: string, callback: Callback<unknown>): void
 }
 
+interface GenerationSession extends CookieSession {
+  readonly __fastifySessionMetadata?: { readonly generation?: string }
+}
+
 /**
  * Creates a durable store for `@fastify/session` 11.2 or later. A late request cannot revive a session that was destroyed
  * or regenerated.
@@ -35,31 +39,21 @@ export function fastifySessionStore(
   name: string,
   options: SessionStoreOptions = {},
 ): FastifySessionStore {
-  const { entries, read, serialize, ttlMsOf, reply } = sessionEntries(node, name, options)
-  // The library itself rejects a session whose cookie has expired.
-  const expiryOf = (session: CookieSession) => ({ ttlMs: Math.max(1, ttlMsOf(session)) })
-  const create = async (id: string, session: CookieSession): Promise<void> =>
-    entries.set(id, serialize(session), expiryOf(session))
+  const entries = sessionEntries<GenerationSession>(node, name, options)
+  const { reply } = entries
+  const read = async (id: string) => (await entries.read(id))?.session ?? null
 
   async function replace(id: string, generation: string, session: CookieSession): Promise<boolean> {
-    const text = serialize(session)
-    function change(stored: string | undefined): string {
-      if (stored === undefined || generationOf(id, stored) !== generation) throw new SessionEnded()
-      return text
-    }
-    try {
-      await entries.update(id, change, expiryOf(session))
-      return true
-    } catch (error) {
-      if (error instanceof SessionEnded) return false
-      throw error
-    }
+    const text = entries.serialize(session)
+    return entries.update(id, entries.untilMsOf(session), ({ session: stored }) =>
+      (stored.__fastifySessionMetadata?.generation ?? id) === generation ? text : undefined,
+    )
   }
 
   return {
     get: <Session>(id: string, callback: Callback<Session | null>) =>
-      reply(callback, read<Session>(id)),
-    set: (id, session, callback) => reply(callback, create(id, session)),
+      reply(callback, read(id) as Promise<Session | null>),
+    set: (id, session, callback) => reply(callback, entries.create(id, session)),
     compareAndSet(id, generation, session, callback) {
       const done: Callback<boolean> = (error, isReplaced) =>
         callback(isReplaced === false ? new SessionEnded() : error)
@@ -74,8 +68,4 @@ class SessionEnded extends Error {
   override readonly message = 'the session has ended or was regenerated'
   readonly code = 'ENOENT'
   readonly outcome = 'not-applied'
-}
-
-function generationOf(id: string, text: string): string {
-  return JSON.parse(text).__fastifySessionMetadata?.generation ?? id
 }

@@ -1,8 +1,11 @@
 /**
- * What the stores for express-session and `@fastify/session` share: options, expiry and callbacks.
+ * What the stores for express-session and `@fastify/session` share: options, the stored form, expiry and callbacks.
+ *
+ * An entry is the JSON `[expiry, id, session]` under a digest of the id, because keys are not encrypted and appear in errors.
+ * It outlasts its expiry by a grace period, in which only a request that loaded the session in time can still save it.
  */
+import { createHash } from 'node:crypto'
 import { store } from '../../../data/store/store.ts'
-import type { Store } from '../../../data/store/types.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger, requireObject } from '../../../ports/arguments.ts'
@@ -19,50 +22,134 @@ export interface SessionStoreOptions {
 }
 
 export interface CookieSession {
-  readonly cookie?: { readonly expires?: Date | string | null | undefined }
+  readonly cookie?: {
+    readonly expires?: Date | string | null | undefined
+    readonly originalMaxAge?: number | null | undefined
+  }
 }
 
 export type Callback<Result> = (error: unknown, result?: Result) => void
 
-export interface SessionEntries {
-  /** The JSON text of each session, by its id. */
-  readonly entries: Store<string>
-  read<Session>(id: string): Promise<Session | null>
-  serialize(session: CookieSession): string
-  /** The time that the session's cookie has left. It is 0 or less after its expiry. */
-  ttlMsOf(session: CookieSession): number
+export interface SessionEntry<Session> {
+  readonly id: string
+  /** The wall-clock time at which the session expires. */
+  readonly untilMs: number
+  readonly session: Session
+}
+
+export interface SessionEntries<Session> {
+  /** `undefined` if the session has ended or expired. */
+  read(id: string): Promise<SessionEntry<Session> | undefined>
+  list(): Promise<SessionEntry<Session>[]>
+  create(id: string, session: Session): Promise<void>
+  /** @returns `false` if the session has ended. */
+  replace(id: string, session: Session): Promise<boolean>
+  /**
+   * Changes a session atomically.
+   * @param untilMs the new expiry, or `undefined` to keep the stored one.
+   * @param change returns the serialized session, or `undefined` to write nothing.
+   * @returns whether it wrote.
+   */
+  update(
+    id: string,
+    untilMs: number | undefined,
+    change: (stored: SessionEntry<Session>) => string | undefined,
+  ): Promise<boolean>
+  delete(id: string): Promise<void>
+  clear(): Promise<void>
+  serialize(session: Session): string
+  /** When a session expires if it is saved now. */
+  untilMsOf(session: Session): number
   /** Passes the outcome to the callback. A failure is also logged, because the response has often been sent by then. */
   reply<Result>(callback: Callback<Result> | undefined, call: Promise<Result>): void
 }
 
+/** `NaN` if the cookie has no expiry. */
+export const cookieExpiryMs = ({ cookie }: CookieSession): number =>
+  new Date(cookie?.expires || Number.NaN).getTime()
+
+const graceMs = 600_000
+const prefix = 'session:'
+const keyOf = (id: string): string =>
+  prefix + createHash('sha256').update(String(id)).digest('base64url')
+const encode = (id: string, untilMs: number, sessionText: string): string =>
+  `[${untilMs},${JSON.stringify(id)},${sessionText}]`
+/** Ends an `update` without a write. */
+const unchanged = new Error('the session is left unchanged')
+
 const dayMs = 86_400_000
 const names = optionNames<SessionStoreOptions>({ idleMs: true }, { ttl: 'idleMs', ttlMs: 'idleMs' })
 
-export function sessionEntries(
+export function sessionEntries<Session extends CookieSession>(
   node: HoldfastNode,
   name: string,
   options: SessionStoreOptions,
-): SessionEntries {
+): SessionEntries<Session> {
   const entries = store<string>(node, name)
   const subject = `the session store "${name}"`
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
   const { idleMs = dayMs } = options
   requireInteger(`idleMs of ${subject}`, idleMs, 1_000, 400 * dayMs)
+  const nowMs = (): number => node.runtime.clock.wallMs()
+  const ttlOf = (untilMs: number) => ({ ttlMs: roundTtl(Math.max(0, untilMs - nowMs()) + graceMs) })
+
+  function decode(text: string): SessionEntry<Session> {
+    const [untilMs, id, session] = JSON.parse(text)
+    return { id, untilMs, session }
+  }
+
+  function serialize(session: Session): string {
+    try {
+      return JSON.stringify(session)
+    } catch (cause) {
+      throw new InvalidArgumentError(`a session of ${subject} is not a JSON value`, { cause })
+    }
+  }
+
+  function untilMsOf(session: Session): number {
+    const expiryMs = cookieExpiryMs(session)
+    return Number.isNaN(expiryMs) ? nowMs() + idleMs : expiryMs
+  }
+
+  function toWrite(id: string, session: Session) {
+    const untilMs = untilMsOf(session)
+    return [keyOf(id), encode(id, untilMs, serialize(session)), ttlOf(untilMs)] as const
+  }
+
   return {
-    entries,
-    read: async (id) => JSON.parse((await entries.get(id)) ?? 'null'),
-    serialize(session) {
+    serialize,
+    untilMsOf,
+    async read(id) {
+      const text = await entries.get(keyOf(id))
+      const entry = text === undefined ? undefined : decode(text)
+      return entry && entry.untilMs > nowMs() ? entry : undefined
+    },
+    async list() {
+      const all: SessionEntry<Session>[] = []
+      for await (const { value } of entries.list({ prefix })) all.push(decode(value))
+      return all.filter(({ untilMs }) => untilMs > nowMs())
+    },
+    create: async (id, session) => entries.set(...toWrite(id, session)),
+    replace: async (id, session) => entries.replace(...toWrite(id, session)),
+    async update(id, untilMs, change) {
+      function apply(text: string | undefined): string {
+        if (text === undefined) throw unchanged
+        const stored = decode(text)
+        const next = change(stored)
+        if (next === undefined) throw unchanged
+        return encode(id, untilMs ?? stored.untilMs, next)
+      }
       try {
-        return JSON.stringify(session)
-      } catch (cause) {
-        throw new InvalidArgumentError(`a session of ${subject} is not a JSON value`, { cause })
+        await entries.update(keyOf(id), apply, untilMs === undefined ? {} : ttlOf(untilMs))
+        return true
+      } catch (error) {
+        if (error === unchanged) return false
+        throw error
       }
     },
-    ttlMsOf({ cookie }) {
-      const leftMs = new Date(cookie?.expires || Number.NaN).getTime() - node.runtime.clock.wallMs()
-      return Number.isNaN(leftMs) ? idleMs : roundTtl(leftMs)
-    },
+    delete: async (id) => void (await entries.delete(keyOf(id))),
+    clear: () => entries.clear({ prefix }),
     reply(callback, call) {
       call.then(
         (result) => callback?.(null, result),
