@@ -135,17 +135,37 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
   })
 }
 
-it('a broadcast collects its acknowledgements while servers start and stop', async () => {
+/** A namespace whose messages from other servers the test supplies. */
+function scriptedNamespace(catchUp = async () => {}) {
   const sent = []
   const channel = {
     subscribe: () => () => {},
     discovery: () => () => {},
+    catchUp,
     publish: (message) => sent.push(message),
   }
   const node = { ...holdfast({ namespace: 'shop' }), part: () => channel }
   const { sockets } = new Server({ adapter: socketIoAdapter(node, 'chat') })
   onTestFinished(() => sockets.adapter.close())
   const receive = (uid, type, data) => sockets.adapter.onMessage({ nsp: '/', uid, type, data })
+  return { sockets, sent, receive }
+}
+
+it('fetchSockets includes a server whose greeting was on the way', async () => {
+  const { sockets, sent, receive } = scriptedNamespace(async () => {
+    await new Promise(setImmediate)
+    receive('new', MessageType.INITIAL_HEARTBEAT)
+  })
+  const fetching = sockets.fetchSockets()
+  const isFetch = ({ type }) => type === MessageType.FETCH_SOCKETS
+  await expect.poll(() => sent.some(isFetch)).toBe(true)
+  const { requestId } = sent.findLast(isFetch).data
+  receive('new', MessageType.FETCH_SOCKETS_RESPONSE, { requestId, sockets: [{ id: 'bob' }] })
+  expect((await fetching).map(({ id }) => id)).toEqual(['bob'])
+})
+
+it('a broadcast collects its acknowledgements while servers start and stop', async () => {
+  const { sockets, sent, receive } = scriptedNamespace()
   for (const uid of ['slow', 'stopping']) receive(uid, MessageType.HEARTBEAT)
   const votes = sockets.timeout(60_000).emitWithAck('vote')
   const { requestId } = sent.at(-1).data

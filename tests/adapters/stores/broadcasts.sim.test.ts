@@ -112,3 +112,12 @@ it(
     expect(await replies()).toBe(2)
   }),
 )
+
+it(
+  'catchUp resolves after the messages that another server had queued',
+  withServers(async ({ sender, receiver }) => {
+    sender.send('queued')
+    await receiver.channel.catchUp()
+    expect(receiver.heard).toEqual(['queued'])
+  }),
+)

@@ -113,11 +113,13 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
  */
 interface PendingBroadcast {
   /** The servers that `serverCount` has counted. Absent during discovery. */
-  servers?: ReadonlySet<string>
+  servers?: ReadonlySet<string> | undefined
   readonly responded: Set<string>
 }
 
 const discoveryTimeoutMs = 10_000
+/** A process that has crashed must not hold up the namespaces that it did not serve. */
+const catchUpMsMax = 1_000
 
 /** A base class whose calls to all servers first wait until it knows them. */
 function withDiscovery(node: HoldfastNode, channel: Channel) {
@@ -166,7 +168,14 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
         return LocalAdapter.prototype.fetchSockets.call(this, options)
       const error = this.#discover() && (await this.#discoveryError(options.flags?.timeout))
       if (error) throw error
-      return super.fetchSockets(options)
+      // Another server may have opened this namespace just now, with its greeting still on the way.
+      const asked = this.#servers()
+      const [sockets] = await Promise.all([
+        super.fetchSockets(options),
+        settledWithin(node.runtime.timers, catchUpMsMax, channel.catchUp()),
+      ])
+      const missedOne = [...(this.#servers() ?? [])].some((server) => !asked?.has(server))
+      return missedOne ? super.fetchSockets(options) : sockets
     }
     override async serverSideEmit(packet: unknown[]): Promise<void> {
       const acknowledge = packet.at(-1)
@@ -184,9 +193,13 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
         background: true,
       })
       await this.#discover()
-      // The base class has no public list of its servers.
+      broadcast.servers = this.#servers()
+    }
+
+    /** The base class has no public list of its servers. */
+    #servers(): ReadonlySet<string> | undefined {
       const servers: unknown = Reflect.get(this, 'nodesMap')
-      if (servers instanceof Map) broadcast.servers = new Set(servers.keys())
+      return servers instanceof Map ? new Set(servers.keys()) : undefined
     }
 
     async #discoveryError(timeoutMs = discoveryTimeoutMs): Promise<Error | undefined> {

@@ -12,6 +12,8 @@ export type PeerMessage =
 export interface ChannelPeers {
   onHeads(heads: ReadonlyMap<string, number>): void
   receive(message: PeerMessage): void
+  /** Resolves when everything that the live processes sent before the call has arrived. It never rejects. */
+  catchUp(): Promise<void>
   /**
    * Returns a function that greets the other processes, at first and after an outage. It returns a promise until they have
    * replied. That promise never rejects, and stays pending during an outage.
@@ -73,6 +75,9 @@ export function createChannelPeers(
     receive(message) {
       if ('ping' in message) publish({ pong: message.ping, from: ownId })
       else pending.get(message.pong)?.delete(message.from)
+    },
+    async catchUp() {
+      if ([...peers.keys()].some(isAlive)) await pingAll()
     },
     discovery(greet) {
       let greetedEpoch = 0

@@ -16,7 +16,7 @@ export interface Subscriber {
   close(): Promise<void>
 }
 
-export interface Channel extends Part, Pick<ChannelPeers, 'discovery'> {
+export interface Channel extends Part, Pick<ChannelPeers, 'catchUp' | 'discovery'> {
   readonly stopping: AbortSignal
   /** Subscribes to the messages of a Socket.IO namespace. @returns a function that unsubscribes. */
   subscribe(namespace: string, subscriber: Subscriber): () => void
@@ -94,6 +94,7 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
       }
     },
     publish,
+    catchUp: peers.catchUp,
     discovery: peers.discovery,
   }
 }
