@@ -58,7 +58,9 @@ export interface ExchangeState extends Partial<RequestValues> {
   isRetry?: boolean
   /** What a step threw before the handler began. */
   middlewareError?: unknown
-  /** Names the session that the request came with, also that of a guest. */
+  /** The response gives the client a new session id. */
+  hasNewSessionId?: boolean
+  /** Names the latest session of the request, also that of a guest. */
   identifySession?(): Promise<string | undefined>
 }
 

@@ -5,7 +5,7 @@
  * After a server error or a crash, the handler runs again with the same `requestId`.
  */
 
-import { OutcomeUnknownError } from '../../errors.ts'
+import { isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
 import {
   requireFunction,
   requireInteger,
@@ -16,6 +16,7 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
+  hasId,
   type Idempotency,
   type IdempotentAttempt,
   type IdempotentRunOptions,
@@ -87,8 +88,16 @@ export function idempotentStep<Request>(
   if (getOwner !== undefined) requireFunction('owner', getOwner)
   requireInteger('holdMaxMs', holdMaxMs, 1, 86_400_000)
 
+  /** A key that the session used as a guest stays the guest's, or its retry after a login would run again. */
+  async function sessionOwner(exchange: Exchange, key: string): Promise<string | undefined> {
+    const owner = exchange.state.session?.owner
+    if (owner === undefined) return undefined
+    const { id } = await unownedScope(exchange, key)
+    return (await Reflect.get(idempotency, hasId)?.(id)) ? undefined : owner
+  }
+
   async function replyTo(exchange: Exchange<Request>): Promise<Reply> {
-    const { method, target, state } = exchange
+    const { state } = exchange
     const key = exchange.header('idempotency-key')?.replace(/^"(.*)"$/, '$1') ?? ''
     if (!/^[ -~]{1,255}$/.test(key)) {
       return invalidReply(
@@ -116,16 +125,38 @@ export function idempotentStep<Request>(
     }
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
-    const owner = getOwner === undefined ? state.session?.owner : getOwner(exchange.request)
+    const { id, run } = await locate(exchange, key, body)
+    const reply = await runOnce(exchange, run, id, holdMaxMs)
+    if (getOwner === undefined && state.isCaptured && state.hasNewSessionId && isFinal(reply)) {
+      // The handler has created a session, as a sign-up does, and a repeat will come with its cookie.
+      try {
+        const next = await locate(exchange, key, body)
+        if (next.id !== id) await next.run(next.id, async () => toStoredReply(reply))
+      } catch (error) {
+        // As in `runOnce`, the client must still learn that the work was done.
+        if (!isHoldfastError(error)) throw error
+      }
+    }
+    return reply
+  }
+
+  /** Finds the id of the key for the request's current caller. */
+  async function locate(
+    exchange: Exchange<Request>,
+    key: string,
+    body: Uint8Array,
+  ): Promise<{ id: string; run: Run }> {
+    const owner =
+      getOwner === undefined ? await sessionOwner(exchange, key) : getOwner(exchange.request)
     if (getOwner !== undefined) requireText('owner of the request', owner as string, 1_000)
     const caller = owner ?? exchange.header('authorization') ?? ''
     const sharedId = storedId(owner, key)
     const scope = owner === undefined ? await unownedScope(exchange, key) : undefined
     const id = scope?.id ?? sharedId
-    const request = [method, target, caller, digest(body)]
+    const request = [exchange.method, exchange.target, caller, digest(body)]
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
-    return runOnce(exchange, id === sharedId ? run : withLegacyId(run, sharedId), id, holdMaxMs)
+    return { id, run: id === sharedId ? run : withLegacyId(run, sharedId) }
   }
 
   return async (exchange) => {
@@ -133,6 +164,9 @@ export function idempotentStep<Request>(
     exchange.respond(await replyTo(exchange))
   }
 }
+
+const isFinal = (reply: Reply): boolean =>
+  reply === tooLarge || (reply.status < 500 && !transientStatuses.has(reply.status))
 
 async function runOnce(
   exchange: Exchange,
@@ -147,10 +181,7 @@ async function runOnce(
     if (exchange.state.hasResponded) throw new OutcomeUnknownError('the deadline has passed')
     // An attempt that lost its key may get it back. The handler does not run again for that.
     handlerReply ??= await captureReply(exchange, signal, holdMaxMs)
-    const isFinal =
-      handlerReply === tooLarge ||
-      (handlerReply.status < 500 && !transientStatuses.has(handlerReply.status))
-    if (isFinal) return toStoredReply(handlerReply)
+    if (isFinal(handlerReply)) return toStoredReply(handlerReply)
     throw new OutcomeUnknownError(`the handler answered ${handlerReply.status}`)
   }
   try {

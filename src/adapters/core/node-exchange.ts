@@ -102,10 +102,7 @@ function createNodeExchange<Request extends NodeRequest>(
       if ('raw' in response) response.header(name, value)
       else response.setHeader(name, value)
     },
-    setCookie(line) {
-      // Fastify ignores a header that comes too late, and Express throws.
-      if (!('raw' in response && raw.headersSent)) setNodeCookie(raw, line)
-    },
+    setCookie: (line) => setNodeCookie(raw, line),
     onDisconnect: (listener) => void waitForClose(raw).then(() => raw.writableEnded || listener()),
     proceed() {
       next()

@@ -4,8 +4,8 @@
 import type { HoldfastError } from '../../errors.ts'
 
 /**
- * The session of one request. Change it before the response begins, because the cookie is a header. `problems` answers 401
- * for the `session-…` codes.
+ * The session of one request. Its changes take effect in the order of the calls. Once the response has begun, `create` and
+ * `renew` throw `cancelled`, because the cookie is a header. `problems` answers 401 for the `session-…` codes.
  */
 export interface RequestSession<Data> {
   /** `undefined` if there is no session, or it could not be read. */

@@ -4,7 +4,12 @@
  */
 
 import type { Session, Sessions } from '../../data/sessions/sessions.ts'
-import { HoldfastError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import {
+  CancelledError,
+  HoldfastError,
+  InvalidArgumentError,
+  isHoldfastError,
+} from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
@@ -62,10 +67,17 @@ export function sessionStep<Data>(
     if (isForged(exchange, exchange.header('host'), options?.origins)) {
       return exchange.respond(jsonReply(forbiddenOrigin))
     }
-    const id = cookieValue(exchange.header('cookie'), name)
-    const session = await openRequestSession(sessions, id, (next) => {
-      const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
-      exchange.setCookie(`${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
+    let id = cookieValue(exchange.header('cookie'), name)
+    const isOpen = (): boolean => !exchange.state.hasResponded && !exchange.headersSent()
+    const session = await openRequestSession(sessions, id, {
+      isOpen,
+      setCookie(next) {
+        if (!isOpen()) return
+        const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
+        exchange.setCookie(`${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
+        id = next ?? id
+        exchange.state.hasNewSessionId = next !== undefined
+      },
     })
     exchange.state.session = session as RequestSession<unknown>
     exchange.state.identifySession = async () => id && ((await sessions.identify?.(id)) ?? id)
@@ -93,15 +105,37 @@ function resolveCookie(
 const unauthorized = (code: string, message: string, cause?: unknown): HoldfastError =>
   new HoldfastError(code, 'not-applied', message, { cause })
 
+interface CookieResponse {
+  /** Whether a cookie can still be sent. */
+  isOpen(): boolean
+  setCookie(id: string | undefined): void
+}
+
 /** A refused cookie is not cleared: a parallel login may have replaced it in the browser. */
 async function openRequestSession<Data>(
   sessions: Sessions<Data>,
   sent: string | undefined,
-  setCookie: (id: string | undefined) => void,
+  { isOpen, setCookie }: CookieResponse,
 ): Promise<RequestSession<Data>> {
   let id = sent
   let current: Session<Data> | undefined
   let error: HoldfastError | undefined
+  let lastChange: Promise<unknown> = Promise.resolve()
+
+  /** A change needs the id that the one before it has left. */
+  function inOrder<Result>(change: () => Promise<Result>): Promise<Result> {
+    const result = lastChange.then(change)
+    lastChange = result.catch(() => {}) // its caller gets the error
+    return result
+  }
+
+  /** The client would never learn the new id, and so lose its session. */
+  function requireOpenResponse(method: string): void {
+    if (isOpen()) return
+    throw new CancelledError(
+      `session.${method}() cannot send a new cookie, because the response has begun or its deadline has passed`,
+    )
+  }
 
   function adopt(next: Session<Data> | undefined): Data {
     current = next
@@ -141,19 +175,27 @@ async function openRequestSession<Data>(
       return error
     },
     require: () => requireSession().data,
-    async create(data) {
-      const next = await sessions.create(data)
-      if (id !== undefined && error?.code !== 'corrupt-data') await sessions.delete(id)
-      return adopt(next)
-    },
-    update: async (change) => adopt(await sessions.update(requireSession().id, change)),
-    renew: async (change) => adopt(await sessions.renew(requireSession().id, change)),
-    async delete() {
-      if (id === undefined) return
-      await sessions.delete(id)
-      setCookie(undefined)
-      id = undefined
-      current = undefined
-    },
+    create: (data) =>
+      inOrder(async () => {
+        requireOpenResponse('create')
+        const next = await sessions.create(data)
+        if (id !== undefined && error?.code !== 'corrupt-data') await sessions.delete(id)
+        return adopt(next)
+      }),
+    update: (change) =>
+      inOrder(async () => adopt(await sessions.update(requireSession().id, change))),
+    renew: (change) =>
+      inOrder(async () => {
+        requireOpenResponse('renew')
+        return adopt(await sessions.renew(requireSession().id, change))
+      }),
+    delete: () =>
+      inOrder(async () => {
+        if (id === undefined) return
+        await sessions.delete(id)
+        setCookie(undefined)
+        id = undefined
+        current = undefined
+      }),
   }
 }

@@ -130,6 +130,8 @@ export interface IdempotentRunOptions extends Waiting {
 export const requestScope: unique symbol = Symbol.for('holdfast.idempotency.scope')
 /** For the middleware: where an idempotency reports unknown options. */
 export const misuseContext: unique symbol = Symbol.for('holdfast.idempotency.context')
+/** The middleware's method that says whether a call has claimed an id. */
+export const hasId: unique symbol = Symbol.for('holdfast.idempotency.has')
 
 const names = optionNames<IdempotencyOptions>(
   { ttlMs: true, retainMs: true, codec: true, database: true, refusalIsFinal: true },
@@ -183,7 +185,11 @@ function createIdempotency(
   node: HoldfastNode,
   name: string,
   { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
-): Part & { readonly run: unknown; readonly [misuseContext]: MisuseContext } {
+): Part & {
+  readonly run: unknown
+  readonly [hasId]: unknown
+  readonly [misuseContext]: MisuseContext
+} {
   const { runtime, observer } = node
   const lifecycle = createLifecycle(`the idempotency "${name}"`, {
     async drain(drainMs, reason) {
@@ -206,6 +212,7 @@ function createIdempotency(
     ttlMs,
     signal: lifecycle.signal,
   })
+  const keyOf = (id: string): string => `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
   let keys: IdempotentKeys | undefined
 
   async function open(): Promise<IdempotentKeys> {
@@ -259,7 +266,7 @@ function createIdempotency(
     // Each call gets its own signal, because Node.js warns about many listeners on one.
     const stopSignal =
       waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(toList))
-    const key = `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
+    const key = keyOf(id)
     const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
     return (await open()).run<Response>(key, keyRequest, (attempt) =>
       observer.span(`run ${name}`, { attributes: { name, id } }, () =>
@@ -272,6 +279,7 @@ function createIdempotency(
     ...lifecycle.running,
     run: (...request: Parameters<typeof run>) => track(run(...request)),
     start: () => open().then(() => {}),
+    [hasId]: async (id: string) => (await open()).has(keyOf(id)),
     [misuseContext]: node,
   }
 }

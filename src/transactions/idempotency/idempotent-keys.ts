@@ -7,6 +7,7 @@
  */
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
+import { throwReadError } from '../../errors/read-error.ts'
 import { CancelledError, isHoldfastError, type Refusal } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
@@ -54,6 +55,8 @@ export interface IdempotentKeys {
     keyRequest: KeyRequest,
     work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
   ): Promise<IdempotentAnswer<Response>>
+  /** Whether a call has claimed the key. */
+  has(key: string): Promise<boolean>
   /** Aborts the signals of all attempts. */
   abort(reason: unknown): void
 }
@@ -288,6 +291,7 @@ export function createIdempotentKeys(
       if (error !== undefined) throw error
       return { status, response: decodeResponse(response, values) }
     },
+    has: async (key) => (await records.get(space, key).catch(throwReadError)) !== undefined,
     abort(reason) {
       for (const attempt of running) attempt.abort(reason)
     },
