@@ -218,7 +218,10 @@ describe('holdfast cluster on three real members', () => {
     await request('transfer', 'm5')
     members.get('m5')?.child.kill('SIGTERM')
     expect(await members.get('m5')?.gone).toBe(0)
-    const { leader, members: all } = await request<ClusterStatus>('status')
+    const access = ['--members', addressOf('m2'), '--secret-file', secretFile, '--json']
+    const degraded = await run('status', ...access)
+    expect(degraded.code).toBe(2)
+    const { leader, members: all } = JSON.parse(degraded.stdout) as ClusterStatus
     expect(['m2', 'm4']).toContain(leader)
     expect(all.find(({ id }) => id === 'm5')).toMatchObject({ answers: false, membership: 'voter' })
   })
