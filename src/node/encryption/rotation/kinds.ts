@@ -17,7 +17,10 @@ export interface ValueKind {
 
 const messages = ['node/encryption/messages.ts']
 const raft = {
-  writers: ['coordination/consensus/member/replica.ts'],
+  writers: [
+    'coordination/consensus/member/replica.ts',
+    'coordination/consensus/member/digest-file.ts',
+  ],
   rotation: 'local',
   until: 'every member has replaced its older log entries and snapshots',
 } as const
