@@ -38,7 +38,7 @@ const retryBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 
 export function watchRegistry(
   runtime: Runtime,
-  registry: Registry,
+  registry: Pick<Registry, 'watch'>,
   { prefix, report, onUpdate, silent }: RegistryWatchOptions,
 ): RegistryWatch {
   const { clock, timers, random, tasks } = runtime

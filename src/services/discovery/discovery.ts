@@ -6,7 +6,9 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireNode, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { Registry } from '../../ports/registry.ts'
 import { observedPart, type StateSource } from '../../primitives/registration/observed-part.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { FollowedEndpoints } from './followed-endpoints.ts'
 import { requireSegment } from './service-entry.ts'
@@ -68,6 +70,16 @@ export function discovery(
   return node.part('discovery', name, options, () => discoveryPart(node, name, options))
 }
 
+/** A registry that cannot be opened fails the watch, which reports that and tries again. */
+function lazyRegistry(node: HoldfastNode): Pick<Registry, 'watch'> {
+  return {
+    async *watch(prefix, signal) {
+      const registry = await untilAborted(node.port('registry'), signal)
+      yield* registry.watch(prefix, signal)
+    },
+  }
+}
+
 function discoveryPart(
   node: HoldfastNode,
   name: string,
@@ -82,7 +94,7 @@ function discoveryPart(
         const { runtime, observer } = node
         const view =
           from?.follow(node, name) ??
-          serviceView(runtime, await node.port('registry'), {
+          serviceView(runtime, file ? lazyRegistry(node) : await node.port('registry'), {
             service: name,
             namespace: node.namespace,
             file,

@@ -68,7 +68,7 @@ export interface ServiceView extends FollowedEndpoints {
  */
 export function serviceView(
   runtime: Runtime,
-  registry: Registry,
+  registry: Pick<Registry, 'watch'>,
   options: ServiceViewOptions,
 ): ServiceView {
   const { service, file, emptyProtection = {}, observer = silentObserver } = options

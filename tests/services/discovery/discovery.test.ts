@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { UnavailableError } from '../../../src/errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { discovery } from '../../../src/services/discovery/discovery.ts'
 import { registration } from '../../../src/services/discovery/registration.ts'
@@ -47,6 +48,36 @@ describe('discovery', () => {
       await sleep(node.runtime.timers, 1_000)
       expect(discovery(node, 'resizer').current()).toHaveLength(1)
       await owner.stop()
+    }),
+  )
+
+  it(
+    'starts from its file while the registry cannot be opened, and then follows the registry',
+    withNode(async ({ node, another }) => {
+      const owner = another()
+      registration(owner, 'resizer', { address })
+      await owner.start()
+      const file = '/resizers.json'
+      discovery(node, 'resizer', { file })
+      await node.start()
+      await sleep(node.runtime.timers, 2_000)
+      await node.stop()
+
+      const restarted = another()
+      const { port } = restarted
+      let isDown = true
+      Object.assign(restarted, {
+        port: (name) => (isDown ? Promise.reject(new UnavailableError('no registry')) : port(name)),
+      })
+      const resizers = discovery(restarted, 'resizer', { file })
+      await restarted.start()
+      expect(resizers.current()).toMatchObject([{ address }])
+      isDown = false
+      await sleep(node.runtime.timers, 10_000)
+      await owner.stop()
+      await sleep(node.runtime.timers, 2_000)
+      expect(resizers.current()).toEqual([])
+      await restarted.stop()
     }),
   )
 
