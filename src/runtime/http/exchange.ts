@@ -25,8 +25,12 @@ export interface HttpServer {
   readonly address: string
   /** Applies to new requests. */
   setIdleMs(idleMs: number): void
-  /** Takes no new connections, and closes each one when its requests are answered. WebSockets are closed with 1001. */
-  drain(): void
+  /**
+   * Takes no new connections, and closes each one when its requests are answered. WebSockets are closed with 1001.
+   * @param graceMs how long an idle HTTP/1.1 connection may still bring a request, since its client cannot be told to stop.
+   * @returns when the idle connections are closed.
+   */
+  drain(graceMs: number): Promise<void>
   /** Destroys all connections to clients and endpoints. */
   close(): Promise<void>
 }
@@ -140,7 +144,11 @@ export interface ForwardRequest {
   readonly declines?: ((status: number, hasRetryAfter: boolean) => boolean) | undefined
   /** Called with the headers of a response that was not declined. */
   readonly inspect?:
-    | ((status: number, headers: ResponseHeaders, decompress: Decompress) => ResponseReader)
+    | ((
+        status: number,
+        headers: ResponseHeaders,
+        decompress: Decompress,
+      ) => ResponseReader | undefined)
     | undefined
   /** Called when this response is chosen for the client. Cancel all other attempts then. */
   responded(status: number): void

@@ -14,7 +14,7 @@ export interface Candidate<State> {
 /** Maintains an algorithm's state for one endpoint. */
 export interface StateTracker<State> {
   create(): State
-  onFinished(state: State, result: CallResult, tookMs: number): void
+  onFinished(state: State, result: CallResult, tookMs: number, cause?: string): void
   /** The endpoint is on the list, perhaps with another weight or other metadata. */
   onListed?(state: State, endpoint: Endpoint): void
 }
@@ -58,12 +58,12 @@ export function inFlightCalls<State>(tracker: StateTracker<State>): InFlightCall
       let isFinished = false
       return {
         endpoint: candidate.endpoint,
-        finish(result, tookMs) {
+        finish(result, tookMs, _isError, cause) {
           if (isFinished) return
           isFinished = true
           candidate.active--
           total--
-          tracker.onFinished(candidate.state, result, tookMs)
+          tracker.onFinished(candidate.state, result, tookMs, cause)
         },
       }
     },

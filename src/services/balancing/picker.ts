@@ -29,6 +29,16 @@ export interface Picker {
 /** `failed` is for failures of the endpoint: unreachable, overloaded, too late. `cancelled`: nothing is known about it. */
 export type CallResult = 'succeeded' | 'failed' | 'cancelled'
 
+/** Causes of calls that have not failed, but that balancers or rollouts take into account. */
+export const causes = {
+  /** HTTP 4xx, or such a gRPC status. */
+  rejected: 'rejected',
+  /** HTTP 429, or `RESOURCE_EXHAUSTED`. */
+  overloaded: 'overloaded',
+  /** A client that sends no deadline has stopped waiting. */
+  abandoned: 'abandoned',
+} as const
+
 export interface Choice {
   readonly endpoint: Endpoint
   /**
@@ -49,5 +59,9 @@ export interface Choice {
     blame(): void
     /** Before `finish`: the caller left without an answer, and without saying that it timed out. */
     cancelled?(): void
+    /** Before `finish`: it has failed only in that a hedged attempt has answered first. */
+    overtaken?(): void
+    /** The caller left while it waited for the rest of a response that should have an end. */
+    unserved?(): void
   }
 }

@@ -44,6 +44,8 @@ const notFound = problem(404, 'not-found', 'invalid', 'No route has this path.')
 const overloaded = problem(503, 'limit-exceeded', 'not-applied')
 const limited = problem(429, 'limit-exceeded', 'not-applied')
 const routesShownMax = 100
+/** At a shutdown, a busy client uses each of its connections within this time, and is told to close it. */
+const idleGraceMs = 500
 
 export async function gatewayServer(
   context: GatewayContext,
@@ -183,8 +185,9 @@ export async function gatewayServer(
     async stop(drainMs) {
       health.isStopping = true
       health.changes.notify()
-      server.drain()
-      await requests.drained(drainMs)
+      const endMs = runtime.clock.monotonicMs() + drainMs
+      await server.drain(Math.min(drainMs, idleGraceMs))
+      await requests.drained(Math.max(0, Math.round(endMs - runtime.clock.monotonicMs())))
       if (requests.count > 0) {
         const error = `the shutdown cut off what was still in flight after ${drainMs} ms (requests: ${requests.count})`
         observer.event('gatewayRequestFailed', { gateway: name, error })

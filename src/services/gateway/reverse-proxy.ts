@@ -20,12 +20,13 @@ import {
   type Deadlines,
 } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Choice } from '../balancing/picker.ts'
+import { type Choice, causes } from '../balancing/picker.ts'
 import type { Preference } from '../health/preference.ts'
 import { type Problem, problem } from '../http/problem.ts'
 import {
   failedBy,
   hasTimedOut,
+  isStreamType,
   type ResponseResult,
   resultOfHttpStatus,
 } from '../http/response-result.ts'
@@ -78,6 +79,8 @@ interface Attempt {
   isLate: boolean
   /** For gRPC and Connect, once the headers have arrived. */
   response?: RpcResponse
+  /** Its response has begun, and is neither a stream nor a WebSocket. */
+  isExpectedToEnd?: boolean
 }
 
 /** Not PUT and DELETE: a first attempt that lands late would undo what the client has written since. */
@@ -94,6 +97,8 @@ const refusalsMax = 10
 const late = failedBy('no response in time')
 /** The client has stopped waiting. Plain HTTP has no other form of a timeout, so a rollout counts it. */
 const abandoned: ResponseResult = { result: 'cancelled', isError: false }
+/** The same, after the whole request was sent. */
+const unanswered: ResponseResult = { ...abandoned, cause: causes.abandoned }
 /** It says nothing about the endpoint or its release. */
 const ignored: ResponseResult = { ...abandoned }
 
@@ -208,12 +213,12 @@ class ProxiedRequest implements Deadline {
       cookie: setsAffinity
         ? this.#shared.pool.cookieFor(endpoint, this.#origin.isSecure)
         : undefined,
-      inspect: this.#isRpc
-        ? (...head) => {
-            attempt.response = new RpcResponse(...head)
-            return attempt.response
-          }
-        : undefined,
+      inspect: (status, headers, decompress) => {
+        if (this.#isRpc) attempt.response = new RpcResponse(status, headers, decompress)
+        else if (choice.release)
+          attempt.isExpectedToEnd = status === 200 && !isStreamType(headers['content-type'])
+        return attempt.response
+      },
       responded: (status) => this.#onResponse(attempt, status),
       declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
       ended: (end, cause) => this.#onEnd(attempt, end, cause),
@@ -281,6 +286,11 @@ class ProxiedRequest implements Deadline {
 
   #onResponse(winner: Attempt, status: number): void {
     const { runtime, observer, route } = this.#shared
+    for (const attempt of this.#attempts) {
+      // An attempt that had less time than the winner has shown nothing.
+      if (attempt.beganMs > winner.beganMs) this.#drop(attempt, ignored)
+      else if (attempt !== winner) attempt.choice.release?.overtaken?.()
+    }
     this.#stop(winner)
     this.#status = status
     this.#respondedMs = runtime.clock.monotonicMs()
@@ -328,6 +338,8 @@ class ProxiedRequest implements Deadline {
       else attempt.choice.release?.cancelled?.()
       this.#drop(attempt, isLate ? late : ignored)
     }
+    const [{ choice, isExpectedToEnd } = {}] = this.#attempts
+    if (isExpectedToEnd && this.#status !== 0) choice?.release?.unserved?.()
     this.#stop()
   }
 
@@ -337,7 +349,12 @@ class ProxiedRequest implements Deadline {
   }
 
   #resultOf({ isLate, response }: Attempt): ResponseResult {
-    if (this.#status === 0) return isLate ? late : abandoned
+    if (this.#status === 0)
+      return isLate
+        ? late
+        : this.#exchange.isOver && this.#exchange.isComplete
+          ? unanswered
+          : abandoned
     return response?.result ?? resultOfHttpStatus(this.#status)
   }
 

@@ -103,11 +103,11 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
       return {
         endpoint: choice.endpoint,
         responded: endTrial,
-        finish(result, tookMs, _isError, cause) {
+        finish(result, tookMs, isError, cause) {
           if (isFinished) return
           isFinished = true
           endTrial?.()
-          choice.finish(result, tookMs)
+          choice.finish(result, tookMs, isError, cause)
           const isRefusal = result === 'succeeded' && cause !== undefined
           if (ejectSlow && !isRefusal) table.reportLatency(id, result, tookMs, avoided)
           table.report(id, result, cause)

@@ -1,7 +1,7 @@
 /**
  * What the status of a response says about the endpoint that sent it, and about that endpoint's release.
  */
-import type { CallResult } from '../balancing/picker.ts'
+import { type CallResult, causes } from '../balancing/picker.ts'
 
 /** The arguments of `Choice.finish`. */
 export interface ResponseResult {
@@ -14,8 +14,10 @@ export interface ResponseResult {
 }
 
 const answered: ResponseResult = { result: 'succeeded', isError: false }
-/** Such as "not found" or a redirect. It shows that the endpoint works, but not how fast. */
+/** Such as a redirect. It shows that the endpoint works, but not how fast. */
 const refused: ResponseResult = { ...answered, cause: 'refused' }
+const rejected: ResponseResult = { ...answered, cause: causes.rejected }
+const overloaded: ResponseResult = { ...answered, cause: causes.overloaded }
 /** Any caller can provoke this, so it ejects nobody. But a release that lacks a method must not be committed. */
 const unimplemented: ResponseResult = { ...refused, isError: true }
 
@@ -46,9 +48,11 @@ export function failedBy(cause: string): ResponseResult {
 
 export function resultOfHttpStatus(status: number): ResponseResult {
   if (status < 300) return answered
+  if (status < 400) return refused
+  if (status === 429) return overloaded
   if (status === 501) return unimplemented
   // 421: the address now belongs to another service.
-  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : refused
+  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : rejected
 }
 
 /** Connect's codes have the same numbers. A number that gRPC does not define means `UNKNOWN`. */
@@ -65,9 +69,18 @@ export function resultOfGrpcStatus(status: number): ResponseResult {
       return unimplemented
     case 'OK':
       return answered
+    case 'RESOURCE_EXHAUSTED':
+      return overloaded
     default:
-      return refused
+      return rejected
   }
+}
+
+/** Whether a response may be endless, so that its caller ends it by leaving. */
+export function isStreamType(contentType: unknown): boolean {
+  return /stream|nd-?json|json-?(?:l|seq)|grpc|connect|^(?:multipart|audio|video)\//i.test(
+    String(contentType),
+  )
 }
 
 /**

@@ -10,6 +10,10 @@ export interface Sample {
   errors: number
   /** Calls that were cancelled before their answer. They are not among `calls`. Release 0.4 does not count them. */
   cancelled?: number
+  /** Those of `errors` that only lost against a hedged attempt. Release 0.4 does not tell them apart. */
+  overtaken?: number
+  /** Those of `calls` that were rejected, as with HTTP 4xx, or whose caller gave up on the body. Not counted by 0.4. */
+  unserved?: number
   /** Calls by the bucket of their duration. Each bucket ends 9 % above the one before. */
   readonly buckets: Record<number, number>
 }
@@ -28,7 +32,14 @@ const callersMax = 1_000
 const retainMs = 86_400_000
 
 export function emptySamples(): Samples {
-  const empty = (): Sample => ({ calls: 0, errors: 0, cancelled: 0, buckets: {} })
+  const empty = (): Sample => ({
+    calls: 0,
+    errors: 0,
+    cancelled: 0,
+    overtaken: 0,
+    unserved: 0,
+    buckets: {},
+  })
   return { next: empty(), present: empty() }
 }
 
@@ -84,7 +95,8 @@ export async function readSamples(records: RecordStore, window: string): Promise
 export function addSample(target: Sample, source: Sample): void {
   target.calls += source.calls
   target.errors += source.errors
-  target.cancelled = (target.cancelled ?? 0) + (source.cancelled ?? 0)
+  for (const count of ['cancelled', 'overtaken', 'unserved'] as const)
+    target[count] = (target[count] ?? 0) + (source[count] ?? 0)
   for (const [bucket, count] of Object.entries(source.buckets)) {
     target.buckets[Number(bucket)] = (target.buckets[Number(bucket)] ?? 0) + count
   }

@@ -10,7 +10,7 @@ import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 /** The measurements of one release, at one end of their confidence interval. */
 export interface Health {
   readonly calls: number
-  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations count only where the canary has clearly more of them. */
+  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations, lost hedges and rejections such as HTTP 404 count only where the canary has clearly more of them. */
   readonly errorShare: number
   /** The 99th percentile of latency. The histogram overstates it by up to 9%. */
   readonly p99Ms: number
@@ -28,6 +28,8 @@ export type Verdict = 'passed' | 'failed' | 'too-few-calls' | 'too-early' | 'inc
 const zToFail = 2.6
 const zToPass = 1.645
 const callsToFail = 20
+/** One user can cause many rejections, and a good release may validate more strictly. Neither affects most calls. */
+const unservedShareMin = 0.5
 const manyCalls = 1_000_000_000
 /** A rule without tolerance never passes the pessimistic estimate. From this many calls on, the measured values are used. */
 const conclusiveCalls = 50_000
@@ -56,29 +58,37 @@ export function analyse(
 }
 
 /**
- * A cancellation may be a caller's own timeout. Callers that merely lose interest do so equally on both releases, so a
- * significant excess on the canary (two-proportion z-test) counts as errors, each as slow as the slowest call.
- * @param z how many standard deviations of the excess are put down to chance.
+ * Some ends of a call are no errors by themselves: a cancellation, a lost hedge, a rejection. Ordinary use causes them equally
+ * on both releases, so only an excess on the canary counts as errors. Cancelled calls count as slow as the slowest call.
+ * @param z how many standard deviations of an excess are put down to chance.
  */
 export function canarySample({ next, present }: Samples, z = 0): Sample {
-  if (!next.cancelled || present.cancelled === undefined || present.calls === 0) return next
-  const nextTotal = next.calls + next.cancelled
-  const presentTotal = present.calls + present.cancelled
-  const pooled = (next.cancelled + present.cancelled) / (nextTotal + presentTotal)
-  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / nextTotal + 1 / presentTotal))
-  const excess = next.cancelled / nextTotal - present.cancelled / presentTotal
-  if (excess <= zToFail * deviation) return next
-  const added = Math.floor((excess - z * deviation) * nextTotal)
+  function excessOf(count: 'cancelled' | 'overtaken' | 'unserved', shareMin = 0): number {
+    const [own, other] = [next[count], present[count]]
+    if (!own || other === undefined || present.calls === 0) return 0
+    const nextTotal = next.calls + (count === 'cancelled' ? own : 0)
+    const presentTotal = present.calls + (count === 'cancelled' ? other : 0)
+    // A two-proportion z-test.
+    const pooled = (own + other) / (nextTotal + presentTotal)
+    const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / nextTotal + 1 / presentTotal))
+    const excess = own / nextTotal - other / presentTotal
+    if (!(excess > Math.max(shareMin, zToFail * deviation))) return 0
+    return Math.floor((excess - z * deviation) * nextTotal)
+  }
+  const added = excessOf('cancelled')
+  const errors =
+    next.errors + added + excessOf('overtaken') + excessOf('unserved', unservedShareMin)
+  if (added === 0) return { ...next, errors }
   const slowest = Math.max(0, ...Object.keys(next.buckets).map(Number))
   const buckets = { ...next.buckets, [slowest]: (next.buckets[slowest] ?? 0) + added }
-  return { calls: next.calls + added, errors: next.errors + added, buckets }
+  return { ...next, calls: next.calls + added, errors, buckets }
 }
 
 /** @param z how many standard deviations worse than measured the estimate is. A negative value makes it better. */
 export function estimateHealth(sample: Sample, z = 0): Health {
   const { calls } = sample
   // Servers report failures of one-way calls, maybe before the callers have reported those calls.
-  const errors = Math.min(sample.errors, calls)
+  const errors = Math.min(sample.errors - (sample.overtaken ?? 0), calls)
   if (calls === 0) return { calls, errorShare: 0, p99Ms: 0 }
   const p99Ms = quantileMs(sample, wilsonBound(0.99, calls, z))
   // Rounding must not make an error out of none.

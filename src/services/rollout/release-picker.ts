@@ -3,7 +3,7 @@
  * a picker of its own. While all endpoints run one release it opens no store and only passes the picks on.
  */
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { Choice, EndpointFilter } from '../balancing/picker.ts'
+import { type Choice, causes, type EndpointFilter } from '../balancing/picker.ts'
 import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
 import type { HealthyPicker } from '../health/healthy-picker.ts'
@@ -138,6 +138,7 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
   let isFinished = false
   let isBlamed = false
   let isCounted = false
+  let isUnserved = false
   function count(tookMs: number): void {
     if (!isCounted) countCall(sample, false, tookMs)
     isCounted = true
@@ -152,6 +153,13 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
     isCounted = true
     isBlamed = true
   }
+  function overtaken(): void {
+    if (!isFinished && !isBlamed) sample.overtaken = (sample.overtaken ?? 0) + 1
+  }
+  function unserved(): void {
+    if (!isUnserved && !isBlamed) sample.unserved = (sample.unserved ?? 0) + 1
+    isUnserved = true
+  }
   return {
     endpoint: choice.endpoint,
     responded: choice.responded,
@@ -163,7 +171,8 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       if (result === 'cancelled' && tookMs === 0) return
       count(tookMs)
       if (isError || result !== 'succeeded') blame()
+      else if (cause === causes.rejected || cause === causes.overloaded) unserved()
     },
-    release: { isCanary, count, blame, cancelled },
+    release: { isCanary, count, blame, cancelled, overtaken, unserved },
   }
 }

@@ -7,7 +7,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
-import { emptySamples, type Samples, storeSamples } from './call-samples.ts'
+import { emptySamples, type Sample, type Samples, storeSamples } from './call-samples.ts'
 import { readSplit, type Split, splitSpace } from './traffic-split.ts'
 
 /** Without ports there is no split to follow. */
@@ -16,6 +16,10 @@ export type CallerNode = Pick<HoldfastNode, 'runtime' | 'observer'> &
 
 /** Change notifications can be lost, so the record is read at least so often. */
 const readMs = 1_000
+
+function countsOf({ calls, errors, cancelled = 0, unserved = 0 }: Sample): number {
+  return calls + errors + cancelled + unserved
+}
 
 /**
  * Follows until the signal aborts. Never rejects.
@@ -51,10 +55,9 @@ export async function followSplit(
       changed(split, samples)
     }
     const { next, present } = samples
-    const cancelled = (next.cancelled ?? 0) + (present.cancelled ?? 0)
     // An error can be counted later than its call.
     const now = {
-      counts: next.calls + next.errors + present.calls + present.errors + cancelled,
+      counts: countsOf(next) + countsOf(present),
       atMs: clock.monotonicMs(),
     }
     if (split.canary === undefined || now.counts === reported.counts) return

@@ -250,8 +250,10 @@ class BalancedCall<Result> {
     }
     if (result !== 'failed') {
       // An attempt that had less time than the winner has shown nothing.
-      for (const { choice, beganMs } of this.#running)
+      for (const { choice, beganMs, isLate } of this.#running) {
         if (beganMs > attempt.beganMs) choice.finish('cancelled', 0)
+        else if (isLate) choice.release?.overtaken?.()
+      }
       return void this.#settle()
     }
     const choice = this.#nextChoice(this.#last?.end.kind === 'answered' || this.#running.length > 0)

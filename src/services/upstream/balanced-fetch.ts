@@ -9,6 +9,7 @@ import type { BodyListener, HttpClient } from '../../runtime/http/client.ts'
 import type { Choice } from '../balancing/picker.ts'
 import { headerReader } from '../health/preference.ts'
 import {
+  isStreamType,
   type ResponseResult,
   resultOfGrpcStatus,
   resultOfHttpStatus,
@@ -30,9 +31,14 @@ export async function balancedFetch(
 ): Promise<Response> {
   const trace = traceHeaders(scope.span)
   let request = trace === undefined ? first : { ...first, headers: { ...first.headers, ...trace } }
+  const answered: Choice[] = []
   try {
     for (let redirects = 0; ; redirects++) {
-      const response = await balancedCall(context, scope, planOf(context, http, request, options))
+      const response = await balancedCall(
+        context,
+        scope,
+        planOf(context, http, request, options, answered),
+      )
       if (!redirectStatuses.has(response.status) || request.redirect === 'manual') return response
       const next = request.redirect === 'error' ? request : redirected(context, request, response)
       if (next === undefined) return response
@@ -41,7 +47,10 @@ export async function balancedFetch(
         new OutcomeUnknownError(`"${context.service}" answered with a redirect, but ${reason}`)
       if (request.redirect === 'error') throw failure('the option redirect is "error"')
       if (isStream(next.body)) throw failure('a streamed body cannot be sent again')
-      if (redirects === redirectsMax) throw failure(`${redirectsMax} have been followed already`)
+      if (redirects === redirectsMax) {
+        for (const { release } of answered) release?.blame()
+        throw failure(`${redirectsMax} have been followed already`)
+      }
       request = next
     }
   } catch (error) {
@@ -85,11 +94,13 @@ function repeatsOf(
   return method === 'PUT' || method === 'DELETE' ? 'in-turn' : 'never'
 }
 
+/** @param answered gets each choice whose endpoint answers well. */
 function planOf(
   { runtime: { clock }, preference, service }: CallContext,
   http: HttpClient,
   request: FetchRequest,
   { key, idempotent }: UpstreamCallOptions,
+  answered: Choice[],
 ): CallPlan<Response> {
   const { method, target: path, headers, signal, namedAddress } = request
   return {
@@ -109,12 +120,14 @@ function planOf(
           if (meaning.result === 'failed') {
             return void ended({ ...meaning, kind: 'answered', value })
           }
+          answered.push(choice)
           ended({ ...meaning, kind: 'streaming', value })
           return bodyListener(
             choice,
             meaning,
             clock.monotonicMs() - beganMs,
             isRpc({ header: (name) => headers[name] }),
+            choice.release !== undefined && !isStreamType(value.headers.get('content-type')),
           )
         },
         failed(error, isCallersFault) {
@@ -151,6 +164,7 @@ function bodyListener(
   meaning: ResponseResult,
   tookMs: number,
   hasRpcStatus: boolean,
+  isExpectedToEnd: boolean,
 ): BodyListener {
   let rpc: RpcResponse | undefined
   const inspect: BodyListener['inspect'] = (...head) => {
@@ -161,6 +175,9 @@ function bodyListener(
   choice.release?.count?.(tookMs)
   return {
     inspect: hasRpcStatus ? inspect : undefined,
+    abandoned() {
+      if (isExpectedToEnd) choice.release?.unserved?.()
+    },
     ended(failure) {
       const { result, isError, cause } = rpc?.result ?? meaning
       choice.finish(failure ? 'failed' : result, tookMs, isError, failure?.message ?? cause)

@@ -7,6 +7,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { escapedError, innerOutcomeOf, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, isRefusal } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import { isLoopback } from '../../runtime/tls/credentials.ts'
 import { headerReader } from '../health/preference.ts'
 import {
   grpcStatusNames,
@@ -42,6 +43,9 @@ const broken: Meaning = { kind: 'broken', result: 'failed', isError: true }
 const undelivered: Meaning = { ...broken, kind: 'undelivered' }
 /** A healthy HTTP/2 server refuses streams whenever it renews a connection (RFC 9113, section 8.7). */
 const refusedStream: Meaning = { ...undelivered }
+const noChannel: Meaning = { ...undelivered }
+const connectFailure = /connect E[A-Z]+ (\S+):(\d+)/
+const probeMs = 1_000
 /** grpc-js and Connect can report a server that dies as `CANCELLED`. Only the text differs from a cancellation by the caller. */
 const resetAsCancelled = /^1 CANCELLED: Call cancelled$|^\[canceled\] http\/2 stream closed/
 
@@ -84,13 +88,19 @@ export function balancedRun<Result>(
         })
         .then((value) => endOfValue(throwIfRefusal(value)))
         .finally(unwatch)
-        .then(ended, (thrown: unknown) => {
+        .then(ended, async (thrown: unknown) => {
           const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
-          const shown = meaningOf(error, address)
+          let shown = meaningOf(error, address)
+          if (
+            shown === noChannel &&
+            (await mayBeRelayed(context, error as ClientError, address, controller.signal))
+          )
+            shown = { ...answered, ...resultOfGrpcStatus(grpcStatusNames.indexOf('UNAVAILABLE')) }
           // The request that could not connect may have been the second one.
           const meaning = mayBeRedirected && shown.kind === 'undelivered' ? broken : shown
           if (meaning === refusedStream) choice.finish('cancelled', 0)
-          ended({ ...meaning, error, cause: errorMessage(error) })
+          const cause = (meaning.result === 'succeeded' && meaning.cause) || errorMessage(error)
+          ended({ ...meaning, error, cause })
         })
       return {
         isSent: true,
@@ -126,7 +136,8 @@ function meaningOf(thrown: unknown, address: string): Meaning {
     const { code, message } = error.cause ?? error
     if (code === 'ERR_HTTP2_STREAM_ERROR' && message?.endsWith('NGHTTP2_REFUSED_STREAM'))
       return refusedStream
-    if (isConnectFailure(error, address) || hasNoChannel(error, address)) return undelivered
+    if (isConnectFailure(error, address)) return undelivered
+    if (hasNoChannel(error, address)) return noChannel
     if (typeof error.code !== 'number' || error.metadata === undefined) return broken
     // Connect reports a reset connection as `aborted`, with Node's error as the cause.
     if (typeof error.cause?.code === 'string') return broken
@@ -153,15 +164,37 @@ function isConnectFailure(error: ClientError | undefined, address: string, depth
   return causes.every((cause) => isConnectFailure(cause, address, depth + 1))
 }
 
-/** grpc-js has no code for a call that never left. A server can relay such a text, but it then names another address. */
+/** grpc-js has no code for a call that never left. A server can relay such a text, see `mayBeRelayed`. */
 function hasNoChannel({ code, details = '', metadata }: ClientError, address: string): boolean {
   if (grpcStatusNames[Number(code)] !== 'UNAVAILABLE' || metadata?.getMap === undefined)
     return false
   if (Object.keys(metadata.getMap()).length > 0) return false
   if (details === `Name resolution failed for target dns:${address}`) return true
   if (!details.startsWith('No connection established')) return false
-  const [, host, port] = /connect E[A-Z]+ (\S+):(\d+)/.exec(details) ?? []
+  const [, host, port] = connectFailure.exec(details) ?? []
   return port === undefined || isAt(address, host, Number(port))
+}
+
+/**
+ * After a server has sent its headers, an error that it relays from its own dependency looks like one of our channel. Unless the
+ * text names this very endpoint, it is believed only if we cannot connect either. Never rejects.
+ */
+async function mayBeRelayed(
+  { runtime }: CallContext,
+  { details = '' }: ClientError,
+  address: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const [, host, port] = connectFailure.exec(details) ?? []
+  const named = `${host}:${port}`
+  if (details.endsWith(`dns:${address}`) || named === address || isLoopback(named)) return false
+  try {
+    const stream = await runtime.network.connect(address, { timeoutMs: probeMs, signal })
+    stream.destroy()
+    return stream.remote.replace(/[[\]]/g, '') !== named
+  } catch {
+    return false
+  }
 }
 
 /** Errors name the resolved address, so of an endpoint with a host name only the port can be compared. */

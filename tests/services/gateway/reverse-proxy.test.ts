@@ -30,6 +30,8 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     open: new Set<Forwarded>(),
     answers: [] as string[],
     reports: [] as unknown[],
+    /** How long each attempt has counted for. */
+    durationsMs: [] as number[],
   }
   const endpoints = mix.map((fault, index) => ({ ...endpointAt(fault), id: String(index) }))
   const inOrder: Picker = {
@@ -38,7 +40,11 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     pick(tried) {
       const endpoint = endpoints.find(({ id }) => !tried?.has(id)) ?? endpoints[0]
       seen.unfinished += 1
-      return endpoint && { endpoint, finish: () => void seen.unfinished-- }
+      function finish(_: string, tookMs: number): void {
+        seen.unfinished -= 1
+        seen.durationsMs.push(tookMs)
+      }
+      return endpoint && { endpoint, finish }
     },
   }
   function forward({ address, responded, ended }: ForwardRequest): Forwarded {
@@ -130,5 +136,12 @@ it('DS-2: when the client leaves, all attempts end and no other begins', async (
   await inVirtualTime(async (_, runtime) => {
     const seen = await run(runtime, 'GET', ['hung', 'hung', 'well'], 1_500)
     expect(seen).toMatchObject({ arrivals: 2, answers: [] })
+  })
+})
+
+it('a hedged attempt that had less time than the winner is not measured', async () => {
+  await inVirtualTime(async (_, runtime) => {
+    const { durationsMs } = await run(runtime, 'GET', ['slow', 'hung', 'hung'])
+    expect(durationsMs).toEqual([0, 0, expect.any(Number)])
   })
 })

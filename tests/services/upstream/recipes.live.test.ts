@@ -7,9 +7,10 @@ import { Code, ConnectError, createClient } from '@connectrpc/connect'
 import { connectNodeAdapter, createConnectTransport } from '@connectrpc/connect-node'
 import * as grpc from '@grpc/grpc-js'
 import axios from 'axios'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { read } from '../../docs/samples.ts'
 import { backend } from '../gateway/fixture.ts'
+import { grpcServer as rawGrpcServer } from '../gateway/grpc-fixture.ts'
 import { refusing, upstreamTo } from './fixture.ts'
 
 const file = create(FileDescriptorProtoSchema, {
@@ -34,7 +35,12 @@ function recipe(heading: string, users: object) {
     users,
     axios,
     Users,
-    UsersClient,
+    UsersClient: class extends UsersClient {
+      constructor(...given) {
+        super(...given)
+        onTestFinished(() => this.close())
+      }
+    },
     createClient,
     createConnectTransport,
     credentials: grpc.credentials,
@@ -126,4 +132,39 @@ it('the global fetch in run: repeats a refused POST, but not one whose redirect 
   await expect(post(`127.0.0.1:${closing.address().port}`)).rejects.toThrow('fetch failed')
   await post(await refusing())
   expect(arrived).toEqual(['closing', 'other'])
+})
+
+it('grpc-js: a call is not repeated if its server relays "No connection established"', async () => {
+  let arrivals = 0
+  const relaying = await rawGrpcServer({
+    '/Users/Get'(call, done) {
+      arrivals += 1
+      call.sendMetadata(new grpc.Metadata())
+      done({
+        code: grpc.status.UNAVAILABLE,
+        details: 'No connection established. Last error: null',
+      })
+    },
+  })
+  const { users } = upstreamTo([relaying])
+  const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
+  await expect(getUser('7')).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
+  expect(arrivals).toBe(1)
+
+  const unnamed = { code: 14, details: 'No connection established', metadata: new grpc.Metadata() }
+  const down = upstreamTo([await refusing()]).users.run(() => Promise.reject(unnamed))
+  await expect(down).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('grpc-js: the channel to a server that is down keeps reconnecting', async () => {
+  let connections = 0
+  const resetting = createServer().on('connection', (socket) => {
+    connections += 1
+    socket.destroy()
+  })
+  const getUser = recipe('grpc-js', upstreamTo([await backend(resetting)]).users)
+  await expect(getUser('7')).rejects.toThrow()
+  connections = 0
+  // With the default backoff, this takes over a minute.
+  await vi.waitUntil(() => connections >= 8, { timeout: 40_000 })
 })

@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { createServer, IncomingMessage, type Server, ServerResponse } from 'node:http'
 import { createServer as createHttp2Server, type Http2Session } from 'node:http2'
-import type { AddressInfo, Socket } from 'node:net'
+import { type AddressInfo, Server as NetServer, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
@@ -34,6 +34,7 @@ export async function httpServer(
   const exchanges = httpExchanges(options, options.accept)
   const sockets = new Set<Socket>()
   const sessions = new Set<Http2Session>()
+  let isInGrace = false
   const take: HttpExchanges['take'] = (request, response) => {
     if (!intercept?.(request, response)) exchanges.take(request, response)
     else if (request.headers.expect !== undefined && !response.headersSent) response.writeContinue()
@@ -52,7 +53,7 @@ export async function httpServer(
   // The server of HTTP/1 keeps the port, because it enforces its timeouts only while it listens.
   const [parseHttp1] = http1.listeners('connection')
   const dispatch: Dispatch = (socket, isHttp2) => {
-    if (!http1.listening) socket.destroy()
+    if (!http1.listening && (isHttp2 || !isInGrace)) socket.destroy()
     else if (isHttp2) {
       // A session learns only from `close` that its peer has left.
       socket.allowHalfOpen = false
@@ -78,10 +79,23 @@ export async function httpServer(
   http1.on('error', () => {})
   const { address, port } = http1.address() as AddressInfo
 
-  function drain(): void {
+  async function drain(graceMs: number): Promise<void> {
     exchanges.drain()
-    http1.close()
     for (const session of sessions) session.close()
+    if (graceMs > 0) {
+      isInGrace = true
+      await new Promise<void>((resolve) => {
+        // A request that has arrived while the event loop was busy is read before the connections close.
+        const timer = setTimeout(() => setImmediate(resolve), graceMs)
+        // Unlike the `close` of an HTTP server, this one leaves idle connections open.
+        NetServer.prototype.close.call(http1, () => {
+          clearTimeout(timer)
+          resolve()
+        })
+      })
+    }
+    isInGrace = false
+    http1.close()
   }
 
   return {
@@ -93,7 +107,7 @@ export async function httpServer(
     },
     drain,
     async close() {
-      drain()
+      await drain(0)
       // The last HTTP/2 frames are sent in the next tick.
       await new Promise(setImmediate)
       const closings = [...sockets].map(

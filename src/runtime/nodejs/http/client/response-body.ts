@@ -100,6 +100,7 @@ export class ResponseBody {
   #onAbort(signal: AbortSignal): void {
     const mayBeEndless = this.#hasBytes && this.#message.headers['content-length'] === undefined
     const isLate = this.#isAwaited && !mayBeEndless && isTimeout(signal)
+    if (this.#isAwaited && !isLate) this.#listener?.abandoned?.()
     this.abort(signal.reason, isLate ? new Error('the response did not end in time') : undefined)
   }
 

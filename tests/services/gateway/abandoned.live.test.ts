@@ -1,0 +1,95 @@
+/** Requests that a client gives up on, or that cross a shutdown. */
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { expect, it, onTestFinished } from 'vitest'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { holdfast } from '../../../src/node/index.ts'
+import {
+  gateway,
+  powerOfTwo,
+  registration,
+  rollout,
+  upstream,
+} from '../../../src/services/index.ts'
+import { backend, front, sendRequest, until } from './fixture.ts'
+
+it('serves a POST on a connection that was idle when the shutdown began', async () => {
+  const { gateway, url } = await front([await backend((_, response) => response.end('done'))])
+  const socket = connect(Number(new URL(url).port), '127.0.0.1')
+  const post = 'POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\n\r\n'
+  socket.write(post)
+  await once(socket, 'data')
+  const stopped = gateway.stop({ drainMs: 600_000 })
+  await new Promise(setImmediate)
+  socket.write(post)
+  expect(await text(socket)).toMatch(/^HTTP\/1.1 200.*connection: close.*done$/is)
+  await stopped
+})
+
+it('avoids an endpoint that its clients give up on, without ejecting it', async () => {
+  let caller = new AbortController()
+  let frozenCalls = 0
+  const frozen = await backend(() => {
+    frozenCalls += 1
+    caller.abort()
+  })
+  const well = await backend((_, response) => response.end())
+  const { url, inFlight, events } = await front([frozen, well], { balancer: powerOfTwo() })
+  for (let call = 0; call < 60; call++) {
+    caller = new AbortController()
+    await sendRequest(url, undefined, { signal: caller.signal }).catch(() => {})
+    await until(() => inFlight() === 0)
+  }
+  expect(frozenCalls).toBeLessThan(10)
+  expect(events).not.toContain('endpointEjected')
+})
+
+it.each([
+  ['gateway', '/stall', 'rolled-back'],
+  ['gateway', '/events', 'committed'],
+  ['upstream', '/stall', 'rolled-back'],
+  ['upstream', '/events', 'committed'],
+  ['upstream', '/loop', 'rolled-back'],
+])('a rollout behind the %s, if only the canary has %s: %s', async (via, path, status) => {
+  const { folder } = await front([])
+  function nodeOf(process: string, release?: string) {
+    const otherwise = sqlite(`${folder}/rollout.db`)
+    const node = holdfast({ namespace: 'shop', otherwise, process, release, observe: [] })
+    onTestFinished(() => node.stop({ drainMs: 0 }))
+    return node
+  }
+  const [present, next, node] = [nodeOf('a', 'a'), nodeOf('b', 'b'), nodeOf('caller')]
+  registration(present, 'web', { address: await backend((_, response) => response.end()) })
+  const address = await backend((_, response) => {
+    if (path === '/loop') return void response.writeHead(302, { location: path }).end()
+    const type = path === '/events' ? 'text/event-stream' : 'application/json'
+    response.writeHead(200, { 'content-type': type }).write(' ')
+  })
+  registration(next, 'web', { address })
+  const canary = rollout(node, 'web', {
+    service: 'web',
+    percents: [100],
+    everyMs: 100,
+    callsMin: 40,
+    healthy: ({ errorShare }) => errorShare < 0.2,
+  })
+  const proxy = gateway(node, 'front', {
+    listen: '127.0.0.1:0',
+    routes: [{ path: '/*', to: 'web' }],
+  })
+  const web = upstream(node, 'web', { timeoutMs: 90_000 })
+  for (const one of [present, next, node]) await one.start()
+  await canary.begin({ release: 'b' }, { id: 'b' })
+  async function call(): Promise<void> {
+    const caller = new AbortController()
+    const send = via === 'gateway' ? fetch : web.fetch
+    const { body } = await send(`http://${proxy.address}${path}`, { signal: caller.signal })
+    for await (const _ of body) setImmediate(() => caller.abort())
+  }
+  await until(async () => {
+    await call().catch(() => {})
+    return (await canary.find('b'))?.end
+  })
+  expect((await canary.find('b'))?.end?.status).toBe(status)
+})

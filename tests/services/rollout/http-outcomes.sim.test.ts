@@ -1,0 +1,74 @@
+/** What a rollout and a balancer make of slow and rejected calls of an upstream. */
+import { expect, it } from 'vitest'
+import { sleep } from '../../../src/runtime/sleep.ts'
+import { registration, rollout, upstream } from '../../../src/services/index.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+
+/** The duration of a call and its status, from a random fraction. */
+type Server = (fraction: number) => readonly [tookMs: number, status: number]
+
+const quick: Server = () => [5, 200]
+const oftenSlow: Server = (fraction) => [fraction < 0.3 ? 500 : 5, 200]
+const rejecting =
+  (share: number, status: number): Server =>
+  (fraction) => [1, fraction < share ? status : 200]
+
+async function answer({ runtime }, server: Server): Promise<void> {
+  const [tookMs, status] = server(runtime.random.fraction('test'))
+  await sleep(runtime.timers, tookMs)
+  if (status !== 200) throw Object.assign(new Error('rejected'), { response: { status } })
+}
+
+it.each<[string, Server, Server, string]>([
+  ['both releases lose hedges', oftenSlow, oftenSlow, 'committed'],
+  ['only the canary loses hedges', quick, oftenSlow, 'rolled-back'],
+  ['the canary answers only 404', quick, rejecting(1, 404), 'rolled-back'],
+  ['the canary answers only 429', quick, rejecting(1, 429), 'rolled-back'],
+  ['the canary rejects some calls', quick, rejecting(0.2, 400), 'committed'],
+  ['both releases reject most calls', rejecting(0.9, 404), rejecting(0.9, 404), 'committed'],
+])('a rollout in which %s', (_, present, next, status) =>
+  withNode(async ({ node, another }) => {
+    const hosts = ['a1', 'a2', 'b1'].map((process) => {
+      const runtime = { ...node.runtime, identity: { ...node.runtime.identity, process } }
+      const host = another({ release: process[0], runtime })
+      registration(host, 'users', { address: `${process}:80` })
+      return host
+    })
+    const canary = rollout(node, 'users', {
+      service: 'users',
+      percents: [50, 100],
+      everyMs: 2_000,
+      callsMin: 100,
+      healthy: ({ errorShare }) => errorShare < 0.05,
+    })
+    const users = upstream(node, 'users', { timeoutMs: 900, ejectSlow: false })
+    for (const one of [...hosts, node]) await one.start()
+    await canary.begin({ release: 'b' }, { id: 'b' })
+    await sleep(node.runtime.timers, 1_000)
+    const call = () =>
+      users.run(({ address }) => answer(node, address[0] === 'a' ? present : next), {
+        idempotent: true,
+      })
+    for (let round = 0; round < 100 && !(await canary.find('b'))?.end; round++) {
+      await Promise.allSettled(Array.from({ length: 20 }, call))
+      await sleep(node.runtime.timers, 200)
+    }
+    expect((await canary.find('b'))?.end?.status).toBe(status)
+    for (const host of hosts) await host.stop()
+  })(),
+)
+
+it(
+  'an endpoint that answers 429 at once gets less than its share',
+  withNode(async ({ node }) => {
+    const users = upstream(node, 'users', { endpoints: ['a:80', 'b:80', 'c:80'], timeoutMs: 900 })
+    const calls = Array.from({ length: 300 }, async (_, index) => {
+      await sleep(node.runtime.timers, index * 20)
+      await users.run(({ address }) =>
+        answer(node, address === 'a:80' ? rejecting(1, 429) : () => [100, 200]),
+      )
+    })
+    const rejected = (await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected')
+    expect(rejected.length).toBeLessThan(50)
+  }),
+)
