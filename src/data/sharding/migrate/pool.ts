@@ -42,6 +42,9 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   const { context, progress, session } = transaction
   const { set } = context
   requireWritable(transaction)
+  // As in `exclusively`. The databases that the transaction has used already keep their level.
+  if (context.engine === 'mysql' && !transaction.characteristics.isolation)
+    transaction.characteristics = { ...transaction.characteristics, isolation: 'read committed' }
   await ensureJournal(set)
   await recover(set, await peekJournal(set), session.signal)
   for (const shard of sortedShards(set)) {

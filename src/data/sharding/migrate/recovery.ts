@@ -153,11 +153,13 @@ export async function exclusively<Result>(
   isAtomic: boolean,
   work: (state: JournalState) => Promise<Result>,
 ): Promise<Result> {
-  for (const shard of isAtomic ? shards : [])
-    await ask(
-      shard,
-      shard.dialect.name === 'mysql' ? 'BEGIN' : 'BEGIN ISOLATION LEVEL READ COMMITTED',
-    )
+  // With a snapshot from the read of the journal, a write would fail on every row that the application has changed since.
+  const level = 'ISOLATION LEVEL READ COMMITTED'
+  for (const shard of isAtomic ? shards : []) {
+    const isMysql = shard.dialect.name === 'mysql'
+    if (isMysql) await ask(shard, `SET TRANSACTION ${level}`)
+    await ask(shard, isMysql ? 'BEGIN' : `BEGIN ${level}`)
+  }
   const unlock = await lockAll(set, shards, isAtomic)
   const state = await readJournal(set, shards)
   const result = await work(state)

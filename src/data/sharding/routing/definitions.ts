@@ -9,7 +9,7 @@ import type { QueryCatalog } from '../query/logical-catalog.ts'
 import { queryPrimaries, type RoutedCall, type TextRow, textRows } from './call.ts'
 import { literalSql } from './schema.ts'
 
-const definitionsSql = {
+export const definitionsSql: Record<'postgres' | 'mysql', Record<Kind, string>> = {
   postgres: {
     view: `SELECT pg_get_viewdef(oid) FROM pg_class WHERE relkind IN ('v', 'm') AND oid >= 16384 AND lower(relname) =`,
     function: `SELECT CASE WHEN lanname NOT IN ('sql', 'plpgsql') THEN NULL WHEN prosrc = '' THEN pg_get_functiondef(p.oid) ELSE prosrc END

@@ -16,6 +16,8 @@ import { executeLookup } from './lookup.ts'
 import { hasUnion, namesOf, rewritten } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
 import { executeRead } from './read.ts'
+import { requireNoSequence } from './sequences.ts'
+import { requireLocalEffects } from './unsharded-writes.ts'
 import { shardKeysOf } from './values.ts'
 import { executeCompound } from './writes/compound.ts'
 import { executeInsert } from './writes/insert.ts'
@@ -40,12 +42,14 @@ export async function executeStatement(
   const hidden = plan.unsharded || plan.functions[0] ? await checkDefinitions(call) : 'none'
   if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
   if (plan.hasRowAddress) requireOneTable(call)
+  if (plan.sequenceCalls[0] && plan.sharded[0]) requireNoSequence(plan)
   requireComparableScores(call)
   const changes = plan.targets.size > 0 || plan.locking.length > 0
   if (plan.sharded.length > 0) return withIntegerTypes(call, changes ? executeFenced : executePlain)
   if (plan.sources.some(({ kind }) => kind === 'broadcast'))
     return changes ? access.broadcast(asWritten(call)) : executeRead(call)
-  return changes ? executeUnsharded(call, true) : access.tableless(request)
+  if (changes) return executeUnsharded(call, true)
+  return plan.sequenceCalls[0] ? access.unsharded(request, false) : access.tableless(request)
 }
 
 /** Reads the catalog through the session, whose transaction may hold the last free connection. */
@@ -94,11 +98,13 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
   const { unsharded, statement } = plan
   const other =
     plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
-  if (other === undefined)
+  if (other === undefined) {
+    await requireLocalEffects(call)
     return access.unsharded(
       asWritten(call),
       isWrite || plan.targets.size > 0 || plan.locking.length > 0,
     )
+  }
   const name = unsharded && statement.text.slice(unsharded.reference.start, unsharded.reference.end)
   // A misspelled table gets the database's own error.
   if (name) await access.unsharded({ text: `SELECT 1 FROM ${name} WHERE 1 = 0`, values: [] }, false)

@@ -32,6 +32,8 @@ export interface Plan extends Analysis {
   readonly locking: readonly Query[]
   /** The user-defined functions that it calls. */
   readonly functions: readonly string[]
+  /** Its calls of `nextval()`. */
+  readonly sequenceCalls: readonly SyntaxNode[]
   /** The folded names of the columns that it can read, or `undefined` for all. */
   readonly columns: ReadonlySet<string> | undefined
   /** Whether it names `ctid` of Postgres, which repeats in each physical table. */
@@ -88,6 +90,7 @@ function createPlan(schema: Schema, statement: Plan['statement']): Plan {
     unsharded: analysis.sources.find(({ kind }) => kind === 'unsharded'),
     locking: queries.filter(({ locking }) => locking),
     functions: calls.filter((name) => catalog.userFunctions.has(name)),
+    sequenceCalls: nodes.filter((node) => node.kind === 'call' && node.name === 'nextval'),
     columns: namedColumns(analysis, nodes),
     hasRowAddress:
       schema.isPostgres &&

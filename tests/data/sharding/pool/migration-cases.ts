@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { trigger } from '../../resharding/schema-cases.ts'
 import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
 import { type PoolFixture, range, rowsOf } from './fixture.ts'
 
@@ -52,6 +53,53 @@ export function migrationCases(fixture: PoolFixture): void {
     )
     await fixture.same('SELECT note_count()')
   })
+
+  it('refuses a write to an unsharded table whose triggers or foreign keys reach the shards', async () => {
+    const { engine } = fixture
+    const { refused, same } = await fixture.open({
+      tableShards: 0,
+      shards: { tables: { seats: 'user_id' } },
+      schema: [
+        ...['signups', 'invites', 'plans', 'visits'].map(
+          (name) => `CREATE TABLE ${name} (id int PRIMARY KEY)`,
+        ),
+        'CREATE TABLE seats (user_id int PRIMARY KEY, plan_id int, FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE)',
+        ...[
+          ['signups', "INSERT INTO users (id, email) VALUES (NEW.id, '')"],
+          ['invites', 'INSERT INTO signups VALUES (NEW.id)'],
+          ['visits', "INSERT INTO notes SELECT id, 'from users' FROM products"],
+        ].flatMap(([name, body]) => trigger(engine, `on_${name}`, `AFTER INSERT ON ${name}`, body)),
+      ],
+    })
+    await refused('INSERT INTO signups VALUES (50)', /trigger on signups uses users/)
+    await refused('INSERT INTO invites VALUES (51)', /trigger on invites uses users/)
+    await refused('DELETE FROM plans', /seats refers to plans.*broadcast/)
+    await same('SELECT * FROM plans')
+    await same('INSERT INTO visits VALUES (1)')
+  })
+
+  it.runIf(fixture.engine === 'mariadb').each(['migrate()', 'a runner'])(
+    'lets %s update rows that the application has changed meanwhile',
+    async (caller) => {
+      const { shop } = await emptyShop(fixture.engine, fixture.serverUrl)
+      await shop.migrate(schema)
+      const text = 'UPDATE orders SET cents = cents + 100'
+      const isWaiting =
+        "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'UPDATE%orders_1%+ 100'"
+      await fixture.withConnection(shop.pool(), async (application) => {
+        await application.query('BEGIN')
+        await application.query('UPDATE orders SET cents = 8 WHERE user_id = 7')
+        const commit = vi
+          .waitUntil(async () => (await rowsOf(fixture.twin, isWaiting))[0], 60_000)
+          .then(() => application.query('COMMIT'))
+        const runner = shop.pool({ forMigrations: true })
+        await Promise.all([caller === 'a runner' ? runner.query(text) : shop.migrate(text), commit])
+      })
+      expect(await rowsOf(shop.pool(), 'SELECT cents FROM orders WHERE user_id = 7')).toEqual([
+        { cents: 108 },
+      ])
+    },
+  )
 
   it('does not warn of the guard of tables that are missing', async () => {
     const { shop, node } = await emptyShop(fixture.engine, fixture.serverUrl)
@@ -123,6 +171,26 @@ export function sequenceCases(fixture: PoolFixture): void {
     connect.mockRestore()
     expect(await rowsOf(pool, 'SELECT DISTINCT id FROM tickets')).toHaveLength(4)
   })
+
+  it.runIf(fixture.engine === 'postgres')(
+    'draws numbers in the default database only',
+    async () => {
+      const { pool, atomic, refused, usersIn, withConnection } = fixture
+      await pool.query('CREATE SEQUENCE invoices START 500')
+      for (const text of [
+        "UPDATE orders SET cents = nextval('invoices') WHERE user_id = 1",
+        "INSERT INTO orders (id, user_id, cents) VALUES (900, 1, nextval('invoices'))",
+        "SELECT nextval('invoices') FROM users",
+      ])
+        await refused(text, /nextval.*would repeat/)
+      await pool.query("SELECT nextval('invoices')")
+      const ids = await withConnection(atomic, async (connection) => {
+        await connection.query(`BEGIN; SELECT 1 FROM users WHERE id = ${usersIn.b[0]} FOR UPDATE`)
+        return rowsOf(connection, "INSERT INTO users VALUES (nextval('invoices'), '') RETURNING id")
+      })
+      expect(ids).toEqual([{ id: 501 }])
+    },
+  )
 
   it.runIf(fixture.engine === 'postgres')('keeps the offsets of sequences', async () => {
     const { shop, pool } = fixture
