@@ -140,6 +140,7 @@ export async function controlResharding(
 
   while (!signal.aborted) {
     try {
+      await untilAborted(recoverAbandoned(set, signal), signal)
       if (ownership.outcome === undefined) {
         await move(await claimMap(set, ownership, signal), goalOf(ownership.state))
         await ownership.resolve(committed, ownership.state)
@@ -149,7 +150,6 @@ export async function controlResharding(
     } catch (error) {
       if (signal.aborted) break
       await onFailure(error)
-      if (overruns > 0) await recoverAbandoned(set, signal)
       await sleep(runtime.timers, exponentialMs(backoff, ++failures), { signal }).catch(() => {})
     }
   }

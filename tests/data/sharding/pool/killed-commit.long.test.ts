@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { duringResharding } from './commit-cases.ts'
 import { poolSuite, rowsOf } from './fixture.ts'
 import { openShop } from './shop.ts'
@@ -10,27 +10,27 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
   poolSuite(engine, (fixture) => {
     duringResharding(fixture)
 
-    it.runIf(engine === 'postgres')(
-      'lets the mover end a branch that no pool recovers',
-      async () => {
-        const { shop, node, urls, usersIn, definition, real, close } = await openShop(
-          engine,
-          fixture.serverUrl,
-        )
-        onTestFinished(close)
-        const writes = [usersIn.a[0], usersIn.b[0]].map((user) => rename(user, 'lost'))
-        const input = { engine, namespace: node.namespace, urls, tables: definition.tables, writes }
-        const prepared = 'SELECT 1 FROM pg_prepared_xacts WHERE database = current_database()'
-        for (let answers = 1; (await rowsOf(real.b, prepared)).length === 0; answers++) {
-          const program = new URL('killed-commit.mjs', import.meta.url)
-          await once(
-            fork(program, [JSON.stringify({ ...input, answers })], { execArgv: [] }),
-            'exit',
-          )
-        }
-        expect(await shop.resharding.run({ databases: ['a'] })).toEqual({ status: 'committed' })
-      },
-    )
+    it('lets the mover end a branch that no pool recovers', async () => {
+      const { shop, node, urls, usersIn, definition, real, close } = await openShop(
+        engine,
+        fixture.serverUrl,
+      )
+      onTestFinished(close)
+      const writes = [usersIn.a[0], usersIn.b[0]].map((user) => rename(user, 'lost'))
+      const input = { engine, namespace: node.namespace, urls, tables: definition.tables, writes }
+      const prepared =
+        engine === 'postgres'
+          ? 'SELECT 1 FROM pg_prepared_xacts WHERE database = current_database()'
+          : 'XA RECOVER'
+      for (let answers = 1; (await rowsOf(real.b, prepared)).length === 0; answers++) {
+        const program = new URL('killed-commit.mjs', import.meta.url)
+        await once(fork(program, [JSON.stringify({ ...input, answers })], { execArgv: [] }), 'exit')
+      }
+      // The branch is in the target, where it causes no overrun of a pause.
+      const event = vi.spyOn(node.observer, 'event')
+      expect(await shop.resharding.run({ databases: ['b'] })).toEqual({ status: 'committed' })
+      expect(event).toHaveBeenCalledWith('branchRecovered', expect.anything())
+    })
 
     it('commits all or nothing if its process is killed after any statement of a commit', async () => {
       const { node, urls, usersIn, definition, pool } = fixture

@@ -124,7 +124,7 @@ export function createRecoveryScan(set: ShardSet): () => Promise<void> {
   }
 }
 
-/** For a mover that is kept waiting. No process with an atomic pool may be left to end the branches of one that crashed. */
+/** For a mover, which their locks would block. No process with an atomic pool may be left to end the branches of one that crashed. */
 export async function recoverAbandoned(set: ShardSet, signal: AbortSignal): Promise<void> {
   const stores = [...set.shards.values()].map((shard) => branchStoreOf(set, shard))
   // Where they cannot be listed, no atomic pool has started. The mover reports a database that is down.
