@@ -121,6 +121,8 @@ export class SplitSession implements PoolSession {
       const options = { names, isInTransaction: false }
       const { result, values } = await evaluateSettings(this.#engine, tx, request, options)
       this.#settings = new Map([...this.#settings, ...values])
+      // On MySQL, the value can come from a function that writes.
+      if (request.text.includes('(')) this.#reads.noteWrite()
       return result
     })
   }

@@ -88,6 +88,14 @@ export async function expectPoolSplitting(pair) {
     for (const text of ['BEGIN', 'DECLARE c CURSOR FOR SELECT 1', 'FETCH c', 'CLOSE c', 'COMMIT'])
       await client.query(text)
   }
+  if (pair.primary.dialect === 'mysql') {
+    await pool.query('DELETE FROM notes')
+    await eventually(() => look(pool)).toEqual([onReplica, '0'])
+    await pair.replay(false)
+    await client.query('SET @added = add_note()')
+    expect(await look(pool)).toEqual([onPrimary, '1'])
+    await pair.replay(true)
+  }
   const [setZone, readZone, zone] = sql.zone
   await client.query(setZone)
   await eventually(() => firstRow(client, `SELECT ${sql.port}, ${readZone}`)).toEqual([
