@@ -55,6 +55,25 @@ export function schemaCases(fixture: Fixture): void {
     await expect(b.ask('INSERT INTO addresses VALUES (999, 999)')).rejects.toThrow(/foreign key/i)
   })
 
+  it.runIf(engine === 'mysql')(
+    'OR-4: a negative zero moves, and so does a DECIMAL in JSON unless it would lose digits',
+    async () => {
+      const { a, start } = await moving(
+        fixture,
+        { points: 'user_id' },
+        ['CREATE TABLE points (user_id INT PRIMARY KEY, x DOUBLE, y FLOAT, doc JSON)'],
+        [
+          `INSERT INTO points SELECT n, -0e0, -0e0, JSON_ARRAY(IF(n = 1, 12345678901234567890.12, 1.50)) FROM ${numbers(20)}`,
+        ],
+      )
+      const { expectRefused } = await start()
+      const remedy = 'UPDATE points SET doc = CAST(doc AS CHAR)'
+      await expectRefused(/DECIMAL.*SET doc = CAST\(doc AS CHAR\)/)
+      await a.ask(remedy)
+      await (await start()).expectMoved()
+    },
+  )
+
   it('OR-4: a target without a trigger or a default of the source is refused', async () => {
     const log = 'CREATE TABLE log (id INT)'
     const { a, b, start } = await moving(

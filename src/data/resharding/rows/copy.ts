@@ -64,7 +64,14 @@ export function selectKeys(
   }
 }
 
+/** MySQL keeps a DECIMAL in a document, but reads every fraction in a text as a double. */
+function jsonHint({ shard, schema }: Side, table: string): string {
+  const column = schema.catalog.get(table)?.find(({ type }) => type === 'json')?.name
+  if (shard.dialect.name !== 'mysql' || column === undefined) return ''
+  return `; if a JSON column has DECIMAL values, first turn them into doubles, as with UPDATE ${table} SET ${column} = CAST(${column} AS CHAR)`
+}
+
 export const changedByTargetError = ({ target }: CopyContext, table: string): Error =>
   new CorruptDataError(
-    `"${target.shard.name}" has changed rows of ${table} that were copied to it, as a trigger would`,
+    `"${target.shard.name}" has changed rows of ${table} that were copied to it, as a trigger would${jsonHint(target, table)}`,
   )

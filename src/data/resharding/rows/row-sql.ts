@@ -34,13 +34,19 @@ export function joinBalanced(parts: readonly string[], operator: string): string
 function mysqlLiteral(column: string, type: string): string {
   const unlessNull = (literal: string): string => `IF(${column} IS NULL, 'NULL', ${literal})`
   // The server prints only six digits of a FLOAT.
-  if (type.startsWith('float')) return unlessNull(`CONCAT(CAST(${column} AS DOUBLE))`)
-  if (/^(\w*int|decimal|double|year)\b/.test(type) && !/^\w*point/.test(type))
+  const number = `CONCAT(${type.startsWith('float') ? `CAST(${column} AS DOUBLE)` : column})`
+  // It would read -0 as an integer, which has no sign.
+  if (/^(float|double)/.test(type)) return unlessNull(`IF(${number} = '-0', '-0e0', ${number})`)
+  if (/^(\w*int|decimal|year)\b/.test(type) && !/^\w*point/.test(type))
     return unlessNull(`CONCAT(${column})`)
   if (/^(date|time)/.test(type)) return unlessNull(`CONCAT('''', ${column}, '''')`)
   if (type.startsWith('bit')) return unlessNull(`CONCAT(${column} + 0)`)
-  if (/^(\w*char|\w*text|enum|set|json|uuid|inet\d)\b/.test(type))
-    return unlessNull(`CONCAT('_utf8mb4 x''', HEX(CONVERT(${column} USING utf8mb4)), '''')`)
+  const text = (value: string): string =>
+    unlessNull(`CONCAT('_utf8mb4 x''', HEX(CONVERT(${value} USING utf8mb4)), '''')`)
+  // The target reads the DECIMAL 1.50 as the double 1.5. If that loses digits, the checksums differ.
+  const reread = `CAST(CONVERT(${column} USING utf8mb4) AS JSON)`
+  if (type === 'json') return text(`IF(${reread} = ${column}, ${reread}, ${column})`)
+  if (/^(\w*char|\w*text|enum|set|uuid|inet\d)\b/.test(type)) return text(column)
   return unlessNull(`CONCAT('x''', HEX(${column}), '''')`)
 }
 
