@@ -25,10 +25,10 @@ function loadedBy(code: string): string[] {
   return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
 }
 
-it("import 'holdfast' loads fewer than 72 modules", () => {
+it("import 'holdfast' loads fewer than 73 modules", () => {
   const loaded = loadedBy("import 'holdfast'")
   expect(loaded).toContainEqual(expect.stringMatching(/\/dist\/index\.js$/))
-  expect(loaded.length).toBeLessThan(72)
+  expect(loaded.length).toBeLessThan(73)
   // What only some programs need is loaded when they first use it.
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
 })

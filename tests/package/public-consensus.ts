@@ -47,6 +47,9 @@ export function ofConsensus(node: HoldfastNode): Pick<Made, 'calls' | 'objects'>
       only(apply),
       options({ signal, consistency: optional(only('eventual')) }),
     ]),
+    'stateMachine().backup': row(machine.backup, () => [
+      options({ signal, consistency: optional(only('eventual')) }),
+    ]),
     'stateMachine().changeMembers': row(machine.changeMembers, () => [only(members)]),
   }
   return { calls, objects: { 'consensus()': tender, 'stateMachine()': machine } }

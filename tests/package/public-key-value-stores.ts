@@ -26,7 +26,7 @@ export function ofKeyValueStores(node: HoldfastNode): Pick<Made, 'calls' | 'obje
       (page) => codes.list(page)[Symbol.asyncIterator]().next(),
       () => [options({ prefix, after: prefix, limit: number, signal })],
     ),
-    'store().clear': row(codes.clear, () => [options({ prefix })]),
+    'store().clear': row(codes.clear, () => [options({ prefix: key })]),
   }
   return { calls, objects: { 'store()': codes } }
 }
