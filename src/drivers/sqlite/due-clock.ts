@@ -47,8 +47,10 @@ export function createDueClock(clock: Clock): () => ClockReading {
   let latestMs = 0
   let latestMonotonicMs = 0
   return () => {
+    // In the other order, a pause between the two readings would set this clock ahead for good.
+    const wallMs = Math.floor(clock.wallMs())
     const monotonicMs = Math.floor(clock.monotonicMs())
-    latestMs = Math.max(Math.floor(clock.wallMs()), latestMs + monotonicMs - latestMonotonicMs)
+    latestMs = Math.max(wallMs, latestMs + monotonicMs - latestMonotonicMs)
     latestMonotonicMs = monotonicMs
     return { wallMs: latestMs, monotonicMs, bootId: clock.bootId }
   }
