@@ -2,6 +2,8 @@
  * The backup of a state machine, which is a stored format.
  */
 import { FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { digestOf } from './digest.ts'
 import { exactJson } from './json.ts'
 
 /** What `backup()` returns. Store it as JSON, and pass it as `restore` without changes. It is not encrypted. */
@@ -18,13 +20,19 @@ export interface StateMachineBackup<State = unknown> {
   readonly ids: readonly unknown[]
 }
 
+export interface StoredBackup extends StateMachineBackup {
+  /** Of `state`, if there are `marks`, because they depend on the order of its properties. */
+  readonly checksum?: string
+}
+
 /** @returns the backup as JSON. @throws {InvalidArgumentError} @throws {FormatTooNewError} */
 export function validateBackup(
+  node: HoldfastNode,
   subject: string,
-  backup: StateMachineBackup,
+  backup: StoredBackup,
   ownVersion: number,
 ): string {
-  const { format, version, state, marks, ids } = backup ?? {}
+  const { format, version, state, marks, checksum, ids } = backup ?? {}
   if (format > 1 || version > ownVersion) {
     throw new FormatTooNewError(
       `restore of ${subject} has version ${version} in format ${format}; this process knows version ${ownVersion} in format 1`,
@@ -39,5 +47,11 @@ export function validateBackup(
       `restore of ${subject} is no backup; expected what backup() returned, parsed if it was stored as JSON`,
     )
   }
-  return exactJson(`restore of ${subject}`, { version, state, marks, ids })
+  const json = exactJson(`restore of ${subject}`, { version, state, marks, ids })
+  if (checksum !== undefined && checksum !== digestOf(node, JSON.stringify(state))) {
+    throw new InvalidArgumentError(
+      `the state in restore of ${subject} was edited, or its properties were reordered; expected what backup() returned. Store a backup as text, because a type such as jsonb sorts properties`,
+    )
+  }
+  return json
 }

@@ -153,7 +153,9 @@ export function stateMachine<State, Command, Result>(
     initial,
     apply,
     restore:
-      options.restore === undefined ? undefined : validateBackup(subject, options.restore, version),
+      options.restore === undefined
+        ? undefined
+        : validateBackup(node, subject, options.restore, version),
     isVerified: true,
   }
   return node.part('state machine', name, options, () =>
@@ -194,13 +196,13 @@ function createStateMachine<State, Command, Result>(
       return (await submit(command, { id, signal, isRepeatable: id !== undefined })) as Result
     },
     async read(select, options) {
-      requireFunction('look', select)
+      requireFunction('select', select)
       return readReplica('read', options, ({ state }) => {
         const result = readState(state as State, select)
         // The caller is told below that a promise is no JSON.
         catchRejection(result, () => {})
         return typeof result === 'object'
-          ? JSON.parse(exactJson('what look returns', result))
+          ? JSON.parse(exactJson('what select returns', result))
           : result
       })
     },

@@ -9,6 +9,7 @@ import {
   type StateMachineOptions,
   stateMachine,
 } from '../../../src/coordination/index.ts'
+import { refuse } from '../../../src/errors.ts'
 import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { inVirtualTime, type World } from '../../../src/testing/world.ts'
@@ -100,6 +101,37 @@ describe.each([
         await c.stop()
         expect(await (await start('c', { apply: applyOf(0) })).read(balance)).toBe(990)
       })(),
+  )
+
+  it(
+    'a constant that apply puts into the state again after a snapshot is no difference',
+    group('abc', async ({ three, start, pass }) => {
+      const none = Object.freeze([])
+      const apply = (state: State, key: number) => void Object.assign(state, { [key]: none })
+      const [a, b, c] = await three({ apply })
+      for (let key = 0; key < 13; key++) await a.run(key)
+      await c.stop()
+      const restarted = await start('c', { apply })
+      await restarted.run(13)
+      await pass(3_000)
+      await Promise.all([a.stop(), b.stop(), restarted.stop()])
+      for (const member of await three({ apply })) expect(await member.read(balance)).toBe(1_000)
+    }),
+  )
+
+  it(
+    'a backup with shared objects is refused if its properties were reordered',
+    group('a', async ({ start, define }) => {
+      const apply = (state: State) => void Object.assign(state, { same: state, absent: undefined })
+      const first = await start('a', { apply })
+      await first.run(1)
+      const restore = JSON.parse(JSON.stringify(await first.backup()))
+      await first.stop()
+      const sorted = { ...restore, state: Object.fromEntries(Object.entries(restore.state).sort()) }
+      expect(() => define('b', { restore: sorted })).toThrow('reordered')
+      const protocol = protocolOf({ members: ['a'], folder: '/new' })
+      expect(await (await start('a', { apply, restore, protocol })).read(balance)).toBe(1_000)
+    }),
   )
 
   it(
@@ -206,6 +238,22 @@ it('a member that starts from a snapshot without a digest matches the others, an
     for (const replica of [old, current, restored]) replica.apply(second)
     expect(restored.digests.at(2)).toEqual(current.digests.at(2))
     expect(restored.digests.at(2)?.results).toBeDefined()
+  }))
+
+it('members whose refusals differ in length agree, also on a repeat that one of them has forgotten', () =>
+  inVirtualTime(async (world, runtime) => {
+    const node = world.node(runtime, { process: 'a' })
+    const names = { kind: 'state-machine', name: 'account', subject: 'it', initial: '{}' }
+    const protocol = raft({ members: ['a'] })
+    const definition = { ...names, protocol, version: 1, idsMax: 9, isVerified: true }
+    const replicaOf = (reason: string) =>
+      new Replica(node, { ...definition, apply: () => refuse(reason) }, [])
+    const [terse, wordy] = [replicaOf('no'), replicaOf('o'.repeat(5_000_000))]
+    for (const id of 'xyx') {
+      const entry = terse.encodeEntry(id, [`[1,"${id}"]`])
+      for (const replica of [terse, wordy]) replica.apply(entry)
+    }
+    expect(wordy.digests.at(3)).toEqual(terse.digests.at(3))
   }))
 
 it('large commands leave the Raft log long before there are 1,000 of them', () =>

@@ -4,8 +4,9 @@
  */
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
+import { digestOf } from '../digest.ts'
 import type { Checkpoint } from './digests.ts'
-import { type Definition, digestOf } from './replica.ts'
+import type { Definition } from './replica.ts'
 
 export interface DigestFile {
   /** Oldest first. */

@@ -15,12 +15,14 @@ export interface Checkpoint {
 
 export interface DigestSources {
   digest(text: string): string
-  /** The state as text, or `undefined` while it is no JSON. */
+  /** The state as text, or `undefined` while it has none, such as with a cycle. */
   stateText(): string | undefined
 }
 
 /** On average, an entry pays for this many characters of the state. */
 const stateLengthPerEntry = 8_192
+/** A failed attempt can cost as much as a digest, and does not tell the size. */
+const intervalAfterFailure = 128
 const historyMax = 4_096
 
 export function differ(one: Checkpoint, other: Checkpoint | undefined): boolean {
@@ -91,6 +93,7 @@ export class Digests {
     const state = text === undefined ? undefined : this.sources.digest(text)
     this.last = { applied, results: this.results, state }
     this.history.set(applied, this.last)
+    if (withState) this.stateInterval = intervalAfterFailure
     if (text !== undefined) {
       this.lastWithState = this.last
       this.stateInterval = 2 ** Math.max(0, Math.ceil(Math.log2(text.length / stateLengthPerEntry)))

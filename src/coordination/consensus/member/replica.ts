@@ -15,7 +15,8 @@ import {
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { canonicalJson } from '../../../primitives/canonical-json.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
-import type { StateMachineBackup } from '../backup.ts'
+import type { StoredBackup } from '../backup.ts'
+import { digestLength, digestOf } from '../digest.ts'
 import { exactJson, guardStringify } from '../json.ts'
 import { entryBytesMax, type Protocol } from '../protocol.ts'
 import { type Checkpoint, Digests, differ } from './digests.ts'
@@ -74,14 +75,7 @@ type Snapshot = readonly [
 ]
 
 const format = 1
-const digestLength = 16
-const digestKey = new Uint8Array(32)
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
-
-/** Detects accidental differences between texts. It is not a security measure. */
-export function digestOf({ runtime }: HoldfastNode, text: string): string {
-  return runtime.cryptography.hmac(digestKey, text).slice(0, digestLength)
-}
 
 const sortedJson = (value: unknown): string => canonicalJson('a value', value, Infinity)
 
@@ -120,7 +114,7 @@ export class Replica {
     this.expected = expected
     this.digests = new Digests({
       digest: (text) => digestOf(node, text),
-      stateText: () => this.stateTextIfJson(),
+      stateText: () => this.comparableState(),
     })
     if (definition.restore === undefined) return
     const { version, state, marks, ids } = JSON.parse(definition.restore)
@@ -160,13 +154,20 @@ export class Replica {
     const [head, commands] = this.decode<Entry>('entry', entry)
     const { version, tag, idsMax, initial, first } = head
     if (this.applied === 0 && initial !== this.initial) this.adoptInitialState(first)
-    const results = commands.map(([command, id]) =>
-      id === undefined ? this.runToJson(command, version) : this.runOnce(command, version, id),
-    )
+    // Repeats are not compared, because the wording of refusals can decide which results a member has evicted.
+    const computed: string[] = []
+    const results = commands.map(([command, id]) => {
+      const run = (): string => {
+        const result = this.runToJson(command, version)
+        computed.push(result)
+        return result
+      }
+      return id === undefined ? run() : this.runOnce(command, id, run)
+    })
     this.answers.trim(idsMax)
     this.applied += 1
     if (head.restartsDigest) this.digests.results = ''
-    if (this.definition.isVerified) this.verifyReplay(results)
+    if (this.definition.isVerified) this.verifyReplay(computed)
     if (this.awaited?.tag === tag) this.awaited.answers = results
   }
 
@@ -199,10 +200,12 @@ export class Replica {
   }
 
   /** @throws {InvalidArgumentError} the state is no JSON. */
-  backup(): StateMachineBackup {
+  backup(): StoredBackup {
     const [state, marks] = JSON.parse(this.stateText())
     const { version, applied } = this
-    return { format: 1, version, applied, state, marks, ids: this.answers.toStored() }
+    const checksum =
+      marks.length > 0 ? { checksum: digestOf(this.node, JSON.stringify(state)) } : {}
+    return { format: 1, version, applied, state, marks, ...checksum, ids: this.answers.toStored() }
   }
 
   private stateText(): string {
@@ -210,10 +213,13 @@ export class Replica {
     return guardStringify(subject, () => storeState(subject, this.state))
   }
 
-  /** The next snapshot reports a state that is no JSON. */
-  private stateTextIfJson(): string | undefined {
+  /**
+   * Only values count, and not which objects are shared: a constant that `apply` puts into the state is one object on a member
+   * that has replayed the log, and two on one that has restored a snapshot. The next snapshot reports a state that is no JSON.
+   */
+  private comparableState(): string | undefined {
     try {
-      return this.stateText()
+      return JSON.stringify(this.state)
     } catch {
       return undefined
     }
@@ -243,16 +249,14 @@ export class Replica {
     this.state = first
   }
 
-  private runOnce(command: unknown, version: number, id: string): string {
+  private runOnce(command: unknown, id: string, run: () => string): string {
     const fingerprintOf = (text: string): string =>
       text.length < digestLength ? text : digestOf(this.node, text)
     const json = JSON.stringify(command)
     const sorted = json.includes('{') ? sortedOrAsGiven(command, json) : json
     const fingerprint = fingerprintOf(json)
     const sortedFingerprint = sorted === json ? fingerprint : fingerprintOf(sorted)
-    return this.answers.runOnce(id, fingerprint, sortedFingerprint, () =>
-      this.runToJson(command, version),
-    )
+    return this.answers.runOnce(id, fingerprint, sortedFingerprint, run)
   }
 
   /** A command that throws does so on all members, so stopping at it would stop the group permanently. */
