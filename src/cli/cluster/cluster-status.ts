@@ -62,18 +62,18 @@ export function mergeStatuses(statuses: readonly MemberStatus[]): ClusterStatus 
     return { address, id, answers: true, membership, ...state, ...storage }
   }
 
-  const queried = new Set(statuses.map(({ address }) => address))
-  const unqueried = [...voters, ...learners].flatMap((id) => {
+  const queried = statuses.map(summarize)
+  // This includes a member whose address another one has taken over.
+  const silent = [...new Set([...voters, ...learners])].flatMap((id): MemberSummary[] => {
     const address = addressOf.get(id)
-    const hasResponded = reports.some((report) => report.id === id)
-    return address === undefined || queried.has(address) || hasResponded ? [] : [address]
+    if (address === undefined || queried.some((member) => member.id === id)) return []
+    return [{ address, id, answers: false, membership: membershipOf(id, voters, learners) }]
   })
-  const silent = [...new Set(unqueried)].map((address) => ({ address, report: undefined }))
   return {
     leader: leader?.id,
     term: newest?.raft.term ?? 0,
     clusterIncarnation: newest?.clusterIncarnation ?? '',
-    members: [...statuses, ...silent].map(summarize).sort(byId),
+    members: [...queried, ...silent].sort(byId),
     ...(leader && { failuresTolerated: failuresTolerated(leader, reports) }),
     ...findConflict(reports),
   }

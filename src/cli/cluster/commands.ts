@@ -60,12 +60,13 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
   add: (request) =>
     withOperator(request, async (operator, runtime) => {
       const [id = '', address = ''] = request.operands
+      await requireIdAt(address, id, request, runtime)
       const configuration = await withProgress(`adding ${id}`, () =>
         operator.addLearner(id, address),
       )
       if (request.waits) await waitForCatchUp(id, request, operator, runtime)
       const caughtUp = request.waits
-      const text = `${id} listens in${caughtUp ? ' and has caught up: promote it' : ''}`
+      const text = `${id} is a learner${caughtUp ? ' and has caught up: promote it' : ''}`
       return { json: { done: 'add', id, caughtUp, configuration }, text }
     }),
   promote: (request) =>
@@ -104,7 +105,7 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Handler>> = {
   snapshot: (request) =>
     withOperator(request, async (operator, runtime) => {
       const { members } = await fetchClusterStatus(request, runtime, operator)
-      const addresses = members.map(({ address }) => address)
+      const addresses = [...new Set(members.map(({ address }) => address))]
       const all = clusterOperator(runtime, { members: addresses, ...request.credentials })
       try {
         const taken = await withProgress('writing snapshots', () => all.snapshot())
@@ -189,12 +190,30 @@ async function fetchStatuses(
     .members.map(({ address }) => address)
     .filter((address) => !statuses.some((queried) => queried.address === address))
   if (others.length === 0) return statuses
-  const othersOperator = clusterOperator(runtime, { members: others, ...request.credentials })
+  const othersOperator = clusterOperator(runtime, {
+    members: [...new Set(others)],
+    ...request.credentials,
+  })
   try {
     return [...statuses, ...(await othersOperator.status())]
   } finally {
     await othersOperator.close()
   }
+}
+
+/** A learner with a mistyped id would never catch up. A member that does not respond may start later, so it is no error. */
+async function requireIdAt(
+  address: string,
+  id: string,
+  request: OperatorRequest,
+  runtime: NodeRuntime,
+): Promise<void> {
+  const operator = clusterOperator(runtime, { members: [address], ...request.credentials })
+  const [status] = await operator.status().catch(() => [])
+  await operator.close()
+  const found = status?.report?.id ?? id
+  if (found !== id)
+    throw new InvalidArgumentError(`the member at ${address} is "${found}"; expected "${id}"`)
 }
 
 async function waitForCatchUp(

@@ -2,7 +2,7 @@
  * The administration client of a cluster: status, membership, backup and restore.
  */
 
-import { isHoldfastError, UnavailableError } from '../../errors.ts'
+import { type HoldfastError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import { requireObject, requireRuntime } from '../../ports/arguments.ts'
 import type { ChangeOptions } from '../../protocol-hosts/raft/types.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
@@ -128,6 +128,16 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
     return all
   }
 
+  /** The last error may come from any member, and then says nothing about the cluster. */
+  async function explainTimeout(error: HoldfastError): Promise<HoldfastError> {
+    const reports = await status().catch(() => [])
+    if (reports.some(({ report }) => report?.raft.role === 'leader')) return error
+    return new UnavailableError(
+      `no leader was found within ${retryForMs / 1_000} s (${error.message}). Start the members that are down. If the folders of a majority are lost, back up the folder of a stopped member, and restore it into a new cluster`,
+      { cause: error, details: error.details },
+    )
+  }
+
   /** Retries at other members only while the call has certainly had no effect. */
   async function callLeader<Result>(call: string, ...values: readonly unknown[]): Promise<Result> {
     const untilMs = clock.monotonicMs() + retryForMs
@@ -137,7 +147,7 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
       } catch (error) {
         if (!isHoldfastError(error) || error.code !== 'unavailable') throw error
         if (error.details.reason === 'no-majority') throw error
-        if (clock.monotonicMs() + retryMs > untilMs) throw error
+        if (clock.monotonicMs() + retryMs > untilMs) throw await explainTimeout(error)
         directory.redirect(error)
         await sleep(timers, retryMs)
       }

@@ -7,7 +7,7 @@ const raft: Section = {
   raftRoleChanged: info('member {id} is {role}[ in term {term}][; leader: {leader}]'),
   raftStopped: info('member {id} stopped[: {error}]'),
   raftFault: error(
-    'member {id} found a contradiction and stops[: {error}]; restart it, and report this',
+    'member {id} cannot continue safely and stops[: {error}]; fix the cause and restart it',
   ),
   raftDiskFailed: error('member {id} cannot write and stops[: {error}]; the others go on'),
   raftDiskStalled: warn(

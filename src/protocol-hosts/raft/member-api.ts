@@ -13,6 +13,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import type { EventLoop } from './event-loop.ts'
 import type { HostLimits } from './options.ts'
 import { requireWait } from './options.ts'
+import { whyInvalid } from './pending-admin-requests.ts'
 import type { PendingRequests } from './pending-requests.ts'
 import type { SnapshotManager } from './snapshot-manager.ts'
 import type { StateObservers } from './state-observers.ts'
@@ -67,7 +68,9 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
     requireRunning()
     if (options.force !== true) await requireLiveMajority(ground, request, options)
     requireRunning()
-    const { id, end } = errands.begin('change', options)
+    const { id, end } = errands.begin('change', options, () =>
+      whyInvalid(internals.status().configuration, request),
+    )
     loop.push({ kind: 'change', id, change: request })
     await end
     return internals.status().configuration
@@ -76,7 +79,9 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
   async function transfer(target: MemberId, options: WaitOptions): Promise<void> {
     requireWait(options.timeoutMs)
     requireRunning()
-    const { id, end } = errands.begin('transfer', options)
+    const { id, end } = errands.begin('transfer', options, () =>
+      whyInvalid(internals.status().configuration, { kind: 'transfer', member: target }),
+    )
     loop.push({ kind: 'transfer', id, target })
     return end
   }

@@ -33,6 +33,15 @@ it('members that have moved are listed once, at their new addresses', () => {
   expect(members.map(({ address }) => address)).toEqual(['a:2', 'b:2', 'c:1'])
 })
 
+it('a voter is listed although a new member responds at its address', () => {
+  const successor = { ...respond('d', '', { role: 'follower', term: 0 }), address: 'c:1' }
+  const { members } = mergeStatuses([respond('a', 'one'), respond('b', 'one'), successor])
+  expect(members.slice(2)).toMatchObject([
+    { id: 'c', address: 'c:1', membership: 'voter', answers: false },
+    { id: 'd', address: 'c:1', membership: 'none', answers: true },
+  ])
+})
+
 /** The leader `a`, and the other voters as they differ from a healthy one. `undefined` does not respond. */
 function clusterWith(others: Record<string, object | undefined>) {
   const voters = ['a', ...Object.keys(others)]

@@ -141,6 +141,9 @@ describe('holdfast cluster on three real members', () => {
 
   it('RF-6: add a fourth, promote it, remove the first for good', async () => {
     members.set('m4', await start('m4'))
+    const flags = ['--members', addressOf('m2'), '--secret-file', secretFile, '--json']
+    const mistyped = await run('add', 'n4', addressOf('m4'), ...flags)
+    expect(JSON.parse(mistyped.stdout).error.message).toContain('is "m4"; expected "n4"')
     const added = await request('add', 'm4', addressOf('m4'))
     expect(added).toMatchObject({ done: 'add', id: 'm4', caughtUp: true })
     const before = await request<ClusterStatus>('status')
@@ -158,7 +161,6 @@ describe('holdfast cluster on three real members', () => {
       ['m3', 'voter'],
       ['m4', 'voter'],
     ])
-    const flags = ['--members', addressOf('m2'), '--secret-file', secretFile, '--json']
     const again = await run('add', 'm1', addressOf('m1'), ...flags)
     expect(again.code).toBe(2)
     expect(JSON.parse(again.stdout)).toMatchObject({ error: { outcome: 'invalid' } })

@@ -86,6 +86,29 @@ describe('the operator', () => {
       await operator.close()
     }))
 
+  it('says why a change or a transfer is refused, and what to do without a leader', () =>
+    withCluster(async (cluster, runtime) => {
+      const operator = cluster.operator(runtime)
+      await operator.transfer('m1')
+      await expect(operator.remove('x')).rejects.toThrow('"x" is not a member (voters: m1, m2, m3;')
+      await expect(operator.promote('m2')).rejects.toThrow('"m2" is already a voter')
+      await operator.addLearner('m4', 'm4:4100')
+      await expect(operator.addLearner('m4', 'm4:4100')).rejects.toThrow('already a learner')
+      await expect(operator.transfer('m4')).rejects.toThrow('"m4" is only a learner')
+      await expect(operator.promote('m4')).rejects.toThrow('has not caught up')
+      await operator.remove('m4')
+      await expect(operator.addLearner('m4', 'm4:4100')).rejects.toThrow('"m4" was removed')
+      cluster.processes[2]?.kill()
+      await expect(operator.transfer('m3')).rejects.toThrow('did not take over')
+      cluster.processes[1]?.kill()
+      await sleep(runtime.timers, 5_000)
+      await expect(operator.backup('/backup')).rejects.toMatchObject({
+        outcome: 'not-applied',
+        message: expect.stringContaining('back up the folder of a stopped member'),
+      })
+      await operator.close()
+    }))
+
   it('LK-2, RF-9: a backup starts a new cluster whose tokens are above all that were given out', () =>
     inVirtualTime(async (world, runtime) => {
       const old = clusterWorld(world, { prefix: 'old' })

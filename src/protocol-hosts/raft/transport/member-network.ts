@@ -27,7 +27,12 @@ export function memberNetwork(options: Credentials): Network | undefined {
     }
     const reason = 'credentials'
     observer.count('raftStrangersRefused', { reason })
-    observer.event('raftStrangerRefused', { remote, reason, message })
+    observer.event('raftStrangerRefused', {
+      remote,
+      reason,
+      message,
+      error: `${message}; check that both sides have the same credentials and the clusterId "${clusterId}"`,
+    })
   }
 
   function refuse(stream: ByteStream): void {
