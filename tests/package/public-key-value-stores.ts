@@ -26,7 +26,9 @@ export function ofKeyValueStores(node: HoldfastNode): Pick<Made, 'calls' | 'obje
       (page) => codes.list(page)[Symbol.asyncIterator]().next(),
       () => [options({ prefix, after: prefix, limit: number, signal })],
     ),
-    'store().clear': row(codes.clear, () => [options({ prefix: key })]),
+    'store().clear': row(codes.clear, () => [
+      { ...options({ prefix: key }), legal: ['undefined', 'an object'] },
+    ]),
   }
   return { calls, objects: { 'store()': codes } }
 }
