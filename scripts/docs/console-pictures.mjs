@@ -57,7 +57,7 @@ async function readmePictures() {
     for (const colorScheme of ['light', 'dark']) {
       await page.emulateMedia({ colorScheme })
       await page.waitForTimeout(500)
-      const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 80 })
+      const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 50 })
       writeFileSync(`${folder}/demo-${colorScheme}.webp`, data, 'base64')
     }
   } finally {

@@ -30,7 +30,7 @@ for (const { name, address, presses = 0, backMs, width = 1_360, height = 926 } o
   const session = await page.context().newCDPSession(page)
   const { data } = await session.send('Page.captureScreenshot', {
     format: 'webp',
-    quality: 80,
+    quality: 50,
     clip: { x: 0, y: 0, width, height, scale: 1 },
   })
   writeFileSync(`docs/images/lab/${name}.webp`, data, 'base64')
