@@ -61,7 +61,11 @@ export interface Choice {
     cancelled?(): void
     /** Before `finish`: it has failed only in that a hedged attempt has answered first. */
     overtaken?(): void
+    /** It is due for a hedged attempt, but no other endpoint can take one. */
+    unhedged?(): void
     /** The caller left while it waited for the rest of a response that should have an end. */
-    unserved?(): void
+    abandoned?(): void
+    /** Leaves it out of the measurements. Retries are mostly calls that are slow or fail everywhere, so they are no fair sample. */
+    skip?(): void
   }
 }

@@ -75,6 +75,8 @@ interface Attempt {
   readonly choice: Choice
   readonly forwarded: Forwarded
   readonly beganMs: number
+  /** An earlier attempt was sent. If this one fails too, the request is the likely fault, and the endpoint is not blamed. */
+  readonly isRepeat: boolean
   /** It has used up its slice of the timeout. */
   isLate: boolean
   /** For gRPC and Connect, once the headers have arrived. */
@@ -95,7 +97,7 @@ const triedMax = 20
 const refusalsMax = 10
 
 const late = failedBy('no response in time')
-/** The client has stopped waiting. Plain HTTP has no other form of a timeout, so a rollout counts it. */
+/** The client has stopped waiting. That may be its timeout, so a rollout counts an excess on the canary. */
 const abandoned: ResponseResult = { result: 'cancelled', isError: false }
 /** The same, after the whole request was sent. */
 const unanswered: ResponseResult = { ...abandoned, cause: causes.abandoned }
@@ -204,6 +206,8 @@ class ProxiedRequest implements Deadline {
 
   #send(choice: Choice, beganMs: number, setsAffinity: boolean): void {
     const { endpoint } = choice
+    const isRepeat = this.#sentCount() > 0
+    if (isRepeat) choice.release?.skip?.()
     this.#tried.push(endpoint.id)
     const forwarded = this.#exchange.forward({
       address: endpoint.address,
@@ -223,7 +227,7 @@ class ProxiedRequest implements Deadline {
       declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
       ended: (end, cause) => this.#onEnd(attempt, end, cause),
     })
-    const attempt: Attempt = { choice, forwarded, beganMs, isLate: false }
+    const attempt: Attempt = { choice, forwarded, beganMs, isRepeat, isLate: false }
     this.#attempts = [...this.#attempts, attempt]
   }
 
@@ -243,6 +247,7 @@ class ProxiedRequest implements Deadline {
     const isFirst = this.#tried.length === 1 && this.#attempts.length === 0
     const choice = this.#nextChoice(sent > 0 && isFirst)
     if (choice !== undefined) this.#retry(choice)
+    else this.#attempts.at(-1)?.choice.release?.unhedged?.()
     return choice !== undefined
   }
 
@@ -329,17 +334,19 @@ class ProxiedRequest implements Deadline {
     const exchange = this.#exchange
     for (const attempt of this.#isRpc ? this.#attempts : []) {
       const { response, forwarded } = attempt
-      // Leaving is the ordinary end of an endless stream.
-      if (response?.result !== undefined || response?.hasBody) continue
+      if (response?.result !== undefined) continue
       const isLate =
         (exchange.isComplete || !forwarded.isSent) &&
         hasTimedOut(runtime.clock.monotonicMs() - this.#beganMs, rpcTimeoutMs(exchange))
+      // Leaving is the ordinary end of an endless stream, and a deadline may be too.
+      attempt.isExpectedToEnd = isLate
+      if (response?.hasBody) continue
       if (isLate) markFailed(exchange)
       else attempt.choice.release?.cancelled?.()
       this.#drop(attempt, isLate ? late : ignored)
     }
     const [{ choice, isExpectedToEnd } = {}] = this.#attempts
-    if (isExpectedToEnd && this.#status !== 0) choice?.release?.unserved?.()
+    if (isExpectedToEnd && this.#status !== 0) choice?.release?.abandoned?.()
     this.#stop()
   }
 
@@ -364,12 +371,11 @@ class ProxiedRequest implements Deadline {
     if (attempt.forwarded.isSent) this.#abandoned += 1
     const endedMs = this.#respondedMs ?? this.#shared.runtime.clock.monotonicMs()
     const { result, isError, cause } = judged
-    attempt.choice.finish(
-      result,
-      judged === ignored ? 0 : endedMs - attempt.beganMs,
-      isError,
-      cause,
-    )
+    const { choice, isRepeat, forwarded, beganMs } = attempt
+    const isIgnored = judged === ignored || (isRepeat && forwarded.isSent && result === 'failed')
+    if (!isIgnored && result === 'cancelled') choice.release?.cancelled?.()
+    if (isIgnored) choice.finish('cancelled', 0)
+    else choice.finish(result, endedMs - beganMs, isError, cause)
     if (isError && this.#status !== 0) this.#shared.markFailed(this.#exchange)
   }
 

@@ -12,8 +12,12 @@ export interface Sample {
   cancelled?: number
   /** Those of `errors` that only lost against a hedged attempt. Release 0.4 does not tell them apart. */
   overtaken?: number
-  /** Those of `calls` that were rejected, as with HTTP 4xx, or whose caller gave up on the body. Not counted by 0.4. */
+  /** Those of `calls` that were due for a hedged attempt, but got none. Not counted by 0.4. */
+  unhedged?: number
+  /** Those of `calls` that were rejected, as with HTTP 4xx. Not counted by 0.4. */
   unserved?: number
+  /** Those of `calls` whose caller gave up on the body. Not counted by 0.4. */
+  abandoned?: number
   /** Calls by the bucket of their duration. Each bucket ends 9 % above the one before. */
   readonly buckets: Record<number, number>
 }
@@ -37,7 +41,9 @@ export function emptySamples(): Samples {
     errors: 0,
     cancelled: 0,
     overtaken: 0,
+    unhedged: 0,
     unserved: 0,
+    abandoned: 0,
     buckets: {},
   })
   return { next: empty(), present: empty() }
@@ -95,7 +101,7 @@ export async function readSamples(records: RecordStore, window: string): Promise
 export function addSample(target: Sample, source: Sample): void {
   target.calls += source.calls
   target.errors += source.errors
-  for (const count of ['cancelled', 'overtaken', 'unserved'] as const)
+  for (const count of ['cancelled', 'overtaken', 'unhedged', 'unserved', 'abandoned'] as const)
     target[count] = (target[count] ?? 0) + (source[count] ?? 0)
   for (const [bucket, count] of Object.entries(source.buckets)) {
     target.buckets[Number(bucket)] = (target.buckets[Number(bucket)] ?? 0) + count

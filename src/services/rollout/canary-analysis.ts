@@ -10,7 +10,7 @@ import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 /** The measurements of one release, at one end of their confidence interval. */
 export interface Health {
   readonly calls: number
-  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations, lost hedges and rejections such as HTTP 404 count only where the canary has clearly more of them. */
+  /** The share of attempts that failed or timed out, 0 to 1. An upstream and the gateway measure no retries of delivered calls. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations, lost hedges, abandoned bodies and rejections such as HTTP 404 count only where the canary has clearly more of them. */
   readonly errorShare: number
   /** The 99th percentile of latency. The histogram overstates it by up to 9%. */
   readonly p99Ms: number
@@ -58,14 +58,20 @@ export function analyse(
 }
 
 /**
- * Some ends of a call are no errors by themselves: a cancellation, a lost hedge, a rejection. Ordinary use causes them equally
- * on both releases, so only an excess on the canary counts as errors. Cancelled calls count as slow as the slowest call.
+ * Some ends of a call are no errors by themselves: a cancellation, a lost hedge, an abandoned body, a rejection. Ordinary use
+ * causes them equally on both releases, so only an excess on the canary counts as errors.
+ * Cancelled calls count as slow as the slowest call.
  * @param z how many standard deviations of an excess are put down to chance.
  */
 export function canarySample({ next, present }: Samples, z = 0): Sample {
-  function excessOf(count: 'cancelled' | 'overtaken' | 'unserved', shareMin = 0): number {
-    const [own, other] = [next[count], present[count]]
-    if (!own || other === undefined || present.calls === 0) return 0
+  function excessOf(
+    count: 'cancelled' | 'overtaken' | 'unserved' | 'abandoned',
+    shareMin = 0,
+  ): number {
+    const [own, counted] = [next[count], present[count]]
+    if (!own || counted === undefined || present.calls === 0) return 0
+    // A release with one process loses no hedges, however slow it is, because it gets none.
+    const other = counted + (count === 'overtaken' ? (present.unhedged ?? 0) : 0)
     const nextTotal = next.calls + (count === 'cancelled' ? own : 0)
     const presentTotal = present.calls + (count === 'cancelled' ? other : 0)
     // A two-proportion z-test.
@@ -77,7 +83,11 @@ export function canarySample({ next, present }: Samples, z = 0): Sample {
   }
   const added = excessOf('cancelled')
   const errors =
-    next.errors + added + excessOf('overtaken') + excessOf('unserved', unservedShareMin)
+    next.errors +
+    added +
+    excessOf('overtaken') +
+    excessOf('abandoned') +
+    excessOf('unserved', unservedShareMin)
   if (added === 0) return { ...next, errors }
   const slowest = Math.max(0, ...Object.keys(next.buckets).map(Number))
   const buckets = { ...next.buckets, [slowest]: (next.buckets[slowest] ?? 0) + added }

@@ -139,6 +139,7 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
   let isBlamed = false
   let isCounted = false
   let isUnserved = false
+  let isUnhedged = false
   function count(tookMs: number): void {
     if (!isCounted) countCall(sample, false, tookMs)
     isCounted = true
@@ -156,9 +157,18 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
   function overtaken(): void {
     if (!isFinished && !isBlamed) sample.overtaken = (sample.overtaken ?? 0) + 1
   }
-  function unserved(): void {
-    if (!isUnserved && !isBlamed) sample.unserved = (sample.unserved ?? 0) + 1
+  function unhedged(): void {
+    if (!isUnhedged && !isBlamed) sample.unhedged = (sample.unhedged ?? 0) + 1
+    isUnhedged = true
+  }
+  function unserved(count: 'unserved' | 'abandoned'): void {
+    if (!isUnserved && !isBlamed) sample[count] = (sample[count] ?? 0) + 1
     isUnserved = true
+  }
+  const abandoned = (): void => unserved('abandoned')
+  function skip(): void {
+    isCounted = true
+    isBlamed = true
   }
   return {
     endpoint: choice.endpoint,
@@ -171,8 +181,8 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       if (result === 'cancelled' && tookMs === 0) return
       count(tookMs)
       if (isError || result !== 'succeeded') blame()
-      else if (cause === causes.rejected || cause === causes.overloaded) unserved()
+      else if (cause === causes.rejected || cause === causes.overloaded) unserved('unserved')
     },
-    release: { isCanary, count, blame, cancelled, overtaken, unserved },
+    release: { isCanary, count, blame, cancelled, overtaken, unhedged, abandoned, skip },
   }
 }

@@ -17,8 +17,8 @@ export type CallerNode = Pick<HoldfastNode, 'runtime' | 'observer'> &
 /** Change notifications can be lost, so the record is read at least so often. */
 const readMs = 1_000
 
-function countsOf({ calls, errors, cancelled = 0, unserved = 0 }: Sample): number {
-  return calls + errors + cancelled + unserved
+function countsOf({ calls, errors, cancelled = 0, unserved = 0, abandoned = 0 }: Sample): number {
+  return calls + errors + cancelled + unserved + abandoned
 }
 
 /**

@@ -3,6 +3,9 @@
  * delivered is repeated only if the call allows it, and within the retry budget.
  *
  * A silent endpoint may only be slow. So after its share of the timeout the call is hedged, and the first answer wins.
+ *
+ * A call that fails again is itself the likely fault, so only its first failure counts. Otherwise an endpoint that the balancer
+ * avoids would get little but such retries, fail them all, and never recover.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
@@ -59,6 +62,8 @@ interface Attempt {
   readonly choice: Choice
   readonly sending: Sending
   readonly beganMs: number
+  /** An earlier attempt was delivered. */
+  readonly isRepeat: boolean
   /** It has used up its share of the timeout. */
   isLate: boolean
 }
@@ -166,11 +171,13 @@ class BalancedCall<Result> {
 
   #send(choice: Choice): void {
     const beganMs = this.#nowMs()
+    const isRepeat = this.#sentCount() > 0
+    if (isRepeat) choice.release?.skip?.()
     this.#tried.push(choice.endpoint.id)
     const sending = this.#plan.begin(choice, ++this.#attempts, (end) =>
       this.#guarded(() => this.#onEnd(attempt, end)),
     )
-    const attempt: Attempt = { choice, sending, beganMs, isLate: false }
+    const attempt: Attempt = { choice, sending, beganMs, isRepeat, isLate: false }
     this.#running = [...this.#running, attempt]
     this.#awaitShare()
   }
@@ -181,6 +188,7 @@ class BalancedCall<Result> {
       const late = this.#running.at(-1)
       const isBlocked = late?.sending.isSent && this.#plan.repeats !== 'concurrently'
       const choice = isBlocked ? undefined : this.#nextChoice(true)
+      if (!isBlocked && choice === undefined) late?.choice.release?.unhedged?.()
       if (late === undefined || choice === undefined) return this.#awaitShare()
       this.#report(late, this.#silenceOf(late))
       // A connection that is still being made would deliver the request a second time.
@@ -239,7 +247,9 @@ class BalancedCall<Result> {
     if (!this.#running.includes(attempt)) return
     this.#running = this.#running.filter((other) => other !== attempt)
     const { kind, result, isError, cause } = end
-    if (kind !== 'streaming')
+    if (attempt.isRepeat && result === 'failed' && kind !== 'undelivered')
+      attempt.choice.finish('cancelled', 0)
+    else if (kind !== 'streaming')
       attempt.choice.finish(result, this.#nowMs() - attempt.beganMs, isError, cause)
     if (kind === 'undelivered') this.#context.recheck()
     else this.#delivered += 1
@@ -330,6 +340,8 @@ class BalancedCall<Result> {
   #fail(error: unknown): void {
     this.#caller.reject(this.#sentCount() > 0 ? afterPossibleEffect(error) : error)
     this.#last?.attempt.sending.cancel(error)
+    for (const { choice, sending, isRepeat } of this.#running)
+      if (isRepeat && sending.isSent) choice.finish('cancelled', 0)
     this.#stop(error)
   }
 

@@ -176,7 +176,7 @@ function bodyListener(
   return {
     inspect: hasRpcStatus ? inspect : undefined,
     abandoned() {
-      if (isExpectedToEnd) choice.release?.unserved?.()
+      if (isExpectedToEnd) choice.release?.abandoned?.()
     },
     ended(failure) {
       const { result, isError, cause } = rpc?.result ?? meaning

@@ -45,13 +45,32 @@ it('avoids an endpoint that its clients give up on, without ejecting it', async 
   expect(events).not.toContain('endpointEjected')
 })
 
+it('keeps using every endpoint if one path fails on all of them', async () => {
+  const served = [0, 0]
+  const addresses = await Promise.all(
+    served.map((_, index) =>
+      backend(({ url }, response) => {
+        if (url === '/') served[index] += 1
+        response.writeHead(url === '/' ? 200 : 500).end()
+      }),
+    ),
+  )
+  const { url } = await front(addresses, { balancer: powerOfTwo(), retry: { statuses: [500] } })
+  for (let call = 0; call < 100; call++)
+    await sendRequest(new URL(call % 10 === 0 ? '/broken' : '/', url).href)
+  expect(Math.min(...served)).toBeGreaterThan(20)
+})
+
 it.each([
   ['gateway', '/stall', 'rolled-back'],
   ['gateway', '/events', 'committed'],
   ['upstream', '/stall', 'rolled-back'],
   ['upstream', '/events', 'committed'],
   ['upstream', '/loop', 'rolled-back'],
-])('a rollout behind the %s, if only the canary has %s: %s', async (via, path, status) => {
+  ['gateway', '/some-stall', 'rolled-back'],
+  ['upstream', '/some-stall', 'rolled-back'],
+  ['gateway', '/impatient-clients', 'committed'],
+])('a rollout behind the %s, with calls of %s: %s', async (via, path, status) => {
   const { folder } = await front([])
   function nodeOf(process: string, release?: string) {
     const otherwise = sqlite(`${folder}/rollout.db`)
@@ -60,8 +79,17 @@ it.each([
     return node
   }
   const [present, next, node] = [nodeOf('a', 'a'), nodeOf('b', 'b'), nodeOf('caller')]
-  registration(present, 'web', { address: await backend((_, response) => response.end()) })
+  let calls = 0
+  let caller = new AbortController()
+  const isAffected = () => calls % 9 < 4
+  function wellServer(_, response): void {
+    if (path === '/impatient-clients' && isAffected()) caller.abort()
+    else response.end()
+  }
+  registration(present, 'web', { address: await backend(wellServer) })
   const address = await backend((_, response) => {
+    if (path === '/impatient-clients' || (path === '/some-stall' && !isAffected()))
+      return wellServer(_, response)
     if (path === '/loop') return void response.writeHead(302, { location: path }).end()
     const type = path === '/events' ? 'text/event-stream' : 'application/json'
     response.writeHead(200, { 'content-type': type }).write(' ')
@@ -72,7 +100,7 @@ it.each([
     percents: [100],
     everyMs: 100,
     callsMin: 40,
-    healthy: ({ errorShare }) => errorShare < 0.2,
+    healthy: ({ errorShare }) => errorShare < 0.08,
   })
   const proxy = gateway(node, 'front', {
     listen: '127.0.0.1:0',
@@ -82,10 +110,12 @@ it.each([
   for (const one of [present, next, node]) await one.start()
   await canary.begin({ release: 'b' }, { id: 'b' })
   async function call(): Promise<void> {
-    const caller = new AbortController()
+    calls += 1
+    const own = new AbortController()
+    caller = own
     const send = via === 'gateway' ? fetch : web.fetch
     const { body } = await send(`http://${proxy.address}${path}`, { signal: caller.signal })
-    for await (const _ of body) setImmediate(() => caller.abort())
+    for await (const _ of body) setImmediate(() => own.abort())
   }
   await until(async () => {
     await call().catch(() => {})

@@ -19,16 +19,18 @@ async function answer({ runtime }, server: Server): Promise<void> {
   if (status !== 200) throw Object.assign(new Error('rejected'), { response: { status } })
 }
 
-it.each<[string, Server, Server, string]>([
+it.each<[string, Server, Server, string, string[]?]>([
   ['both releases lose hedges', oftenSlow, oftenSlow, 'committed'],
   ['only the canary loses hedges', quick, oftenSlow, 'rolled-back'],
+  ['the only old process is as slow', oftenSlow, oftenSlow, 'committed', ['a1', 'b1']],
+  ['the only old process is quick', quick, oftenSlow, 'rolled-back', ['a1', 'b1']],
   ['the canary answers only 404', quick, rejecting(1, 404), 'rolled-back'],
   ['the canary answers only 429', quick, rejecting(1, 429), 'rolled-back'],
   ['the canary rejects some calls', quick, rejecting(0.2, 400), 'committed'],
   ['both releases reject most calls', rejecting(0.9, 404), rejecting(0.9, 404), 'committed'],
-])('a rollout in which %s', (_, present, next, status) =>
+])('a rollout in which %s', (_, present, next, status, processes = ['a1', 'a2', 'b1']) =>
   withNode(async ({ node, another }) => {
-    const hosts = ['a1', 'a2', 'b1'].map((process) => {
+    const hosts = processes.map((process) => {
       const runtime = { ...node.runtime, identity: { ...node.runtime.identity, process } }
       const host = another({ release: process[0], runtime })
       registration(host, 'users', { address: `${process}:80` })
@@ -71,4 +73,27 @@ it(
     const rejected = (await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected')
     expect(rejected.length).toBeLessThan(50)
   }),
+)
+
+it.each<[string, Server]>([
+  ['fails', rejecting(1, 500)],
+  ['times out', () => [1_000, 200]],
+])('a call that %s on every endpoint leaves each its share of the others', (_, everywhere) =>
+  withNode(async ({ node }) => {
+    const users = upstream(node, 'users', { endpoints: ['a:80', 'b:80'], timeoutMs: 900 })
+    const served = { 'a:80': 0, 'b:80': 0 }
+    const calls = Array.from({ length: 600 }, async (_, index) => {
+      await sleep(node.runtime.timers, index * 40)
+      const server = index % 20 === 0 ? everywhere : quick
+      await users.run(
+        ({ address }) => {
+          if (server === quick) served[address] += 1
+          return answer(node, server)
+        },
+        { idempotent: true },
+      )
+    })
+    await Promise.allSettled(calls)
+    expect(Math.min(...Object.values(served))).toBeGreaterThan(150)
+  })(),
 )

@@ -1,6 +1,7 @@
 /** Runs the recipes of the guide, as they are printed, against real servers. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { promisify } from 'node:util'
 import { create, createFileRegistry } from '@bufbuild/protobuf'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { Code, ConnectError, createClient } from '@connectrpc/connect'
@@ -154,6 +155,29 @@ it('grpc-js: a call is not repeated if its server relays "No connection establis
   const unnamed = { code: 14, details: 'No connection established', metadata: new grpc.Metadata() }
   const down = upstreamTo([await refusing()]).users.run(() => Promise.reject(unnamed))
   await expect(down).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('grpc-js: nor is it repeated if that server is shutting down', async () => {
+  let arrivals = 0
+  const addresses = []
+  for (const server of [new grpc.Server(), new grpc.Server()]) {
+    function relay(call, done): void {
+      arrivals += 1
+      call.sendMetadata(new grpc.Metadata())
+      server.tryShutdown(() => {})
+      done({ code: grpc.status.UNAVAILABLE, details: 'No connection established' })
+    }
+    server.register('/Users/Get', relay, encode, JSON.parse, 'unary')
+    onTestFinished(() => server.forceShutdown())
+    const insecure = grpc.ServerCredentials.createInsecure()
+    addresses.push(
+      `127.0.0.1:${await promisify(server.bindAsync).call(server, '127.0.0.1:0', insecure)}`,
+    )
+  }
+  const { users } = upstreamTo(addresses)
+  const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
+  await expect(getUser('7')).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
+  expect(arrivals).toBe(1)
 })
 
 it('grpc-js: the channel to a server that is down keeps reconnecting', async () => {
