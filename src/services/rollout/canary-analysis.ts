@@ -10,7 +10,7 @@ import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 /** The measurements of one release, at one end of their confidence interval. */
 export interface Health {
   readonly calls: number
-  /** The share of attempts that failed or timed out, 0 to 1. An upstream and the gateway measure no retries of delivered calls. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations, lost hedges, abandoned bodies and rejections such as HTTP 404 count only where the canary has clearly more of them. */
+  /** The share of attempts that failed or timed out, 0 to 1. That includes invalid input and output, broken streams and one-way handlers that threw, but no refusals. Cancellations, lost hedges, abandoned bodies and rejections such as HTTP 404 count only where the canary has clearly more of them. An upstream and the gateway measure no retries of delivered calls. */
   readonly errorShare: number
   /** The 99th percentile of latency. The histogram overstates it by up to 9%. */
   readonly p99Ms: number
