@@ -47,9 +47,11 @@ it.each<[string, Server, Server, string, string[]?]>([
     for (const one of [...hosts, node]) await one.start()
     await canary.begin({ release: 'b' }, { id: 'b' })
     await sleep(node.runtime.timers, 1_000)
+    let user = 0
     const call = () =>
       users.run(({ address }) => answer(node, address[0] === 'a' ? present : next), {
         idempotent: true,
+        key: `user-${user++}`,
       })
     for (let round = 0; round < 100 && !(await canary.find('b'))?.end; round++) {
       await Promise.allSettled(Array.from({ length: 20 }, call))
