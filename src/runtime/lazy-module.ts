@@ -11,6 +11,8 @@ const loaders = processWide(
   'lazy-module.declared',
   () => new Set<WeakRef<() => Promise<unknown>>>(),
 )
+/** Keeps the loaders of this copy for as long as the copy lives, even if their callers do not. */
+const ownLoaders = new Set<() => Promise<unknown>>()
 const imports = processWide('lazy-module.imports', () => ({ inFlight: 0 }))
 
 /** At the top of a file: `const hostCode = lazyModule(() => import('./host.ts'))`. */
@@ -31,6 +33,7 @@ export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<M
       imports.inFlight -= 1
     }
   }
+  ownLoaders.add(get)
   loaders.add(new WeakRef(get))
   return get
 }
