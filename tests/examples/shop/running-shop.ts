@@ -113,8 +113,9 @@ export function shops(): Shops {
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding('utf8').on('data', (piece: string) => void text.push(piece))
     }
+    // Behind npx the supervisor outlives the child, and uses its folder until it closes the pipes.
     const gone = new Promise<{ code: number | null; signal: string | null }>((resolve) =>
-      child.once('exit', (code, signal) => resolve({ code, signal })),
+      child.once(start.command ? 'close' : 'exit', (code, signal) => resolve({ code, signal })),
     )
     closers.push(async () => {
       if (child.exitCode === null && child.signalCode === null) child.kill('SIGTERM')
