@@ -29,7 +29,7 @@ export function parseSql(path, source) {
 }
 
 /** Stored routines repeat themselves, and would be a twentieth of the package. Shorter files stay readable. */
-const compressedLengthMin = 12_000
+const compressedLengthMin = 4_000
 
 /** `src/runtime/migrations/sql-files.d.ts` declares the exports. */
 export function sqlModule(path, source) {

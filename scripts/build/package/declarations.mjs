@@ -74,7 +74,8 @@ export async function buildDeclarations(dist) {
   const { peerDependencies } = JSON.parse(read('package.json'))
   const files = { esm: [], cjs: [] }
   for (const { fileName, code, imports, isEntry, facadeModuleId } of output) {
-    const restored = isEntry ? restoreTypeOnlyExports(code, entrySource(facadeModuleId)) : code
+    const bare = code.replace(/^\/\/#(end)?region.*\n/gm, '')
+    const restored = isEntry ? restoreTypeOnlyExports(bare, entrySource(facadeModuleId)) : bare
     const parts = withNameableTypes(fileName, ignoringMissing(peerDependencies, restored), isEntry)
     files.cjs.push(...parts)
     // A framework may have separate types for `import` and `require`, so its adapter needs a copy of each kind.
