@@ -2,7 +2,14 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { load, serve, settings } from '../../jobs/disturbances/process-kit.mjs'
-import { createNode, openEast, openWest, post, sharedCommands } from './service-kit.mjs'
+import {
+  createNode,
+  defineWithLocalSteps,
+  openEast,
+  openWest,
+  post,
+  sharedCommands,
+} from './service-kit.mjs'
 
 const { branch, remoteBranch, saga, tcc, threePhaseCommit, twoPhaseCommit } =
   await load('./transactions')
@@ -107,9 +114,12 @@ let senders
 if (role === 'east' || role === 'west') defined = defineBranches()
 else {
   const west = await openWest()
-  for (let version = 1; version <= settings.version; version++)
+  // Version 1 is what release 0.4 runs.
+  const options = { version: 1, ttlMs: 2_000 }
+  defined = defineWithLocalSteps(node, { east: database, west }, options, checkpoint)
+  for (let version = 2; version <= settings.version; version++)
     defined = defineTransactions(version, west)
-  senders = await defineMessages()
+  if (settings.version > 1) senders = await defineMessages()
 }
 
 const server = createServer((request, response) =>
@@ -121,7 +131,11 @@ const commands = {
   ...sharedCommands,
   port: () => server.address().port,
   find: ({ protocol, id }) => defined[protocol].find(id),
-  run: (transfer, until) => defined[transfer.protocol].run(transfer, { id: transfer.id, until }),
+  run: (transfer, until) =>
+    defined[transfer.protocol].run(transfer, {
+      id: transfer.id,
+      ...(settings.version > 1 && { until }),
+    }),
   send: ({ protocol, id, debit, fee, credits }) =>
     senders[protocol](id, debit, { legs: [fee, ...credits] }).then(
       () => 'committed',

@@ -21,7 +21,7 @@ function isHoldPoint({ protocol, caller }: Transfer, call: Call, leg: string): b
 }
 
 /** Runs `action` while a transfer of each protocol is held in each phase. @returns the decided ones. */
-async function whileHeld(
+export async function whileHeld(
   system: System,
   random: Random,
   action: () => Promise<unknown>,

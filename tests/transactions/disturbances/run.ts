@@ -10,7 +10,7 @@ import { type System, startSystem, untilNone } from './system.ts'
 import { protocols } from './workload.ts'
 
 /** Any rollback is legal, so this is what shows that the system works. */
-function untilEachCommits({ loadUntilNone, outcomes }: System): Promise<void> {
+export function untilEachCommits({ loadUntilNone, outcomes }: System): Promise<void> {
   const earlier = outcomes.size
   return loadUntilNone('no commit', () => {
     const committed = [...outcomes.values()]
@@ -20,45 +20,63 @@ function untilEachCommits({ loadUntilNone, outcomes }: System): Promise<void> {
   })
 }
 
-/** @returns `{}` if all is well. Otherwise the failures, and the folder with the processes' output. */
-export async function run(westEngine: WestEngine, seed: number, rounds: number): Promise<object> {
+/** The disturbances of one round, in its order. */
+export function* disturbancesOf(seed: number, round: number) {
   const kinds = process.env.HOLDFAST_DISTURBANCES?.split(',') ?? Object.keys(disturbances)
+  for (const kind of seededRandom(seed, `round ${round}`).shuffled(kinds)) {
+    const disturb = disturbances[kind]
+    if (disturb === undefined) throw new Error(`"${kind}" is no disturbance`)
+    yield async (system: System) => {
+      log(system, `${kind} begins`)
+      await disturb(system, seededRandom(seed, `${kind} ${round}`))
+      log(system, `${kind} is lifted`)
+      await untilEnded(system)
+    }
+  }
+}
+
+export function log({ deployed, outcomes }: System, line: string): void {
+  appendFileSync(
+    join(deployed.folder, 'test.log'),
+    `${new Date().toISOString()} ${line}, after ${outcomes.size} transfers\n`,
+  )
+}
+
+/** Stops the load, and waits until the checker is satisfied: a message whose sender got `unknown` may still be on its way. */
+export function untilConsistent(system: System): Promise<void> {
+  Object.assign(system.controls, { loaded: [], intercept: undefined })
+  log(system, 'the load stops')
+  return untilNone('violations', async () => [
+    ...system.inFlight().map(({ id }) => `${id} has not ended`),
+    ...check([...system.outcomes.values()], await system.databases.readBooks()),
+  ])
+}
+
+/** @returns `{}` if all is well. Otherwise the failures, and the folder with the processes' output. */
+export async function runChecked(
+  westEngine: WestEngine,
+  seed: number,
+  script: (system: System) => Promise<void>,
+): Promise<object> {
   await using databases = await startDatabases(westEngine)
   await using system = await startSystem(databases, seed)
-  const { controls, deployed, outcomes } = system
+  const { deployed, outcomes } = system
   const { folder } = deployed
-  const log = (line: string) =>
-    appendFileSync(
-      join(folder, 'test.log'),
-      `${new Date().toISOString()} ${line}, after ${outcomes.size} transfers\n`,
-    )
   const failures: unknown[] = []
-  try {
-    await Promise.all((['coordinator', 'coordinator', 'east', 'west'] as const).map(system.start))
-    for (let round = 1; round <= rounds; round++) {
-      for (const kind of seededRandom(seed, `round ${round}`).shuffled(kinds)) {
-        const disturb = disturbances[kind]
-        if (disturb === undefined) throw new Error(`"${kind}" is no disturbance`)
-        log(`${kind} begins`)
-        await disturb(system, seededRandom(seed, `${kind} ${round}`))
-        log(`${kind} is lifted`)
-        await untilEnded(system)
-      }
-      await untilEachCommits(system)
-    }
-  } catch (error) {
-    failures.push(error)
-  }
-  Object.assign(controls, { loaded: [], intercept: undefined })
-  log('the load stops')
-  // A message whose sender got `unknown` may still be on its way.
-  await untilNone('violations', async () => [
-    ...system.inFlight().map(({ id }) => `${id} has not ended`),
-    ...check([...outcomes.values()], await databases.readBooks()),
-  ]).catch((error) => failures.push(error))
+  await script(system).catch((error) => failures.push(error))
+  await untilConsistent(system).catch((error) => failures.push(error))
   failures.push(...ofType(deployed.history.read(), 'exited').filter(({ how }) => how === 'failed'))
   if (failures.length === 0) return {}
   writeFileSync(join(folder, 'outcomes.json'), JSON.stringify([...outcomes.values()]))
   deployed.keepFolder()
   return { failures, folder }
 }
+
+export const run = (westEngine: WestEngine, seed: number, rounds: number): Promise<object> =>
+  runChecked(westEngine, seed, async (system) => {
+    await Promise.all((['coordinator', 'coordinator', 'east', 'west'] as const).map(system.start))
+    for (let round = 1; round <= rounds; round++) {
+      for (const disturb of disturbancesOf(seed, round)) await disturb(system)
+      await untilEachCommits(system)
+    }
+  })

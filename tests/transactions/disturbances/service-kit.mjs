@@ -1,11 +1,12 @@
 // What the programs of this folder share: databases, a node, and the bookkeeping.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { load, settings } from '../../jobs/disturbances/process-kit.mjs'
+import { load, record, settings } from '../../jobs/disturbances/process-kit.mjs'
 
 const { holdfast, refuse } = await load('.')
 const { nodeRuntime } = await load('./runtime/nodejs')
 const { postgres } = await load('./drivers/postgres')
+const { participant, saga, tcc, twoPhaseCommit } = await load('./transactions')
 
 /** @param checkpoint is awaited with `undecided` after a branch is prepared, and with `decided` before it is committed. */
 export function openEast(checkpoint) {
@@ -78,4 +79,46 @@ export async function post(tx, operation, legs) {
     )
     if (isRefused) throw refuse('the account is closed')
   }
+}
+
+/** The transfers in the API of 0.4, which has no remote branches. */
+export function defineWithLocalSteps(node, databases, options, checkpoint) {
+  const defined = {
+    saga: saga(node, 'saga', options),
+    tcc: tcc(node, 'tcc', options),
+    '2pc': twoPhaseCommit(node, '2pc', { ...options, timeoutMs: 600_000 }),
+  }
+
+  for (const [step, database] of Object.entries(databases)) {
+    const marker = participant(node, step, { database })
+    const legsOf = ({ debit, fee, credits }) => (step === 'east' ? [debit] : [fee, ...credits])
+    const handler =
+      (method, operation) =>
+      async (transfer, { id }) => {
+        record({ type: 'started', id: transfer.id, step: id })
+        if (method !== 'apply' && step === 'east') await checkpoint('decided', transfer.id)
+        await database.transaction((tx) =>
+          marker[method](tx, id, () => post(tx, operation, legsOf(transfer))),
+        )
+        if (method === 'apply' && step === 'west') await checkpoint('undecided', transfer.id)
+      }
+    const timeoutMs = 600_000
+    defined.saga.step(step, {
+      run: handler('apply', 'apply'),
+      compensate: handler('undo', 'undo'),
+      retry: { parkAfter: 2 },
+      timeoutMs,
+    })
+    defined.tcc.step(step, {
+      try: handler('apply', 'try'),
+      confirm: handler('confirm', 'confirm'),
+      cancel: handler('undo', 'cancel'),
+      timeoutMs,
+    })
+    defined['2pc'].step(step, {
+      database,
+      run: (transfer, { tx }) => post(tx, 'apply', legsOf(transfer)),
+    })
+  }
+  return defined
 }

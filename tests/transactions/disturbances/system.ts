@@ -42,7 +42,13 @@ export async function startSystem(databases: Databases, seed: number) {
   const delivered = new Set<string>()
   /** What the disturbances change. */
   const controls = {
-    version: 1,
+    /** What the next process that starts will run. */
+    build,
+    version: 2,
+    /** The index of the coordinator that gets the callers' requests. */
+    coordinator: 0,
+    /** Multiplies each caller's pause between transfers. */
+    slowdown: 1,
     /** Their callers begin transfers. */
     loaded: [] as readonly Protocol[],
     intercept: undefined as Interceptor | undefined,
@@ -64,7 +70,7 @@ export async function startSystem(databases: Databases, seed: number) {
       ...databases.settings,
       ...(role === 'second-log' && { url: databases.secondLog }),
       name: `${role}-${++starts}`,
-      build,
+      build: controls.build,
       role,
       proxy: proxy.url,
       version: controls.version,
@@ -77,7 +83,8 @@ export async function startSystem(databases: Databases, seed: number) {
 
   /** @returns `undefined` if the call failed. */
   const ask = async <Value>(command: string, ...args: unknown[]) =>
-    inRole('coordinator')[0]
+    inRole('coordinator')
+      .at(controls.coordinator)
       ?.call<Value>(command, ...args)
       .catch(() => undefined)
 
@@ -97,7 +104,7 @@ export async function startSystem(databases: Databases, seed: number) {
 
   async function runCaller(protocol: Protocol, caller: Caller): Promise<void> {
     const random = seededRandom(seed, `${protocol} ${caller}`)
-    for (let count = 1; !isDisposed; await sleep(random.between(20, 200))) {
+    for (let count = 1; !isDisposed; await sleep(controls.slowdown * random.between(20, 200))) {
       if (!controls.loaded.includes(protocol)) continue
       const outcome: Outcome = {
         transfer: createTransfer(seed, protocol, caller, count++),

@@ -12,6 +12,7 @@ import { codeDeploy, failover, upgrade } from './disturbances.ts'
 import { type SoakEngine, startReplicated } from './replicated.ts'
 import { effectRules, growthRules } from './rules.ts'
 import { sample } from './samples.ts'
+import { progressPrinter } from './suite.ts'
 import { summary } from './summary.ts'
 
 export interface SoakOptions {
@@ -51,11 +52,7 @@ export async function soak({ engine, seed, minutes, oldBuild }: SoakOptions): Pr
     hasOwnSession: true,
   })
   const { history, deployment } = system
-  const startMs = Date.now()
-  const print = (text: string) =>
-    process.stdout.write(
-      `soak on ${engine}, minute ${((Date.now() - startMs) / 60_000).toFixed(1)}: ${text}\n`,
-    )
+  const print = progressPrinter(`on ${engine}`)
   const stalls = monitorEventLoopDelay({ resolution: 100 })
   const printed = new Set<string>()
   const starts: number[] = []
