@@ -62,6 +62,19 @@ function eachFile(projects, command) {
 
 const live = (...parameters) => node('scripts/tests/test-live.mjs', ...parameters)
 
+const soakMinutes = process.env.HOLDFAST_SOAK_MINUTES ?? '60'
+const soaks = {
+  'jobs, workflows and schedules': ['--all', 'tests/jobs/disturbances/soak.long.test.ts'],
+  'transactions between services': ['--all', 'tests/transactions/disturbances/soak.long.test.ts'],
+  'a sharded application': ['--all', 'tests/data/disturbances/soak.long.test.ts'],
+  'a cluster in network namespaces': [
+    '--long',
+    'tests/drivers/cluster/namespaces/faults.long.test.ts',
+  ],
+}
+// Otherwise the part `engines` would run the soaks too.
+delete process.env.HOLDFAST_SOAK_MINUTES
+
 const stepsOf = {
   simulations: () => eachFile(['trials'], [...npmRun('test:trials'), '--']),
   seeds: () => [
@@ -92,21 +105,16 @@ const stepsOf = {
   ],
   slow: () => eachFile(['long'], live('--long')),
   engines: () => eachFile(['live', 'long'], live('--all')),
-  soak: () => [
-    [
-      'jobs, workflows and schedules for an hour',
-      live('--all', ...reporterFlags, 'tests/jobs/disturbances/soak.long.test.ts'),
-      { HOLDFAST_SOAK_MINUTES: '60' },
-    ],
-    [
-      'a cluster in network namespaces for an hour',
-      live('--long', ...reporterFlags, 'tests/drivers/cluster/namespaces/faults.long.test.ts'),
-      { HOLDFAST_SOAK_MINUTES: '60' },
-    ],
-  ],
+  soak: () =>
+    Object.entries(soaks).map(([name, parameters]) => [
+      `${name} for ${soakMinutes} minutes`,
+      live(...parameters, ...reporterFlags),
+      { HOLDFAST_SOAK_MINUTES: soakMinutes },
+    ]),
 }
 
-const concurrencyOf = { simulations: 2, slow: 2, engines: 2 }
+/** The soaks are paced and mostly wait, so all run at once. */
+const concurrencyOf = { simulations: 2, slow: 2, engines: 2, soak: Object.keys(soaks).length }
 
 const unknown = asked.find((name) => !Object.hasOwn(stepsOf, name))
 if (unknown !== undefined) {

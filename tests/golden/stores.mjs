@@ -22,13 +22,21 @@ export const releases = {
 /** The folder of a commit, built from the repository's history on first use. */
 export function builtRelease(commit) {
   const folder = join(tmpdir(), `holdfast-release-${commit.slice(0, 8)}`)
-  if (fs.existsSync(join(folder, '.ready'))) return folder
-  fs.mkdirSync(folder, { recursive: true })
+  const isReady = () => fs.existsSync(join(folder, '.ready'))
+  if (isReady()) return folder
+  // Several tests can build it at once, so each has its own folder until the end.
+  const cwd = fs.mkdtempSync(`${folder}-`)
+  fs.chmodSync(cwd, 0o755)
   const input = execFileSync('git', ['archive', commit], { cwd: project, maxBuffer: 2 ** 30 })
-  execFileSync('tar', ['-x'], { cwd: folder, input })
-  execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder })
-  execFileSync('npm', ['run', 'build'], { cwd: folder })
-  fs.writeFileSync(join(folder, '.ready'), '')
+  execFileSync('tar', ['-x'], { cwd, input })
+  execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
+  execFileSync('npm', ['run', 'build'], { cwd })
+  fs.writeFileSync(join(cwd, '.ready'), '')
+  if (!isReady()) {
+    fs.rmSync(folder, { recursive: true, force: true })
+    fs.renameSync(cwd, folder)
+  }
+  fs.rmSync(cwd, { recursive: true, force: true })
   return folder
 }
 
