@@ -2,10 +2,10 @@
 // 100 bytes a second, with real syncs. Two forms: clients in this process ask over the network, as etcd's
 // do; and the leader's own process asks itself, as a program does that is a member.
 //
-//   node bench/raft.mjs [--peers FOLDER] [--seconds 2] [--rounds 3] [--widths 1,64,256] [--only raft,cluster] [--what put]
+//   node bench/raft.mjs [--seconds 2] [--rounds 3] [--widths 1,64,256] [--only raft,cluster] [--what put]
 //
-// `--peers`: a folder where `etcd3` and `undici` are installed, for etcd over gRPC and over its JSON gateway;
-// `etcd` must be in the PATH. The floor is one write of 4 KB and one fdatasync after the other: what a log
+// etcd is called over gRPC and over its JSON gateway. It needs `scripts/install-engines.sh etcd3.6`, and the packages of
+// `bench/peers`. The floor is one write of 4 KB and one fdatasync after the other: what a log
 // that nobody batches cannot pass. All take turns, round after round; the median round counts, and ratios are
 // those of medians. `cpuUs` is processor time of the members and of the clients, a call.
 // `--tls`: members and clients of the driver share a secret, and nothing is said in the clear; etcd's do not.
@@ -13,16 +13,16 @@
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { clusterStores } from 'holdfast/drivers/cluster'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
+import { record } from './headline/results.mjs'
 import { keyOf, load, median, overwriting, processorMs, value } from './raft/load.mjs'
 import { threeEtcds, threeMembers } from './raft/three.mjs'
 
 const { values: args } = parseArgs({
   options: {
-    peers: { type: 'string' },
     seconds: { type: 'string', default: '2' },
     rounds: { type: 'string', default: '3' },
     widths: { type: 'string', default: '1,64,256' },
@@ -107,8 +107,8 @@ async function cluster() {
   ]
 }
 
-async function etcd(peers) {
-  const require = createRequire(join(resolve(peers), 'x.js'))
+async function etcd() {
+  const require = createRequire(new URL('peers/package.json', import.meta.url))
   const { Etcd3 } = require('etcd3')
   const { Pool } = require('undici')
   const three = await threeEtcds(folder)
@@ -146,8 +146,7 @@ const field = []
 if (only.includes('floor')) field.push(floor())
 if (only.includes('raft')) field.push(...(await raftHere()))
 if (only.includes('cluster')) field.push(...(await cluster()))
-if (only.includes('etcd') && args.peers) field.push(...(await etcd(args.peers)))
-else console.error('without etcd: see --peers')
+if (only.includes('etcd')) field.push(...(await etcd()))
 
 async function sampled(contestant, order) {
   const before = contestant.processorMs() + processorMs(process.pid)
@@ -172,6 +171,9 @@ for (const what of args.what.split(',')) {
     })
     const best = (word) =>
       Math.max(...rows.filter((row) => row.contestant.includes(word)).map((row) => row.perSecond))
+    const metric = `${what} by ${width}`
+    record({ metric, contestant: 'Holdfast', value: best('over the network') })
+    record({ metric, contestant: 'etcd 3.6', value: best('etcd') })
     for (const row of rows) {
       const ratios = { ofFloor: best('fdatasync'), ofEtcd: best('etcd') }
       for (const [name, base] of Object.entries(ratios)) {

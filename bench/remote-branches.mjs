@@ -14,6 +14,7 @@ import { postgres } from 'holdfast/drivers/postgres'
 import { postgresServer } from 'holdfast/testing/engines'
 import { branch, remoteBranch, saga, tcc } from 'holdfast/transactions'
 import pg from 'pg'
+import { record } from './headline/results.mjs'
 
 const isEmpty = process.env.EMPTY === '1'
 const poolOf = (connectionString) =>
@@ -118,6 +119,9 @@ async function compare(rounds = 7, roundMs = 1_500) {
       }
       const summary = (key) => [key, Number(median(results.map((one) => one[key])).toPrecision(3))]
       rows.push({ protocol, callers, ...Object.fromEntries(Object.keys(results[0]).map(summary)) })
+      const [metric, { rate, bareRate }] = [`${protocol} by ${callers}`, rows.at(-1)]
+      record({ metric, contestant: 'Holdfast', value: rate })
+      record({ metric, contestant: 'the same calls without a coordinator', value: bareRate })
     }
   }
   console.table(rows)

@@ -14,6 +14,7 @@ import { mysqlServer, postgresServer } from 'holdfast/testing/engines'
 import mysqlCore from 'mysql2'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
+import { record } from './headline/results.mjs'
 
 const [tables, rowsPerTable] = [16, 1_000]
 const range = (length) => Array.from({ length }, (_, at) => at)
@@ -32,11 +33,13 @@ async function compare(subject, calls, ours, bare) {
   const warm = samples.slice(calls)
   const [poolUs, bareUs] = [0, 1].map((at) => Math.round(median(warm.map((pair) => pair[at]))))
   const ratio = Number(median(warm.map(([a, b]) => a / b)).toFixed(2))
+  record({ metric: subject, contestant: 'pool', value: poolUs, unit: 'µs' })
+  record({ metric: subject, contestant: 'the bare client', value: bareUs, unit: 'µs' })
   console.log(JSON.stringify({ subject, poolUs, bareUs, ratio }))
 }
 
 /** Returns a function that sends the statements of the call with the bare clients, in the same rounds. */
-async function record(engine, real, call) {
+async function toBareCall(engine, real, call) {
   const { prototype } = engine === 'postgres' ? pg.Client : mysqlCore.PoolConnection
   const { query } = prototype
   const samples = []
@@ -97,7 +100,7 @@ async function measure(engine, pool, real) {
   )
   const topByPool = () => pool.query(top('orders'))
   await compare(`${engine}: top 10, beside a merge in JavaScript`, 300, topByPool, topByHand)
-  const replay = await record(engine, real, topByPool)
+  const replay = await toBareCall(engine, real, topByPool)
   await compare(`${engine}: top 10, beside the same statements`, 300, topByPool, replay)
 }
 

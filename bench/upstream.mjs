@@ -7,6 +7,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { record } from './headline/results.mjs'
 
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
@@ -67,6 +68,9 @@ async function compare(seconds) {
       key,
       Math.round(median(rounds.map((one) => one[key]))),
     ])
+    const [servers, contestant] = name.split(', ')
+    for (const [key, value] of medians)
+      record({ metric: `${servers}: ${key}`, contestant, value, unit: key === 'p99Ms' && 'ms' })
     console.log(JSON.stringify({ name, ...Object.fromEntries(medians) }))
   }
   await node.stop()

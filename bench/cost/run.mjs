@@ -38,7 +38,8 @@ execFileSync('chrt', ['--batch', '-p', '0', String(process.pid)])
 
 /** Each build has its own server, so that a release does not meet later migrations. */
 async function start(build, name) {
-  const server = await servers[name.split(', ').at(-1)]()
+  // A slow disk would give timers more time to fire.
+  const server = await servers[name.split(', ').at(-1)]({ fsync: 'off' })
   const client = fork(new URL('client.mjs', import.meta.url), [build, name, server.url], {
     execArgv,
   })
@@ -84,7 +85,9 @@ async function runRound(name) {
   })
 }
 
-console.log(`For one operation: this build; ${beside}; and the ratio, which favours this build above 1.`)
+console.log(
+  `For one operation: this build; ${beside}; and the ratio, which favours this build above 1.`,
+)
 for (const name of Object.keys(workloads).filter((one) => new RegExp(only).test(one))) {
   const all = []
   while (all.length < Number(rounds)) all.push(await runRound(name))

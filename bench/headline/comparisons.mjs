@@ -4,65 +4,42 @@
  */
 const sent = 'Sent and handled at once, 16 senders'
 const drained = 'A full queue drained by 16 handlers'
-const batches = 'A full queue drained in batches'
 const latency = 'Latency at 50 messages a second'
 const jobs = 'Jobs with results, 16 senders'
 const flows = 'Five-step workflows'
 const onRedis = 'holdfast on Redis'
+const uncoordinated = 'the same calls without a coordinator'
+const bareClient = 'the bare client'
 
-const bare = 'our format alone'
-const scripts = 'our scripts alone'
-
-/** @param peers the rate and latency of each have an aim. */
-const realistic = (engine, peers, bound = []) => ({
+/** @param other the second peer for the rate, and the aim beside it. */
+// biome-ignore format: one row on each line
+const realistic = (engine, peer, [other, otherAim], memoryAim) => ({
   title: `A realistic load on ${engine}`,
   command: ['realistic/run.mjs', '--only', engine, '--seconds', '4'],
   rows: [
-    ['highest sustained rate', 'saturated: perSecond', 2, bound],
-    ['begin to start, 99th percentile', 'steady: p99Ms', 1],
-    ['processor time of a job, clients', 'saturated: clientUs'],
-    ['processor time of a job, server', 'saturated: serverUs', undefined, bound],
-    ['memory, six clients', 'saturated: clientMb'],
-    ['memory, server', 'saturated: serverMb'],
-  ].flatMap(([label, metric, aim, others = []]) =>
-    [...peers, ...others].map((peer, index) => [
-      index === 0 ? label : 'the same',
-      `${engine}, ${metric}`,
-      'Holdfast',
-      peer,
-      index < peers.length ? aim : undefined,
-    ]),
-  ),
+    ['highest sustained rate', `${engine}, saturated: perSecond`, 'Holdfast', peer, 2],
+    ['the same', `${engine}, saturated: perSecond`, 'Holdfast', other, otherAim],
+    ['processor time of a job, clients', `${engine}, saturated: clientUs`, 'Holdfast', peer],
+    ['processor time of a job, server', `${engine}, saturated: serverUs`, 'Holdfast', peer],
+    ['begin to start, 99th percentile', `${engine}, steady: p99Ms`, 'Holdfast', peer, 1],
+    ['memory of six clients', `${engine}, steady: clientMb`, 'Holdfast', peer, memoryAim],
+  ],
 })
 
 // biome-ignore format: one row on each line
 export const groups = [
-  realistic('Redis', ['BullMQ'], [bare]),
-  realistic('Postgres', ['pg-boss', 'graphile-worker']),
+  realistic('Redis', 'BullMQ', ['our format alone', 0.8]),
+  realistic('Postgres', 'pg-boss', ['graphile-worker', 2], 0.9),
   {
     title: 'Jobs and workflows',
-    command: ['jobs/run.mjs', '--only', 'Jobs|Five|Spreading'],
+    command: ['jobs/run.mjs', '--only', 'senders, |Five|names, Redis'],
     rows: [
       ['jobs with results, 16 senders, Redis', `${jobs}, Redis`, 'Redis', 'BullMQ', 3],
-      ['the same', `${jobs}, Redis`, 'Redis', scripts],
-      ['the same', `${jobs}, Redis`, 'Redis', bare],
-      ['the same, a connection for each sender', `${jobs} with a connection each, Redis`, 'Redis', 'BullMQ', 2],
-      ['the same', `${jobs} with a connection each, Redis`, 'Redis', scripts],
-      ['the same', `${jobs} with a connection each, Redis`, 'Redis', bare],
-      ['jobs with results, 16 senders, Postgres', `${jobs}, Postgres`, 'Postgres', 'pg-boss', 3],
-      ['the same', `${jobs}, Postgres`, 'Postgres', 'BullMQ on Postgres', 3],
-      ['jobs of 50 names, Redis', 'Spreading over 50 names, Redis', '50 names', 'one name', 0.7],
-      ['the same, Postgres', 'Spreading over 50 names, Postgres', '50 names', 'one name', 0.7],
+      ['the same', `${jobs}, Redis`, 'Redis', 'our scripts alone', 0.85],
+      ['the same, Postgres', `${jobs}, Postgres`, 'Postgres', 'pg-boss', 3],
+      ['jobs of 50 names, Redis', 'Spreading over 50 names, Redis', '50 names', 'one name', 0.8],
       ['workflows of five steps, 64 at once, Postgres', `${flows}, 64 at once, Postgres`, 'Holdfast', 'DBOS', 4],
-      ['the same, one at a time', `${flows}, one at a time, Postgres`, 'Holdfast', 'DBOS', 2],
-    ],
-  },
-  {
-    title: "Workflows beside Temporal's development server",
-    command: ['jobs/run.mjs', '--only', 'Temporal'],
-    rows: [
-      ['five steps, 64 at once', 'Beside Temporal, 64 at once', 'Holdfast', 'Temporal'],
-      ['the same, one at a time', 'Beside Temporal, one at a time', 'Holdfast', 'Temporal'],
+      ['the same, one at a time', `${flows}, one at a time, Postgres`, 'Holdfast', 'DBOS', 2.5],
     ],
   },
   {
@@ -72,52 +49,86 @@ export const groups = [
       ['sent and handled, 16 senders, Redis', sent, 'Redis', 'BullMQ', 5.3],
       ['the same, a connection for each sender', 'The same, each sender with a connection of its own', 'Redis', 'BullMQ'],
       ['sent and handled, 16 senders, Postgres', sent, 'Postgres', 'graphile-worker'],
-      ['the same', sent, 'Postgres', 'BullMQ on Postgres'],
       ['sent and handled, 16 senders, SQLite', sent, 'SQLite', 'a bare table', 0.3],
       ['drained by 16 handlers, Redis', drained, 'Redis', 'BullMQ', 4],
-      ['the same with `prefetch: 500`', drained, 'Redis with prefetch', 'BullMQ', 4],
       ['drained by 16 handlers, Postgres', drained, 'Postgres', 'graphile-worker'],
       ['the same with `prefetch: 500`', drained, 'Postgres with prefetch', 'graphile-worker', 1.5],
-      ['the same', drained, 'Postgres with prefetch', 'bare Postgres with prefetch'],
-      ['drained in batches, Redis', batches, 'Redis', 'BullMQ'],
-      ['drained in batches, Postgres', batches, 'Postgres', 'graphile-worker'],
-      ['the same', batches, 'Postgres', 'pg-boss'],
       ['latency at 50 messages a second, Redis', latency, 'Redis', 'BullMQ', 1],
-      ['the same, SQLite', latency, 'SQLite', 'a bare table', 1 / 1.5],
     ],
   },
   {
-    title: 'Sagas',
-    command: ['transactions.mjs', '5', '400', '^(saga|DBOS)$'],
+    title: 'Locks on Redis',
+    command: ['peers/locks.mjs', '--only', `${onRedis},raw BLPOP/RPUSH,fencing script alone,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
     rows: [
-      ['64 at once, Postgres', 'many', 'saga', 'DBOS', 6.4],
-      ['one at a time', 'alone', 'saga', 'DBOS', 1],
-    ],
-  },
-  {
-    title: 'Locks',
-    command: ['peers/locks.mjs', '--only', `${onRedis},raw ioredis,raw ioredis autopipelined,raw BLPOP/RPUSH,fencing script alone,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
-    rows: [
-      ['cycles, 64 in flight, Redis', 'cycle-64', onRedis, 'raw ioredis autopipelined', 1.2],
-      ['the same', 'cycle-64', onRedis, 'verrou'],
-      ['cycles, one at a time', 'cycle-1', onRedis, 'raw ioredis', 0.9],
-      ['the same', 'cycle-1', onRedis, 'fencing script alone'],
-      ['the same', 'cycle-1', onRedis, 'redis-semaphore'],
+      ['cycles, 64 in flight', 'cycle-64', onRedis, 'verrou'],
+      ['cycles, one at a time', 'cycle-1', onRedis, 'redis-semaphore'],
+      ['the same', 'cycle-1', onRedis, 'fencing script alone', 0.9],
       ['handover among 32 waiters', 'handover-32-default', onRedis, 'raw BLPOP/RPUSH', 0.8],
     ],
   },
   {
-    title: 'Start-up',
-    command: ['peers/startup.mjs', '--only', 'holdfast,ioredis with redlock'],
-    rows: [['start, one lock on SQLite, exit', 'one-lock', 'holdfast', 'ioredis with redlock', 1]],
+    title: 'Sagas on Postgres',
+    command: ['transactions.mjs', '5', '400', '^(saga|DBOS)$'],
+    rows: [
+      ['64 at once', 'many', 'saga', 'DBOS', 6.4],
+      ['one at a time', 'alone', 'saga', 'DBOS', 1],
+    ],
+  },
+  {
+    title: 'Transactions between two HTTP services',
+    command: ['remote-branches.mjs', '5', '1200'],
+    rows: [
+      ['TCC, 32 callers', 'tcc by 32', 'Holdfast', uncoordinated, 0.85],
+      ['TCC, one caller', 'tcc by 1', 'Holdfast', uncoordinated],
+      ['saga, 32 callers', 'saga by 32', 'Holdfast', uncoordinated, 0.8],
+    ],
+  },
+  {
+    title: 'The pool of 2 × 16 table shards',
+    command: ['shard-pool.mjs'],
+    rows: [
+      ['read a row by its key, Postgres', 'postgres: read one row by its key', 'pool', bareClient, 1 / 1.3],
+      ['the same, MySQL', 'mysql: read one row by its key', 'pool', bareClient, 1 / 1.3],
+      ['insert a row, Postgres', 'postgres: insert one row', 'pool', bareClient, 1 / 1.8],
+      ['the same, MySQL', 'mysql: insert one row', 'pool', bareClient, 1 / 1.8],
+      ['top 10 of all tables, Postgres', 'postgres: top 10, beside the same statements', 'pool', bareClient, 1 / 1.5],
+      ['the same, MySQL', 'mysql: top 10, beside the same statements', 'pool', bareClient, 1 / 1.5],
+    ],
+  },
+  {
+    title: 'Sessions and Keyv, 64 callers',
+    command: ['peers/stores.mjs'],
+    rows: [
+      ['read and touch a session, Redis', 'read', 'connect-redis', 1],
+      ['read and save it', 'write', 'connect-redis', 1],
+      ['read and touch a session, Postgres', 'read', 'connect-pg-simple', 2],
+      ['read and save it', 'write', 'connect-pg-simple', 2],
+      ['Keyv get, Redis', 'read', '@keyv/redis', 1],
+      ['Keyv set', 'write', '@keyv/redis', 1],
+      ['Keyv get, Postgres', 'read', '@keyv/postgres', 2],
+      ['Keyv set', 'write', '@keyv/postgres', 2],
+    ].map(([label, call, peer, aim]) => [label, `${call} by 64 beside ${peer}`, 'holdfast', peer, aim]),
+  },
+  {
+    title: 'Shared cache on Redis',
+    command: ['peers/cache.mjs', '--measure', 'two-tier-redis-hit-1,two-tier-redis-hit-64'],
+    rows: [
+      ['hits, 64 in flight', 'two-tier-redis-hit-64', 'holdfast lru', 'raw GET on ioredis'],
+      ['hits, one at a time', 'two-tier-redis-hit-1', 'holdfast lru', 'bentocache memory + redis'],
+    ],
+  },
+  {
+    title: 'Upstreams, 64 calls in flight',
+    command: ['upstream.mjs', '2'],
+    rows: [
+      ['`fetch` to one address', 'one address: callsPerSecond', 'upstream', 'global fetch', 1],
+      ['99th percentile, if one server of three takes 200 ms', 'one slow of three: p99Ms', 'upstream', 'round robin'],
+    ],
   },
   {
     title: 'RPC',
-    command: ['peers/rpc.mjs', '--only', 'holdfast,raw TCP + msgpackr,moleculer', '--measure', 'echo-64'],
-    rows: [
-      ['64 calls in flight', 'echo-64', 'holdfast', 'moleculer', 2.3],
-      ['the same', 'echo-64', 'holdfast', 'raw TCP + msgpackr', 0.85],
-    ],
+    command: ['peers/rpc.mjs', '--only', 'holdfast,moleculer', '--measure', 'echo-64'],
+    rows: [['64 calls in flight', 'echo-64', 'holdfast', 'moleculer', 2.3]],
   },
   {
     title: 'Gateway',
@@ -128,21 +139,16 @@ export const groups = [
     ],
   },
   {
-    title: 'Shared cache',
-    command: ['peers/cache.mjs', '--measure', 'two-tier-redis-hit-1,two-tier-redis-hit-64'],
+    title: 'A Raft cluster of three members',
+    command: ['raft.mjs', '--only', 'cluster,etcd', '--what', 'put', '--widths', '64,1'],
     rows: [
-      ['hits, 64 in flight', 'two-tier-redis-hit-64', 'holdfast lru', 'raw GET on ioredis'],
-      ['hits, one at a time', 'two-tier-redis-hit-1', 'holdfast lru', 'raw GET on ioredis', 0.9],
-      ['the same', 'two-tier-redis-hit-1', 'holdfast lru', 'bentocache memory + redis'],
+      ['durable writes, 64 callers', 'put by 64', 'Holdfast', 'etcd 3.6', 1],
+      ['the same, one caller', 'put by 1', 'Holdfast', 'etcd 3.6', 1],
     ],
   },
   {
-    title: 'Search',
-    command: ['peers/search.mjs', '--only', 'holdfast on SQLite,SQLite FTS5,minisearch'],
-    rows: [
-      ['index 20,000 documents, SQLite', 'index-20k', 'holdfast on SQLite', 'SQLite FTS5', 0.4],
-      ['queries', 'find-200', 'holdfast on SQLite', 'SQLite FTS5'],
-      ['the same', 'find-200', 'holdfast on SQLite', 'minisearch'],
-    ],
+    title: 'Start-up',
+    command: ['peers/startup.mjs', '--only', 'holdfast,ioredis with redlock'],
+    rows: [['start, one lock on SQLite, exit', 'one-lock', 'holdfast', 'ioredis with redlock', 1]],
   },
 ]

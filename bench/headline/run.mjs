@@ -19,13 +19,13 @@ const shownPeers = [
   'pg-boss',
   'graphile-worker',
   '@dbos-inc/dbos-sdk',
-  '@temporalio/worker',
   'moleculer',
+  'connect-redis',
+  'connect-pg-simple',
   '@verrou/core',
   'redis-semaphore',
   'redlock',
   'bentocache',
-  'minisearch',
 ]
 const loadMax = 1
 const stealMax = 0.1

@@ -43,16 +43,17 @@ function sessionsOn(store) {
   }
 }
 
-const measures = [64, 1].flatMap((callers) =>
-  ['read', 'write'].map((call) => ({
-    metric: `${call} by ${callers}`,
-    unit: 'per second',
-    run: (instance, ms) =>
-      load(ms, callers, (lane, count) =>
-        instance[call](`key-${lane * keysPerCaller + (count % keysPerCaller)}`),
-      ),
-  })),
-)
+const measuresOf = (peerName) =>
+  [64, 1].flatMap((callers) =>
+    ['read', 'write'].map((call) => ({
+      metric: `${call} by ${callers} beside ${peerName}`,
+      unit: 'per second',
+      run: (instance, ms) =>
+        load(ms, callers, (lane, count) =>
+          instance[call](`key-${lane * keysPerCaller + (count % keysPerCaller)}`),
+        ),
+    })),
+  )
 
 async function compare(wrap, ours, peerName, peer) {
   const contestants = [
@@ -68,7 +69,13 @@ async function compare(wrap, ours, peerName, peer) {
       return instance
     },
   }))
-  await bench({ subject: peerName, contestants, measures, seconds: 0.5, rounds: 5 })
+  await bench({
+    subject: peerName,
+    contestants,
+    measures: measuresOf(peerName),
+    seconds: 0.5,
+    rounds: 5,
+  })
 }
 
 const nodeOn = (records) => holdfast({ namespace: 'bench', records, observe: [] })

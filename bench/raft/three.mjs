@@ -5,6 +5,7 @@ import { mkdirSync, openSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { enginePath } from '../../dist/testing/engines/availability.js'
 import { processorMs } from './load.mjs'
 
 const ids = ['a', 'b', 'c']
@@ -119,7 +120,7 @@ export async function threeEtcds(folder) {
     mkdirSync(options['data-dir'], { recursive: true, mode: 0o700 })
     const log = openSync(join(folder, `etcd-${name}.log`), 'a')
     const argv = Object.entries(options).flatMap(([key, text]) => [`--${key}`, String(text)])
-    const child = spawn('etcd', argv, { stdio: ['ignore', log, log] })
+    const child = spawn(enginePath('etcd3.6'), argv, { stdio: ['ignore', log, log] })
     children.add(child)
     return child
   })

@@ -1,6 +1,6 @@
 /**
  * Jobs under the load of a typical service (`workload.mjs`), beside BullMQ, pg-boss and Graphile Worker. First each contestant runs
- * at its highest rate. Then all run at half the rate of the slowest, for the time from a job's begin to its start. A figure is the
+ * at its highest rate. Then all run at half the rate of the slowest, or only at `--rate`, for latency and memory. A figure is the
  * median of alternating rounds, after one that warms up. The peers need Node 22 or later.
  *
  *   node bench/realistic/run.mjs [--only REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND]
@@ -41,17 +41,25 @@ function report(title, deployments, results) {
   console.table(table)
 }
 
-for (const [engine, ofEngine] of Object.entries(contestants)) {
+/** Each comparison has new processes, because a heap does not shrink after a higher rate. */
+async function compare(engine, names, title, round) {
   const deployments = []
-  for (const name of Object.keys(ofEngine)) {
-    if (new RegExp(only).test(`${name} on ${engine}`)) deployments.push(await deploy(engine, name))
-  }
-  if (deployments.length === 0) continue
-  for (const one of deployments) await one.saturate(2 * seconds)
-  const saturated = await mediansOf(deployments, (one) => one.saturate(Number(seconds)))
-  report(`${engine}, saturated`, deployments, saturated)
-  const perSecond = Number(rate) || Math.min(...saturated.map((one) => one.perSecond)) / 2
-  const steady = await mediansOf(deployments, (one) => one.runAtRate(Number(seconds), perSecond))
-  report(`${engine}, steady`, deployments, steady)
+  for (const name of names) deployments.push(await deploy(engine, name))
+  for (const one of deployments) await round(one, 2 * seconds)
+  const results = await mediansOf(deployments, (one) => round(one, Number(seconds)))
+  report(`${engine}, ${title}`, deployments, results)
   for (const one of deployments) await one.stop()
+  return results
+}
+
+for (const [engine, ofEngine] of Object.entries(contestants)) {
+  const names = Object.keys(ofEngine).filter((name) =>
+    new RegExp(only).test(`${name} on ${engine}`),
+  )
+  if (names.length === 0) continue
+  const saturated = rate
+    ? []
+    : await compare(engine, names, 'saturated', (one, s) => one.saturate(s))
+  const perSecond = Number(rate) || Math.min(...saturated.map((one) => one.perSecond)) / 2
+  await compare(engine, names, 'steady', (one, s) => one.runAtRate(s, perSecond))
 }

@@ -32,9 +32,9 @@ function memoryOf(pid) {
   }
 }
 
-async function postgres() {
+async function postgres(overrides) {
   const settings = { shared_buffers: '256MB', max_wal_size: '4GB', max_connections: '200' }
-  const server = await postgresServer({ settings })
+  const server = await postgresServer({ settings: { ...settings, ...overrides } })
   const client = new pg.Client(server.url)
   await client.connect()
   const rows = async (text) => (await client.query(text)).rows
