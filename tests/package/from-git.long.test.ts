@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url'
 import { afterEach, expect, it } from 'vitest'
 import { type RunningShop, shops, until } from '../examples/shop/running-shop.ts'
 import { emptyProject, npm, type Project, root } from './installed-package.ts'
+import { expectReadmeExamples, packagesOfExamples } from './readme-examples.ts'
 import { expectTour, tools, tourFiles } from './toolchains.ts'
 
 const timeout = 900_000
@@ -78,6 +79,12 @@ it('npm installs from a git URL; the demo takes 400 orders under kills', { timeo
   expectBothBuilds(app)
   const command = ['npx', '--no-install', 'holdfast', 'demo', '--idle']
   await expect400OrdersUnderKills(await house.startShop({ command, cwd: app.folder }))
+})
+
+it("the README's examples run from a git URL", { timeout }, async () => {
+  const app = newProject()
+  npm(app.folder, 'install', '--no-audit', '--no-fund', gitUrl(), ...packagesOfExamples)
+  await expectReadmeExamples(app)
 })
 
 it('npm start is the only command in a clone; 400 orders under kills', { timeout }, async () => {

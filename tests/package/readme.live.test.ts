@@ -1,0 +1,22 @@
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { installedPackage } from './installed-package.ts'
+import { expectReadmeExamples, packagesOfExamples, programsOf } from './readme-examples.ts'
+
+engineSuiteWith(describe)('postgres', "the README's examples", () => {
+  it('run from a tarball', async () => {
+    const app = installedPackage(...packagesOfExamples)
+    onTestFinished(app.remove)
+    await expectReadmeExamples(app)
+  })
+})
+
+it('the Chinese README has the same transaction and the same shards', () => {
+  const [english, chinese] = ['README.md', 'README.zh-CN.md'].map((page) =>
+    programsOf(page)
+      .slice(1)
+      .map(({ code }) => code),
+  )
+  expect(english).toHaveLength(2)
+  expect(chinese).toEqual(english)
+})
