@@ -36,6 +36,10 @@ function cellsOf(page: string): Map<string, string> {
       row.split(' | '),
     )
     if (head[1] !== 'kill') continue
+    // A table lists only the engines that behave otherwise than for a lock.
+    for (const [cell, verdict] of [...cells]) {
+      if (cell.startsWith('Lock ')) cells.set(cell.replace('Lock', title), verdict)
+    }
     for (const [engines = '', ...verdicts] of rows) {
       for (const engine of engines.split(', ')) {
         for (const [index, verdict] of verdicts.entries()) {

@@ -64,11 +64,13 @@ export function pageOf(folder) {
     const path = `${resultsPath}/${name}/${fault}.jsonl`
     return has(path) ? verdictOf(read(path), feature, fault) : '–'
   }
+  const cellsOf = (name, feature) => faults.map((fault) => cell(name, feature, fault))
   const matrices = features.map((feature) => {
-    const rows = mergeEqualRows(
-      names.map((name) => [name, ...faults.map((fault) => cell(name, feature, fault))]),
-    )
-    return `## ${feature[0].toUpperCase()}${feature.slice(1)}\n\n${table(['engine', ...faults], rows)}`
+    const differs = (name) => cellsOf(name, feature).join() !== cellsOf(name, 'lock').join()
+    const listed = feature === 'lock' ? names : names.filter(differs)
+    const rows = mergeEqualRows(listed.map((name) => [name, ...cellsOf(name, feature)]))
+    const others = listed.length < names.length ? '\n\nThe other engines behave as for a lock.' : ''
+    return `## ${feature[0].toUpperCase()}${feature.slice(1)}\n\n${table(['engine', ...faults], rows)}${others}`
   })
   const costs = names.flatMap((name) => {
     const path = `${resultsPath}/${name}/waiters.jsonl`
