@@ -24,8 +24,6 @@ export interface ShopOptions {
   log(line: string): void
 }
 
-const readyMaxMs = 60_000
-
 export async function startShop(options: ShopOptions): Promise<ShopProcess> {
   const { dataFolder, port, environment = {}, instances, flags: more = [], log } = options
   const cli = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
@@ -61,7 +59,6 @@ export async function startShop(options: ShopOptions): Promise<ShopProcess> {
 
 function addressOf(child: ChildProcess, log: (line: string) => void): Promise<string> {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error('the shop did not become ready')), readyMaxMs)
     child.once('exit', (code) =>
       reject(new Error(`the shop ended with ${code} before it was ready`)),
     )
@@ -69,9 +66,7 @@ function addressOf(child: ChildProcess, log: (line: string) => void): Promise<st
       stream?.setEncoding('utf8').on('data', (text: string) => {
         log(text.trimEnd())
         const [, url] = /is ready: (\S+)/.exec(text) ?? []
-        if (url === undefined) return
-        clearTimeout(late)
-        resolve(url)
+        if (url !== undefined) resolve(url)
       })
     }
   })

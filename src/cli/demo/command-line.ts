@@ -3,7 +3,7 @@
  */
 import { type Command, command } from '../command-line/command.ts'
 import { flag } from '../command-line/option.ts'
-import { readyOption, upOptions } from '../up/command-line.ts'
+import { upOptions } from '../up/command-line.ts'
 
 export const demo: Command = command({
   name: 'demo',
@@ -13,7 +13,6 @@ export const demo: Command = command({
   options: {
     idle: flag('start without simulated customers'),
     ...upOptions,
-    'ready-ms': readyOption('600000'),
   },
   async run({ 'drain-ms': drainMaxMs, 'ready-ms': readyMaxMs, names = [], ...values }) {
     const { runDemo } = await import('./demo.ts')

@@ -16,18 +16,11 @@ export type UpOptions = {
   readonly host: Option<string>
   readonly names: Option<readonly string[] | undefined>
   readonly 'drain-ms': Option<number>
-  readonly 'ready-ms': Option<number>
+  readonly 'ready-ms': Option<number | undefined>
   readonly otherwise: Option<string>
 } & Readonly<
   Record<'data' | 'instances' | 'leases' | 'registry' | 'records' | 'queues', TextOption>
 >
-
-export const readyOption = (defaultMs: string): Option<number> =>
-  withDefault(
-    wholeNumber(1, 86_400_000),
-    defaultMs,
-    'how long all instances may take to become ready',
-  )
 
 export const upOptions: UpOptions = {
   port: withDefault(wholeNumber(0, 65_535), '8080', 'public port; 0 takes any free one'),
@@ -47,7 +40,10 @@ export const upOptions: UpOptions = {
     '20000',
     'how long an instance may take to shut down before it is killed',
   ),
-  'ready-ms': readyOption('60000'),
+  'ready-ms': optional(
+    wholeNumber(1, 86_400_000),
+    'how long all instances may take to become ready (default: no limit)',
+  ),
   leases: driver('leases'),
   registry: driver('the registry'),
   records: driver('records'),

@@ -8,6 +8,7 @@ import { subscribers } from '../../runtime/notifier.ts'
 import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
 import type { Plan } from './plan.ts'
+import { waitUntilReady } from './readiness.ts'
 import {
   createInstance,
   type Instance,
@@ -21,8 +22,8 @@ export interface Supervisor {
   statuses(): readonly InstanceStatus[]
   find(instance: string): Instance | undefined
   allReady(): boolean
-  /** Resolves when all instances are ready. Rejects after `timeoutMs`, or as soon as one is quarantined. */
-  whenReady(timeoutMs: number): Promise<void>
+  /** Resolves when all instances are ready, or are being stopped. Rejects if one keeps failing, or after `timeoutMs`. */
+  whenReady(timeoutMs: number | undefined): Promise<void>
   /** Returns the latest snapshots of each instance, and waits at most `timeoutMs` for new ones. */
   snapshots(timeoutMs: number): Promise<Readonly<Record<string, Sections>>>
   /** Runs a command in one instance. */
@@ -76,35 +77,7 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
     subscribe: changes.add,
     find,
     ask: (name, request) => runCommand(find(name), name, request),
-    whenReady: (timeoutMs) =>
-      new Promise((resolve, reject) => {
-        const cleanUp = (): void => {
-          clearTimeout(timer)
-          unsubscribe()
-        }
-        const fail = (reason: string): void => {
-          cleanUp()
-          const missing = statuses().filter(({ state }) => state !== 'ready')
-          const details = missing.map(
-            ({ instance, state, lastExit }) =>
-              `${instance} (${state}${lastExit === undefined ? '' : `, last ${lastExit}`})`,
-          )
-          reject(new Error(`${reason}: ${details.join(', ')}`))
-        }
-        const timer = setTimeout(
-          () => fail(`not ready after ${timeoutMs} ms (--ready-ms allows more)`),
-          timeoutMs,
-        )
-        const check = (): void => {
-          const looping = statuses().some(({ state }) => state === 'quarantined')
-          if (looping) fail('does not start')
-          if (!allReady()) return
-          cleanUp()
-          resolve()
-        }
-        const unsubscribe = changes.add(check)
-        check()
-      }),
+    whenReady: (timeoutMs) => waitUntilReady({ statuses, subscribe: changes.add, log, timeoutMs }),
     async snapshots(timeoutMs) {
       const entries = all.map(async (instance) => {
         const sections = await instance.snapshots(timeoutMs)

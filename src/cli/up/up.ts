@@ -29,8 +29,8 @@ export interface UpRequest {
   /** `order=2,inventory=2` */
   readonly instances: string | undefined
   readonly drainMaxMs: number
-  /** Longest time for all instances to become ready. */
-  readonly readyMaxMs: number
+  /** Longest time for all instances to become ready. Without it there is no limit. */
+  readonly readyMaxMs: number | undefined
   /** Engines by name or URL, as the plan offers them. */
   readonly otherwise: string
   readonly leases: string | undefined

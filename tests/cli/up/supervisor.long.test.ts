@@ -55,6 +55,10 @@ const tempers = {
       setInterval(() => {}, 1_000)
       return {}
     })`,
+  paused: `
+    import { serviceProcess } from '${library}'
+    process.kill(process.pid, 'SIGSTOP')
+    await serviceProcess(async () => ({}))`,
   stuck: `
     import { appendFileSync } from 'node:fs'
     import { serviceProcess } from '${library}'
@@ -150,6 +154,15 @@ describe.concurrent('HL-2: supervision', () => {
     expect(output()).toMatch(/does not start: moody-1 \(quarantined, last exit 7\)/)
     expect(lines(join(folder, 'left'))).toEqual(['front-1'])
   }, 150_000)
+
+  it('waits for a process that is paused while it starts, and names it', async () => {
+    const { child, output } = house.startUp({ plan: planOf({ slow: 'paused' }).plan })
+    const line = /still waiting after (?:[7-9]\d|\d{3}) s for slow-1 \(starting, pid (\d+)\)/
+    const pid = await until('over a minute of waiting', () => line.exec(output())?.[1], 140_000)
+    process.kill(Number(pid), 'SIGCONT')
+    await until('the start', () => /trial is ready/.exec(output())?.[0])
+    expect(child.exitCode).toBeNull()
+  }, 200_000)
 
   it('drains in reverse order, and kills who does not let go', async () => {
     const { folder, plan } = planOf({ first: 'steady', second: 'steady', third: 'stuck' })
