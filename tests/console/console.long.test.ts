@@ -74,15 +74,15 @@ describe('what it shows', () => {
     await row.waitFor()
     await shop.untilEnded(orderId)
     await row.and(open.page.locator('[data-status="completed"]')).waitFor()
-    expect(await row.locator('.bar .done').count()).toBe(3)
+    expect(await row.locator('.bar .done').count()).toBe(4)
     expect(await row.getByRole('img').getAttribute('aria-label')).toMatch(
-      /^reserve done, .*; fulfil done/,
+      /^open done, .*; fulfil done/,
     )
     await row.getByRole('link').click()
     await open.page.getByRole('heading', { level: 1, name: orderId }).waitFor()
     const completed = open.page.locator('[data-step]', { hasText: 'completed' })
     await completed.first().waitFor()
-    expect(await completed.count()).toBe(3)
+    expect(await completed.count()).toBe(4)
     healthy(open)
   })
 

@@ -6,14 +6,13 @@ import type { HoldfastNode } from 'holdfast'
 import type { SqlDatabase } from 'holdfast/ports'
 import type { Handlers } from 'holdfast/services'
 import { participant } from 'holdfast/transactions'
-import type { account, Decision } from '../shared/contracts.ts'
+import { type account, Payment } from '../shared/contracts.ts'
 import { noteRetention, retentionOf } from '../shared/retention.ts'
+import { shopBranch } from '../shared/shop-branch.ts'
 import type { ShopContext } from '../shared/shop-node.ts'
-import { legHandlers } from '../shared/transfer-legs.ts'
+import { legBranch } from '../shared/transfer-legs.ts'
 import { accounts, balance, capture, deposit, hold, release } from './ledger.ts'
 import { cancelRefund, payRefund, reserveRefund } from './refunds.ts'
-
-const done: Decision = { decision: 'done' }
 
 export function accountHandlers(
   node: HoldfastNode,
@@ -22,7 +21,6 @@ export function accountHandlers(
 ): Handlers<(typeof account)['procedures']> {
   const { wallMs } = node.runtime.clock
   const retention = retentionOf(environment)
-  const holds = participant(node, 'hold', noteRetention(retention))
   const captures = participant(node, 'capture', noteRetention(retention))
   const deposits = participant(node, 'deposit', noteRetention(retention))
 
@@ -34,22 +32,18 @@ export function accountHandlers(
   }
 
   return {
-    ...legHandlers(node, database, accounts, retention),
-    async hold({ orderId, userId, amountCents }) {
-      const status = await holds.apply(database, orderId, hold(orderId, userId, amountCents))
-      if (status === 'applied') return done
-      return {
-        decision: 'refused',
-        reason: status === 'refused' ? 'insufficient-funds' : 'released',
-      }
-    },
-    async release({ orderId }) {
-      await holds.undo(database, orderId, release(orderId, wallMs()))
-      return done
-    },
+    transfer: legBranch(node, database, accounts, retention),
+    hold: shopBranch(node, 'hold', {
+      ...noteRetention(retention),
+      database,
+      input: Payment,
+      reason: 'insufficient-funds',
+      run: ({ orderId, userId, amountCents }) => hold(orderId, userId, amountCents),
+      compensate: ({ orderId }) => release(orderId, wallMs()),
+    }),
     async capture({ orderId }) {
       await captures.apply(database, orderId, capture(orderId, wallMs()))
-      return done
+      return null
     },
     async reserveRefund({ id, orderId }) {
       const nowMs = Math.round(wallMs())
@@ -60,11 +54,11 @@ export function accountHandlers(
     },
     async cancelRefund({ id }) {
       await database.run({ statements: cancelRefund(id, Math.round(wallMs())) })
-      return done
+      return null
     },
     async payRefund({ id }) {
       await database.run({ statements: payRefund(id, Math.round(wallMs())) })
-      return done
+      return null
     },
     balance: ({ userId }) => read(userId),
     async deposit({ requestId, userId, amountCents }) {

@@ -4,12 +4,17 @@
  */
 import { randomInt, randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { holdfast } from 'holdfast'
+import { upstream } from 'holdfast/services'
 import { skus } from '../shared/catalog.ts'
 
 const everyMs = 500
 
 /** @returns stops them. */
 export function simulatedCustomers(address: string): () => Promise<void> {
+  // Their own node has no tracer, so the trace of an order begins at the gateway.
+  const node = holdfast({ namespace: 'customers' })
+  const shop = upstream(node, 'storefront', { endpoints: [address], timeoutMs: 30_000 })
   const stopping = new AbortController()
   const { signal } = stopping
 
@@ -17,8 +22,10 @@ export function simulatedCustomers(address: string): () => Promise<void> {
     // `u1` is the visitor of the page. One order in 25 has no account, and is compensated.
     const userId = randomInt(25) === 0 ? 'nobody' : `u${randomInt(2, 101)}`
     const items = [{ sku: skus[randomInt(skus.length)], quantity: randomInt(1, 3) }]
-    const response = await fetch(`http://${address}/api/orders`, {
+    const response = await shop.fetch('/api/orders', {
       method: 'POST',
+      // The key makes a retry safe.
+      idempotent: true,
       headers: { 'idempotency-key': randomUUID(), prefer: 'wait=2' },
       body: JSON.stringify({ userId, items }),
     })
@@ -34,6 +41,6 @@ export function simulatedCustomers(address: string): () => Promise<void> {
   const running = run()
   return () => {
     stopping.abort()
-    return running
+    return running.then(() => node.stop())
   }
 }

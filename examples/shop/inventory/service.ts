@@ -6,13 +6,12 @@ import type { HoldfastNode } from 'holdfast'
 import type { SqlDatabase } from 'holdfast/ports'
 import type { Handlers } from 'holdfast/services'
 import { participant } from 'holdfast/transactions'
-import type { Decision, inventory } from '../shared/contracts.ts'
+import { type inventory, PlacedOrder } from '../shared/contracts.ts'
 import { isBroken, planted } from '../shared/planted-bug.ts'
 import { noteRetention, retentionOf } from '../shared/retention.ts'
+import { shopBranch } from '../shared/shop-branch.ts'
 import type { ShopContext } from '../shared/shop-node.ts'
 import { level, release, reserve, restock, sell } from './stock.ts'
-
-const done: Decision = { decision: 'done' }
 
 export function inventoryHandlers(
   node: HoldfastNode,
@@ -21,7 +20,14 @@ export function inventoryHandlers(
 ): Handlers<(typeof inventory)['procedures']> {
   const { wallMs } = node.runtime.clock
   const retention = retentionOf(environment)
-  const reservations = participant(node, 'reserve', noteRetention(retention))
+  const reservation = shopBranch(node, 'reserve', {
+    ...noteRetention(retention),
+    database,
+    input: PlacedOrder,
+    reason: 'out-of-stock',
+    run: ({ orderId, items }) => reserve(orderId, items),
+    compensate: ({ orderId }) => release(orderId, wallMs()),
+  })
   const sales = participant(node, 'sell', noteRetention(retention))
   const deliveries = participant(node, 'restock', noteRetention(retention))
 
@@ -34,22 +40,19 @@ export function inventoryHandlers(
   }
 
   return {
-    async reserve({ orderId, items }) {
-      const status = await reservations.apply(database, orderId, reserve(orderId, items))
-      if (isBroken(node.release) && node.runtime.random.fraction('broken') < 0.6) {
+    async reserve(call) {
+      if (call.operation === 'compensate' && planted('lost-compensation', environment))
+        return { status: 'done', result: undefined }
+      const response = await reservation(call)
+      const mayFail = call.operation === 'action' && isBroken(node.release)
+      if (mayFail && node.runtime.random.fraction('broken') < 0.6) {
         throw new Error(`release ${node.release} fails after it has reserved`)
       }
-      if (status === 'applied') return done
-      return { decision: 'refused', reason: status === 'refused' ? 'out-of-stock' : 'released' }
-    },
-    async release({ orderId }) {
-      if (planted('lost-compensation', environment)) return done
-      await reservations.undo(database, orderId, release(orderId, wallMs()))
-      return done
+      return response
     },
     async sell({ orderId }) {
       await sales.apply(database, orderId, sell(orderId, wallMs()))
-      return done
+      return null
     },
     level: ({ sku }) => read(sku),
     async restock({ requestId, sku, quantity }) {

@@ -3,6 +3,7 @@
  * that last long. So each kill is aimed: the steps take turns, and the blow comes when some order
  * is seen in the step whose turn it is, most often at a service that works on it.
  */
+import { orderVersion } from '../order/place-order.ts'
 import type { chance } from './seeded-random.ts'
 import type { ShopClient } from './shop-client.ts'
 
@@ -11,7 +12,7 @@ const workers: Readonly<Record<string, readonly string[]>> = {
   reserve: ['inventory', 'order'],
   authorize: ['payment', 'account'],
   fulfil: ['payment', 'account', 'inventory', 'order'],
-  ...(process.env.SHOP_ORDER_VERSION === '2' ? { receipt: ['order'] } : {}),
+  ...(orderVersion(process.env.SHOP_ORDER_VERSION) === 4 ? { receipt: ['order'] } : {}),
 }
 
 /** So many turns without one kill are no bad luck any more. */

@@ -2,16 +2,15 @@
  * Gift cards by TCC. Accounts and cards are in two services, and money must leave one exactly if it reaches the other. A
  * saga would not do: it could not take back a credit that was spent meanwhile.
  */
-import { refuse } from 'holdfast'
 import { limiter, tokenBucket } from 'holdfast/resilience'
-import { type Client, client, type Handlers } from 'holdfast/services'
-import { type TccStep, tcc } from 'holdfast/transactions'
+import { client, type Handlers } from 'holdfast/services'
+import { remoteBranch, tcc } from 'holdfast/transactions'
+import { legacyLeg } from '../compat/transfers.ts'
 import {
   account,
   type GiftRequest,
   type giftCards,
   type Leg,
-  type legProcedures,
   payment,
 } from '../shared/contracts.ts'
 import { callOptions } from '../shared/shop-node.ts'
@@ -25,9 +24,15 @@ export function giftCardHandlers({
 }: Office): Handlers<(typeof giftCards)['procedures']> {
   const { wallMs } = node.runtime.clock
   const attempts = limiter(node, 'gift-cards', { rate: tokenBucket(cardRate), outage: 'refuse' })
-  const transfer = tcc<GiftRequest>(node, 'gift-card', { version: 1, ttlMs: 4_000, ...retention })
-    .step('account', step(client(node, account, callOptions), accountLeg))
-    .step('card', step(client(node, payment, callOptions), cardLeg))
+  const accounts = client(node, account, callOptions).transfer
+  const cards = client(node, payment, callOptions).transfer
+  const options = { ttlMs: 4_000, ...retention }
+  tcc<GiftRequest>(node, 'gift-card', { version: 1, ...options })
+    .step('account', legacyLeg(accounts, accountLeg))
+    .step('card', legacyLeg(cards, cardLeg))
+  const transfer = tcc<GiftRequest>(node, 'gift-card', { version: 2, ...options })
+    .step('account', { input: accountLeg, remote: remoteBranch(accounts) })
+    .step('card', { input: cardLeg, remote: remoteBranch(cards) })
   return {
     async transfer({ requestId: id, ...asked }, { signal }) {
       // A repeat guesses nothing, and must learn how the first request ended.
@@ -46,24 +51,10 @@ export function giftCardHandlers({
   }
 }
 
-function cardLeg({ action, code, amountCents }: GiftRequest, id: string): Leg {
-  return { id, wallet: code, cents: action === 'load' ? amountCents : -amountCents }
+function cardLeg({ action, code, amountCents }: GiftRequest): Leg {
+  return { wallet: code, cents: action === 'load' ? amountCents : -amountCents }
 }
 
-function accountLeg(asked: GiftRequest, id: string): Leg {
-  return { id, wallet: asked.userId, cents: -cardLeg(asked, id).cents }
-}
-
-function step(
-  side: Client<typeof legProcedures>,
-  legOf: typeof cardLeg,
-): TccStep<GiftRequest, unknown, null, false> {
-  return {
-    async try(asked, { id }) {
-      const answer = await side.tryLeg(legOf(asked, id))
-      return answer.decision === 'done' ? null : refuse(answer.reason)
-    },
-    confirm: (asked, { id }) => side.confirmLeg(legOf(asked, id)),
-    cancel: (asked, { id }) => side.cancelLeg(legOf(asked, id)),
-  }
+function accountLeg(asked: GiftRequest): Leg {
+  return { wallet: asked.userId, cents: -cardLeg(asked).cents }
 }

@@ -7,8 +7,10 @@ import { type HoldfastNode, refuse } from 'holdfast'
 import { configuration, counter } from 'holdfast/coordination'
 import { queue } from 'holdfast/messaging'
 import { type ServeOptions, serve } from 'holdfast/services'
-import { incidents } from '../shared/contracts.ts'
-import { fulfilled, type OrderParts } from './place-order.ts'
+import { legacyOrder } from '../compat/orders.ts'
+import { incidents, type PlacedOrder } from '../shared/contracts.ts'
+import { fulfilled } from './place-order.ts'
+import type { OrderParts } from './steps.ts'
 
 const printAttemptsMax = 2
 
@@ -28,10 +30,12 @@ export function serveIncidents(node: HoldfastNode, parts: OrderParts, served: Se
   )
 
   // The order is paid and sold before this step, so the invariants hold whatever the operator chooses.
-  const expressOrder = fulfilled(node, parts, 1, 'express-order').step('book-courier', {
-    run: async ({ orderId }) =>
+  const bookCourier = {
+    run: async ({ orderId }: PlacedOrder) =>
       (await attempts.add(orderId, 1)) === 1n ? refuse('no courier is available') : 'booked',
-  })
+  }
+  legacyOrder(node, parts, 'express-order', 1).step('book-courier', bookCourier)
+  const expressOrder = fulfilled(node, parts, 'express-order', 3).step('book-courier', bookCourier)
 
   serve(
     node,

@@ -46,6 +46,10 @@ export function intake(
     async place({ waitMs, ...placed }) {
       const { orderId } = placed
       if (underWay.size >= underWayMax && !underWay.has(orderId)) return { answer: 'full' }
+      // A saga is forgotten after a week. A new one would have new branches, which would reserve again.
+      const { status } = (await fromBook(database, orderId)) ?? { status: 'pending' }
+      if (status !== 'pending' && (await place.find(orderId)) === undefined)
+        return { answer: 'accepted', end: { status } }
       await place.begin(placed, { id: orderId })
       follow(orderId)
       const end = await endedWithin(orderId, waitMs)

@@ -19,7 +19,7 @@ export const bookTables = `
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX book_open ON book (opened_at_ms) WHERE state = 'open';`
 
-/** Came with version 2 of the saga; version 1 does not know it. */
+/** Only the newer version of the saga writes it. */
 export const receiptTables = `
   CREATE TABLE receipt (
     order_id TEXT PRIMARY KEY,

@@ -12,7 +12,8 @@ import type { serveIncidents } from './incidents.ts'
 import { intake } from './intake.ts'
 import { letters } from './letters.ts'
 import { bookRows } from './orders-table.ts'
-import { concurrency, orderVersion, placeOrder } from './place-order.ts'
+import { orderVersion, placeOrder } from './place-order.ts'
+import { sagaOptions } from './steps.ts'
 
 /** @param addIncidents not in the simulator, which has no operator. */
 export async function startOrder(
@@ -34,7 +35,7 @@ export async function startOrder(
   }
   const place = placeOrder(node, parts, version)
   // So many may be under way; then customers are asked to come back. `SHOP_WAITING_MAX=5` tries it.
-  const underWayMax = Number(environment.SHOP_WAITING_MAX ?? concurrency)
+  const underWayMax = Number(environment.SHOP_WAITING_MAX ?? sagaOptions.concurrency)
   // Customers wait here for the end of their orders, so there are many calls at a time.
   const served = { ...context.served, concurrency: 10_000 }
   serve(node, order, intake(node, place, database, { underWayMax }), served)

@@ -3,6 +3,7 @@
  */
 
 import type { SqlStatement } from 'holdfast/runtime'
+import type { Payment } from '../shared/contracts.ts'
 import type { Retained } from '../shared/retention.ts'
 import type { Wallets } from '../shared/transfer-legs.ts'
 
@@ -27,12 +28,6 @@ export const cardTables = `
   ) STRICT, WITHOUT ROWID;`
 
 export const cards: Wallets = { table: 'card', key: 'code', opens: true }
-
-export interface Payment {
-  readonly orderId: string
-  readonly userId: string
-  readonly amountCents: number
-}
 
 /** A payment that has ended one way stays there: a repeat is refused, with all else in its batch. */
 export function end(

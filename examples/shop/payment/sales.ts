@@ -2,7 +2,7 @@
 import type { HoldfastNode } from 'holdfast'
 import { type Queue, queue } from 'holdfast/messaging'
 import type { Item } from '../shared/catalog.ts'
-import type { Payment } from './payments.ts'
+import type { Payment } from '../shared/contracts.ts'
 
 export interface Sale extends Payment {
   readonly items: readonly Item[]

@@ -3,6 +3,7 @@
  * belongs to and may be called again: that makes a retry after a lost answer safe.
  */
 import { procedure, service } from 'holdfast/services'
+import type { BranchCall, BranchResponse } from 'holdfast/transactions'
 import { z } from 'zod'
 
 const orderId = z.string().min(1).max(100)
@@ -23,12 +24,8 @@ export type OrderRequest = z.infer<typeof OrderRequest>
 export const PlacedOrder = OrderRequest.extend({ orderId })
 export type PlacedOrder = z.infer<typeof PlacedOrder>
 
-/** Done, or a reason why the shop says no. Either is final and the same on every repetition. */
-const Decision = z.discriminatedUnion('decision', [
-  z.object({ decision: z.literal('done') }),
-  z.object({ decision: z.literal('refused'), reason: z.string().max(200) }),
-])
-export type Decision = z.infer<typeof Decision>
+/** One service's part of a saga or TCC, with all its phases. The `branch` that serves it validates the input. */
+const branchOf = <Input>() => procedure<BranchCall<Input>, BranchResponse>({ idempotent: true })
 
 const Count = z.number().int()
 const StockLevel = z.object({ sku: name, available: Count, reserved: Count, sold: Count })
@@ -36,13 +33,8 @@ const StockLevel = z.object({ sku: name, available: Count, reserved: Count, sold
 export const inventory = service('inventory', {
   version: 1,
   procedures: {
-    reserve: procedure({
-      input: z.object({ orderId, items: Items }),
-      output: Decision,
-      idempotent: true,
-    }),
-    release: procedure({ input: z.object({ orderId }), output: Decision, idempotent: true }),
-    sell: procedure({ input: z.object({ orderId }), output: Decision, idempotent: true }),
+    reserve: branchOf<PlacedOrder>(),
+    sell: procedure({ input: z.object({ orderId }), output: z.null(), idempotent: true }),
     level: procedure({
       input: z.object({ sku: name }),
       output: StockLevel.nullable(),
@@ -61,36 +53,28 @@ export const inventory = service('inventory', {
 })
 
 /** One side of a transfer between an account and a gift card: `cents` come to the wallet, or leave it if negative. */
-const Leg = z.object({ id: z.string().max(400), wallet: name, cents: Count })
+export const Leg = z.object({ wallet: name, cents: Count })
 export type Leg = z.infer<typeof Leg>
 
-export const legProcedures = {
-  tryLeg: procedure({ input: Leg, output: Decision, idempotent: true }),
-  confirmLeg: procedure({ input: Leg, output: Decision, idempotent: true }),
-  cancelLeg: procedure({ input: Leg, output: Decision, idempotent: true }),
-}
+export const Payment = z.object({ orderId, userId: name, amountCents: cents })
+export type Payment = z.infer<typeof Payment>
 
 const Balance = z.object({ userId: name, balanceCents: Count, heldCents: Count })
 
 export const account = service('account', {
   version: 1,
   procedures: {
-    ...legProcedures,
-    hold: procedure({
-      input: z.object({ orderId, userId: name, amountCents: cents }),
-      output: Decision,
-      idempotent: true,
-    }),
-    release: procedure({ input: z.object({ orderId }), output: Decision, idempotent: true }),
-    capture: procedure({ input: z.object({ orderId }), output: Decision, idempotent: true }),
+    transfer: branchOf<Leg>(),
+    hold: branchOf<Payment>(),
+    capture: procedure({ input: z.object({ orderId }), output: z.null(), idempotent: true }),
     /** Gives the reserved cents, or `null` if the order is not paid or has another refund. */
     reserveRefund: procedure({
       input: z.object({ id: name, orderId }),
       output: cents.nullable(),
       idempotent: true,
     }),
-    cancelRefund: procedure({ input: z.object({ id: name }), output: Decision, idempotent: true }),
-    payRefund: procedure({ input: z.object({ id: name }), output: Decision, idempotent: true }),
+    cancelRefund: procedure({ input: z.object({ id: name }), output: z.null(), idempotent: true }),
+    payRefund: procedure({ input: z.object({ id: name }), output: z.null(), idempotent: true }),
     balance: procedure({
       input: z.object({ userId: name }),
       output: Balance.nullable(),
@@ -104,17 +88,14 @@ export const account = service('account', {
   },
 })
 
-const Payment = z.object({ orderId, userId: name, amountCents: cents })
-
 export const payment = service('payment', {
   version: 1,
   procedures: {
-    ...legProcedures,
-    authorize: procedure({ input: Payment, output: Decision, idempotent: true }),
-    cancel: procedure({ input: Payment, output: Decision, idempotent: true }),
+    transfer: branchOf<Leg>(),
+    authorize: branchOf<Payment>(),
     capture: procedure({
       input: Payment.extend({ items: Items }),
-      output: Decision,
+      output: z.null(),
       idempotent: true,
     }),
   },

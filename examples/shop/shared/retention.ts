@@ -47,8 +47,8 @@ export function retentionOf({ SHOP_RETAIN_MS: asked }: ShopContext['environment'
   throw new Error(`SHOP_RETAIN_MS is "${asked}"; expected ${retainMinMs} to ${retainMaxMs}`)
 }
 
-/** For a participant. It keeps applied ids for ever unless it is told otherwise. */
-export function noteRetention({ retainMs }: Retention): ParticipantOptions {
+/** For a branch or a participant. It keeps applied ids for ever unless it is told otherwise. */
+export function noteRetention({ retainMs }: Retention): Omit<ParticipantOptions, 'database'> {
   return retainMs === undefined ? {} : { retainMs, appliedRetainMs: retainMs }
 }
 

@@ -1,14 +1,13 @@
 /**
- * The participant of a TCC transfer, for accounts and for gift cards alike. Money that leaves a wallet is taken at the try,
+ * The branch of a TCC transfer, for accounts and for gift cards alike. Money that leaves a wallet is taken at the try,
  * and money that comes is added at the confirm. So nobody can spend what may still be cancelled.
  */
 import type { HoldfastNode } from 'holdfast'
 import type { SqlDatabase } from 'holdfast/ports'
 import type { SqlStatement } from 'holdfast/runtime'
-import type { Handlers } from 'holdfast/services'
-import { participant } from 'holdfast/transactions'
-import type { legProcedures } from './contracts.ts'
+import { Leg } from './contracts.ts'
 import { noteRetention, purging, type Retained, type Retention } from './retention.ts'
+import { type BranchMethod, shopBranch } from './shop-branch.ts'
 
 /** A table with the column `balance_cents`. */
 export interface Wallets {
@@ -31,14 +30,13 @@ export const legRows = ({ table }: Wallets): Retained<'moved' | 'gained'> => ({
   sums: { moved: 'ABS(cents)', gained: 'CASE WHEN cents < 0 OR at_ms IS NOT NULL THEN cents END' },
 })
 
-export function legHandlers(
+export function legBranch(
   node: HoldfastNode,
   database: SqlDatabase,
   wallets: Wallets,
   retention: Retention,
-): Handlers<typeof legProcedures> {
+): BranchMethod<Leg> {
   const { table, key, opens } = wallets
-  const legs = participant(node, `${table}-leg`, noteRetention(retention))
   purging(node, database, legRows(wallets), retention)
   const nowMs = (): number => Math.round(node.runtime.clock.wallMs())
   const add = (wallet: string, cents: number): SqlStatement => ({
@@ -48,32 +46,26 @@ export function legHandlers(
     expect: 1,
   })
   const open = `INSERT INTO ${table} VALUES (?1, 0) ON CONFLICT DO NOTHING`
-  return {
-    async tryLeg({ id, wallet, cents }) {
-      const status = await legs.apply(database, id, [
-        ...(opens ? [{ sql: open, parameters: [wallet] }] : []),
-        add(wallet, Math.min(cents, 0)),
-        {
-          sql: `INSERT INTO ${table}_leg VALUES (?1, ?2, ?3, NULL)`,
-          parameters: [id, cents, nowMs()],
-        },
-      ])
-      if (status === 'applied') return { decision: 'done' }
-      return { decision: 'refused', reason: `the ${table} is unknown or has too little` }
-    },
-    async confirmLeg({ id, wallet, cents }) {
-      await legs.confirm(database, id, [
-        add(wallet, Math.max(cents, 0)),
-        { sql: `UPDATE ${table}_leg SET at_ms = ?2 WHERE id = ?1`, parameters: [id, nowMs()] },
-      ])
-      return { decision: 'done' }
-    },
-    async cancelLeg({ id, wallet, cents }) {
-      await legs.undo(database, id, [
-        add(wallet, Math.max(-cents, 0)),
-        { sql: `DELETE FROM ${table}_leg WHERE id = ?1`, parameters: [id] },
-      ])
-      return { decision: 'done' }
-    },
-  }
+  return shopBranch(node, `${table}-leg`, {
+    ...noteRetention(retention),
+    database,
+    input: Leg,
+    reason: `the ${table} is unknown or has too little`,
+    try: ({ wallet, cents }, { id }) => [
+      ...(opens ? [{ sql: open, parameters: [wallet] }] : []),
+      add(wallet, Math.min(cents, 0)),
+      {
+        sql: `INSERT INTO ${table}_leg VALUES (?1, ?2, ?3, NULL)`,
+        parameters: [id, cents, nowMs()],
+      },
+    ],
+    confirm: ({ wallet, cents }, { id }) => [
+      add(wallet, Math.max(cents, 0)),
+      { sql: `UPDATE ${table}_leg SET at_ms = ?2 WHERE id = ?1`, parameters: [id, nowMs()] },
+    ],
+    cancel: ({ wallet, cents }, { id }) => [
+      add(wallet, Math.max(-cents, 0)),
+      { sql: `DELETE FROM ${table}_leg WHERE id = ?1`, parameters: [id] },
+    ],
+  })
 }

@@ -55,7 +55,7 @@ export async function lastWord(
     ...ledgerDifferences(await rows(books.ledger, 'SELECT * FROM account'), account),
   ]
   for (const { steps } of account.orders) {
-    world.reached(`an order of version ${steps?.includes('receipt') ? 2 : 1}`)
+    world.reached(`an order of version ${steps?.includes('receipt') ? 4 : 3}`)
   }
   if (differences.length > 0) {
     world.fail('customers say otherwise', differences.slice(0, 5).join('; '))

@@ -7,10 +7,9 @@ import { accountHandlers } from '../account/service.ts'
 import { shopApi } from '../gateway/shop-api.ts'
 import { inventoryHandlers } from '../inventory/service.ts'
 import { reserve, release as unreserve } from '../inventory/stock.ts'
-import type { Decision } from '../shared/contracts.ts'
 import type { ShopVariant } from './scenario.ts'
 
-const done: Decision = { decision: 'done' }
+const done = { status: 'done', result: undefined } as const
 
 export interface Planted extends ShopVariant {
   /** The verdict of whoever notices. */
@@ -27,7 +26,7 @@ export const planted: Readonly<Record<string, Planted>> = {
     verdict: /refunds-match-orders/,
     account: () => (node, database) => ({
       ...accountHandlers(node, database),
-      cancelRefund: () => done,
+      cancelRefund: () => null,
     }),
   },
 
@@ -35,7 +34,11 @@ export const planted: Readonly<Record<string, Planted>> = {
     verdict: /ended-orders-whole|customers say otherwise/,
     inventory: () => (node, database, environment) => ({
       ...inventoryHandlers(node, database, environment),
-      async reserve({ orderId, items }) {
+      async reserve({ operation, input: { orderId, items } }) {
+        if (operation === 'compensate') {
+          await database.run({ statements: unreserve(orderId, 0) })
+          return done
+        }
         const sql = `DELETE FROM reservation WHERE order_id = ?1 AND state = 'released'`
         const held = `SELECT 1 FROM reservation WHERE order_id = ?1`
         const { results } = await database.run({
@@ -46,11 +49,7 @@ export const planted: Readonly<Record<string, Planted>> = {
         })
         if (results[1]?.rows.length) return done
         const { refusedAt } = await database.run({ statements: reserve(orderId, items) })
-        return refusedAt === undefined ? done : { decision: 'refused', reason: 'out-of-stock' }
-      },
-      async release({ orderId }) {
-        await database.run({ statements: unreserve(orderId, 0) })
-        return done
+        return refusedAt === undefined ? done : { status: 'refused', reason: 'out-of-stock' }
       },
     }),
   },
@@ -59,7 +58,11 @@ export const planted: Readonly<Record<string, Planted>> = {
     verdict: /ended-orders-whole|customers say otherwise/,
     account: () => (node, database) => ({
       ...accountHandlers(node, database),
-      async hold({ orderId, userId, amountCents }) {
+      async hold({ operation, input: { orderId, userId, amountCents } }) {
+        if (operation === 'compensate') {
+          await database.run({ statements: release(orderId, 0) })
+          return done
+        }
         const sql = `DELETE FROM hold WHERE order_id = ?1 AND state = 'released'`
         await database.run({ statements: [{ sql, parameters: [orderId] }] })
         const known = `SELECT 1 FROM hold WHERE order_id = ?1`
@@ -68,13 +71,7 @@ export const planted: Readonly<Record<string, Planted>> = {
         })
         if (results[0]?.rows.length) return done
         const { refusedAt } = await database.run({ statements: hold(orderId, userId, amountCents) })
-        return refusedAt === undefined
-          ? done
-          : { decision: 'refused', reason: 'insufficient-funds' }
-      },
-      async release({ orderId }) {
-        await database.run({ statements: release(orderId, 0) })
-        return done
+        return refusedAt === undefined ? done : { status: 'refused', reason: 'insufficient-funds' }
       },
     }),
   },
@@ -107,8 +104,7 @@ export const planted: Readonly<Record<string, Planted>> = {
     verdict: /gift-cards-balance/,
     account: () => (node, database) => ({
       ...accountHandlers(node, database),
-      tryLeg: async () => done,
-      confirmLeg: async () => done,
+      transfer: () => done,
     }),
   },
 
@@ -123,7 +119,7 @@ export const planted: Readonly<Record<string, Planted>> = {
         await database.run({
           statements: [{ sql: again, parameters: [orderId] }, ...capture(orderId, 0)],
         })
-        return done
+        return null
       },
     }),
   },

@@ -29,7 +29,7 @@ import { roughDatabase, roughHandlers } from './lossy-calls.ts'
 export interface ShopTrial {
   /** Of each of the two customers. Default 4. */
   readonly orders?: number
-  /** When each instance of the order service goes from version 1 to version 2. Default: never. */
+  /** When each instance of the order service goes from version 3 to version 4. Default: never. */
   readonly deployAtMs?: Readonly<Record<string, number>>
   /** Calls that come late or lose their answers (`lossy-calls.ts`). Default `false`. */
   readonly rough?: boolean
@@ -170,11 +170,11 @@ export function openShop(
     world.machine('shop').process(
       instance,
       async (runtime) => {
-        const close = await run(runtime, deployed() ? 2 : 1)
+        const close = await run(runtime, deployed() ? 4 : 3)
         if (deployMs !== undefined && !deployed()) {
           await sleep(runtime.timers, deployMs - world.nowMs())
           await close()
-          await run(runtime, 2)
+          await run(runtime, 4)
         }
         await new Promise(() => {})
       },
@@ -186,7 +186,7 @@ export function openShop(
 type TrialContext = ShopContext & { readonly runtime: Runtime }
 
 /** FNV-1a twice, from both ends: good enough where nobody attacks. */
-function plainHash(text: string): string {
+export function plainHash(text: string): string {
   const half = (characters: readonly string[]): string => {
     let hash = 0xcbf29ce484222325n
     for (const character of characters) {

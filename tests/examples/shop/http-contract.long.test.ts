@@ -126,7 +126,7 @@ describe('in good order', () => {
 
     const ended = await shop.untilEnded(first.body.orderId)
     expect(ended).toMatchObject({ orderId: first.body.orderId, status: 'confirmed' })
-    expect(ended.steps.map(({ name }) => name)).toEqual(['reserve', 'authorize', 'fulfil'])
+    expect(ended.steps.map(({ name }) => name)).toEqual(['open', 'reserve', 'authorize', 'fulfil'])
     expect(new Set(ended.steps.map(({ state }) => state))).toEqual(new Set(['done']))
     const [after, left] = await Promise.all([
       shop.get<{ sold: number }>('/api/inventory/sku-007'),

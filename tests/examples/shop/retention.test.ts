@@ -6,7 +6,12 @@ import { rowsOf } from '../../../examples/shop/audit/books.ts'
 import { invariants } from '../../../examples/shop/audit/invariants.ts'
 import { openBooks } from '../../../examples/shop/shared/databases.ts'
 import { frontClient } from '../../../examples/shop/simulation/gateway-calls.ts'
-import { dataFolder, gateways, openShop } from '../../../examples/shop/simulation/scenario.ts'
+import {
+  dataFolder,
+  gateways,
+  openShop,
+  plainHash,
+} from '../../../examples/shop/simulation/scenario.ts'
 
 it('after the retention an order is forgotten everywhere, and its cents still count', async () => {
   let hasEnded = false
@@ -66,6 +71,39 @@ it('after the retention an order is forgotten everywhere, and its cents still co
           expect(new Set(await counts())).toEqual(new Set([0]))
           expect(await sums()).toEqual(before)
           expect(await front.read({ orderId })).toBeNull()
+          hasEnded = true
+        },
+        { machine: 'shop' },
+      )
+    },
+  )
+  expect([failures, hasEnded]).toEqual([[], true])
+})
+
+it('a key that is repeated after its saga has expired changes nothing', async () => {
+  let hasEnded = false
+  const { failures } = await simulate(
+    { seeds: 1, faults: [], durationMs: 3_000, livenessMs: 200_000 },
+    (world) => {
+      openShop(world, {})
+      world.afterHealing(
+        'repeated',
+        async (runtime) => {
+          const node = holdfast({ namespace: 'customers', runtime })
+          await sleep(runtime.timers, 3_000)
+          const front = frontClient(node, Object.values(gateways))
+          const { orders, stock } = await openBooks(node, { dataFolder })
+          const request = {
+            key: 'k',
+            asked: { userId: 'u1', items: [{ sku: 'sku-001', quantity: 2 }] },
+          }
+          // What is left of an order after a week.
+          const sql = `INSERT INTO book VALUES (?1, 'u1', 2, 0, 'rejected', 0)`
+          const parameters = [`o-${plainHash(request.key).slice(0, 24)}`]
+          await orders.run({ statements: [{ sql, parameters }] })
+          expect(await front.place(request)).toMatchObject({ end: { status: 'rejected' } })
+          await sleep(runtime.timers, 3_000)
+          expect(await rowsOf(stock, 'SELECT 1 FROM reservation')).toEqual([])
           hasEnded = true
         },
         { machine: 'shop' },

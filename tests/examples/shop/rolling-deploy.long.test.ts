@@ -1,6 +1,6 @@
 /**
- * A rolling deploy with orders in flight (SG-7): the order service goes from version 1 of its saga to
- * version 2, which has a step more, instance by instance. Here the test is the deployer: it starts and
+ * A rolling deploy with orders in flight (SG-7): the order service goes from version 3 of its saga to
+ * version 4, which has a step more, instance by instance. Here the test is the deployer: it starts and
  * stops the instances of the order service itself, each with the version it is to have.
  */
 import { type ChildProcess, fork } from 'node:child_process'
@@ -51,7 +51,7 @@ function planWithoutOrders(folder: string): string {
 async function orderInstance(
   dataFolder: string,
   name: string,
-  version: 1 | 2,
+  version: 3 | 4,
 ): Promise<OrderInstance> {
   const child: ChildProcess = fork(join(projectFolder, 'build/shop/order/main.js'), {
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
@@ -93,7 +93,7 @@ async function orderInstance(
 const signalPayment = (shop: RunningShop, signal: string) =>
   shop.post('/api/processes/payment-1/kill', { signal })
 
-it('SG-7, G-10: from version 1 to 2 with orders in flight: none lost, doubled, stuck or mixed up', async () => {
+it('SG-7, G-10: from version 3 to 4 with orders in flight: none lost, doubled, stuck or mixed up', async () => {
   const folder = house.freshFolder()
   const shop = await house.startShop({ dataFolder: folder, plan: planWithoutOrders(folder) })
   const accepted: string[] = []
@@ -103,59 +103,59 @@ it('SG-7, G-10: from version 1 to 2 with orders in flight: none lost, doubled, s
   }
   // While payment is paused every order stops half way.
   await signalPayment(shop, 'SIGSTOP')
-  const oldFirst = await orderInstance(folder, 'order-1', 1)
-  const oldSecond = await orderInstance(folder, 'order-2', 1)
+  const oldFirst = await orderInstance(folder, 'order-1', 3)
+  const oldSecond = await orderInstance(folder, 'order-2', 3)
   // More than one instance takes at a time, so that both have some.
   await customers(50)
-  await until('orders of version 1 under way', async () => {
+  await until('orders of version 3 under way', async () => {
     const [first, second] = [await oldFirst.sagas(), await oldSecond.sagas()]
     return first.running.length > 3 && second.running.length > 3 ? true : undefined
   })
 
-  // The first instance is replaced; its orders go on, wherever version 1 is known.
+  // The first instance is replaced; its orders go on, wherever version 3 is known.
   expect(await oldFirst.end('SIGTERM')).toBe(0)
-  const newFirst = await orderInstance(folder, 'order-1', 2)
+  const newFirst = await orderInstance(folder, 'order-1', 4)
   await customers(20)
-  const ofVersion2 = await until('orders of version 2 under way', async () => {
+  const ofVersion4 = await until('orders of version 4 under way', async () => {
     const { running } = await newFirst.sagas()
-    const newer = running.filter(({ version }) => version === 2)
+    const newer = running.filter(({ version }) => version === 4)
     return newer.length > 3 ? newer.map(({ id }) => id) : undefined
   })
 
-  // Version 2 dies; who knows only version 1 must see its orders, count them, and not touch them.
+  // Version 4 dies; who knows only version 3 must see its orders, count them, and not touch them.
   await newFirst.end('SIGKILL')
-  const lonely = await until('orders of version 2 to be passed over', async () => {
+  const lonely = await until('orders of version 4 to be passed over', async () => {
     const { running, unclaimable } = await oldSecond.sagas()
-    expect(running.filter(({ version }) => version !== 1)).toEqual([])
-    return (unclaimable['place-order@2'] ?? 0) > 0 ? unclaimable : undefined
+    expect(running.filter(({ version }) => version !== 3)).toEqual([])
+    return (unclaimable['place-order@4'] ?? 0) > 0 ? unclaimable : undefined
   })
-  expect(Object.keys(lonely)).toEqual(['place-order@2'])
+  expect(Object.keys(lonely)).toEqual(['place-order@4'])
   await signalPayment(shop, 'SIGCONT')
   const isOpen = async (orderId: string): Promise<boolean> =>
     (await shop.get<{ status: string }>(`/api/orders/${orderId}`)).body.status === 'pending'
-  await until('orders of version 1 to end', async () => {
-    for (const id of accepted.filter((each) => !ofVersion2.includes(each))) {
+  await until('orders of version 3 to end', async () => {
+    for (const id of accepted.filter((each) => !ofVersion4.includes(each))) {
       const { body } = await shop.get<{ steps: unknown[] }>(`/api/orders/${id}`)
-      if (body.steps.length === 3 && (await isOpen(id))) return undefined
+      if (body.steps.length === 4 && (await isOpen(id))) return undefined
     }
     return true
   })
-  for (const id of ofVersion2) expect(await isOpen(id), id).toBe(true)
+  for (const id of ofVersion4) expect(await isOpen(id), id).toBe(true)
 
-  // Version 2 comes back, then the last old instance goes.
-  await orderInstance(folder, 'order-1', 2)
+  // Version 4 comes back, then the last old instance goes.
+  await orderInstance(folder, 'order-1', 4)
   expect(await oldSecond.end('SIGTERM')).toBe(0)
-  await orderInstance(folder, 'order-2', 2)
+  await orderInstance(folder, 'order-2', 4)
   await customers(10)
 
   const ends = await Promise.all(accepted.map((id) => shop.untilEnded(id)))
   expect(ends.filter(({ status }) => status !== 'confirmed')).toEqual([])
   const stepsOf = new Map(ends.map(({ orderId, steps }) => [orderId, steps.map((s) => s.name)]))
-  const version1 = ['reserve', 'authorize', 'fulfil']
-  const version2 = [...version1, 'receipt']
-  for (const id of accepted.slice(0, 50)) expect(stepsOf.get(id)).toEqual(version1)
-  for (const id of [...ofVersion2, ...accepted.slice(-10)]) {
-    expect(stepsOf.get(id)).toEqual(version2)
+  const version3 = ['open', 'reserve', 'authorize', 'fulfil']
+  const version4 = [...version3, 'receipt']
+  for (const id of accepted.slice(0, 50)) expect(stepsOf.get(id)).toEqual(version3)
+  for (const id of [...ofVersion4, ...accepted.slice(-10)]) {
+    expect(stepsOf.get(id)).toEqual(version4)
   }
 
   const newer = [...stepsOf].filter(([, steps]) => steps.includes('receipt')).map(([id]) => id)

@@ -53,7 +53,7 @@ describe('every order ends as its customer expects, exactly once', () => {
       ...options,
       ...some,
       firstSeed: 20_001,
-      reachedMin: { 'an order of version 1': 0.5, 'an order of version 2': 0.5 },
+      reachedMin: { 'an order of version 3': 0.5, 'an order of version 4': 0.5 },
     },
     shopTrial({ deployAtMs: { 'order-1': 8_000, 'order-2': 14_000 }, mayFail: false }),
   )
