@@ -22,6 +22,14 @@ const prices = cache(node, 'prices', {
   },
   save: (sku, cents) => transaction((tx) => update(tx, sku, cents)),
 })
+const pages = cache(node, 'pages', {
+  freshMs: 3_600_000,
+  timeoutMs: 60_000,
+  async load(path, { addTags }) {
+    addTags(['product:soap'])
+    return `${path} shows ${await load('soap')}`
+  },
+})
 await node.start()
 async function compare(title) {
   const [stored, cached] = [await load('soap'), await prices.get('soap')]
@@ -43,6 +51,13 @@ await transaction(async (tx) => {
 })
 while ((await prices.get('soap')) === 599) await sleep(10)
 await compare('A moment after an update that invalidates in its transaction')
+
+const showPages = async () => `${await pages.get('/soap')}, ${await pages.get('/offers')}`
+await showPages()
+await prices.set('soap', 699)
+console.log(`Two cached pages after the price became 699: ${await showPages()}`)
+await pages.deleteTag('product:soap')
+console.log(`After their tag is deleted: ${await showPages()}`)
 
 console.log(
   '\nNotice: the stale entry would have lasted for its whole TTL. An invalidation that commits with the update survives a crash.',

@@ -11,4 +11,5 @@ console.log('a second code is accepted:', await codes.add('ann', '654321'))
 
 const taken = await Promise.all(Array.from({ length: 20 }, () => codes.take('ann')))
 console.log('requests that got the code:', taken.filter(Boolean).length, 'of', taken.length)
+console.log('\nNotice: `take` reads and deletes in one atomic step, also across processes.')
 await node.stop()

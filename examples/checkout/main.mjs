@@ -55,4 +55,7 @@ console.log(`${status} while the account service is down; pay is pending:`, pend
 account = await account.restart()
 await report(await place('order-3', 30)) // the same id: waits until every branch has the decision
 
+console.log(
+  '\nNotice: the services only write their own rows. `branch` makes each phase take effect once.',
+)
 await Promise.all([order, stock, account].map((service) => service.kill()))

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { expectedLines, linesOf } from './expected-output.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
@@ -9,13 +10,7 @@ function expectCheckout(...engines: string[]): void {
   const args = ['examples/checkout/main.mjs', ...engines]
   const options = { encoding: 'utf8', timeout: 200_000 } as const
   const { status, stdout, stderr } = spawnSync(process.execPath, args, options)
-  const books = 'soap 8 (0 held), towel 9 (0 held), alice 70 (0 held)'
-  expect(stdout.trim().split('\n'), stderr).toEqual([
-    `committed: ${books}`,
-    `rolled-back: ${books}`,
-    'rolled-back while the account service is down; pay is pending: true',
-    `rolled-back: ${books}`,
-  ])
+  expect(linesOf(stdout), stderr).toEqual(expectedLines('checkout'))
   expect(status, stderr).toBe(0)
 }
 

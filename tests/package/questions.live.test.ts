@@ -43,7 +43,7 @@ describe('holdfast example', { timeout: 120_000 }, () => {
     const { status, stdout, stderr } = await start(['example', name]).ended
     const [, source, , ...lines] = linesOf(stdout)
     expect(lines, stderr).toEqual(expectedLines(name))
-    expect(source).toContain(`node_modules/holdfast/examples/${name}.mjs`)
+    expect(source).toMatch(new RegExp(`node_modules/holdfast/examples/${name}(/main)?\\.mjs`))
     expect(lines.at(-1)).toMatch(/^Notice: /)
     expect(status, stderr).toBe(0)
   })
