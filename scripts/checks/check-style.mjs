@@ -66,6 +66,7 @@ function lineProblems(path) {
   const rules = [...everywhere]
   if (needsRuntime(path)) rules.push(...realTime)
   if (describesErrors(path)) rules.push(errorAsText)
+  if (/^src\/(?!runtime\/)/.test(path)) rules.push([/AbortSignal\.any\(/, 'anySignal()'])
   if (isPure(path)) {
     rules.push([/\basync\b|\bawait\b|new Promise/, 'a pure, synchronous function'])
   }

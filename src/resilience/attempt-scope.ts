@@ -4,6 +4,7 @@
  *
  * It is a class because a getter on a prototype costs nothing to create, unlike one on an object literal.
  */
+import { anySignal } from '../runtime/lifecycle/shared-signal.ts'
 import type { Attempt, ExecuteOptions } from './executor.ts'
 
 export class AttemptScope implements Attempt {
@@ -107,7 +108,7 @@ export class PolicyCaller implements ExecuteOptions {
 
   get signal(): AbortSignal {
     if (this.callerSignal === undefined) return this.policy.signal
-    this.#joined ??= AbortSignal.any([this.callerSignal, this.policy.signal])
+    this.#joined ??= anySignal([this.callerSignal, this.policy.signal])
     return this.#joined
   }
 

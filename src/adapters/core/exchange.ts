@@ -2,6 +2,7 @@
  * The HTTP exchange as middleware sees it in any framework. Each middleware is written once, as a step over this interface,
  * and each adapter implements the interface for its framework.
  */
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Problem } from '../../services/http/problem.ts'
 import type { Peer } from './client-address.ts'
 import type { RequestSession } from './request-session.ts'
@@ -95,7 +96,7 @@ export function jsonReply(reply: Omit<Problem, 'body'> & { readonly body: object
 
 /** The handler's signal also aborts with this one. */
 export function addSignal(state: ExchangeState, signal: AbortSignal): void {
-  state.signal = state.signal === undefined ? signal : AbortSignal.any([state.signal, signal])
+  state.signal = state.signal === undefined ? signal : anySignal([state.signal, signal])
 }
 
 /** A timeout does not cancel the work. */

@@ -14,6 +14,7 @@ import {
 } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Codec } from '../../ports/values/codec.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
   hasId,
@@ -213,7 +214,7 @@ function withLegacyId(run: Run, sharedId: string): Run {
     const result = run(id, async (outer) => {
       const shared = await run(sharedId, ({ signal, attempt }) =>
         work({
-          signal: AbortSignal.any([outer.signal, signal]),
+          signal: anySignal([outer.signal, signal]),
           attempt: Math.max(attempt, outer.attempt),
           // The extra attempt was made by 0.2, whose handler got the shared id.
           requestId: attempt > outer.attempt ? sharedId : id,
@@ -250,7 +251,7 @@ async function captureReply(
   holdMaxMs: number,
 ): Promise<Reply> {
   const timeout = new AbortController()
-  addSignal(exchange.state, AbortSignal.any([lost, timeout.signal]))
+  addSignal(exchange.state, anySignal([lost, timeout.signal]))
   exchange.state.isCaptured = true
   const reply = await raceTimeout(holdMaxMs, exchange.capture())
   if (reply !== 'timeout') return reply === 'too-large' ? tooLarge : reply

@@ -1,8 +1,10 @@
 /**
  * The RPC client and server of 0.1 on the current ones.
  */
+
 import { DeadlineExceededError, isRefusal } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import * as clients from '../../services/rpc/client.ts'
 import { selfName } from '../../services/rpc/connection.ts'
@@ -104,7 +106,7 @@ export function rpcClient<P extends Procedures>(
       throw new DeadlineExceededError('not-applied', 'the deadline of the parent call has passed')
     const signal =
       given.signal && parent
-        ? AbortSignal.any([given.signal, parent.signal])
+        ? anySignal([given.signal, parent.signal])
         : (given.signal ?? parent?.signal)
     return {
       timeoutMs: leftMs,

@@ -11,6 +11,7 @@ import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
 import type { ScheduleDefinition } from './types.ts'
 
@@ -108,7 +109,7 @@ export function createLocalRuns(
     lease: HeldLease,
     replaced: AbortSignal,
   ): Promise<void> {
-    const signal = AbortSignal.any([lease.signal, replaced, stopped.signal])
+    const signal = anySignal([lease.signal, replaced, stopped.signal])
     try {
       const ended = signal.aborted ? undefined : await callHandler(open, signal, replaced)
       if (ended === undefined || !(await recordEnd(open, ended))) return

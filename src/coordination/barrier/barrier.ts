@@ -20,6 +20,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { scopedKey } from '../ids/tool-part.ts'
 import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
 import { awaitRecord, changeRecord } from './shared-record.ts'
@@ -149,7 +150,7 @@ function createBarrier(
       const party = runtime.random.id('barrier-party').slice(0, 16)
       const lease = await (await open()).acquire(`barrier/${party}`, { signal: signals[0] })
       try {
-        await arriveAndWait(key, party, AbortSignal.any([part.signal, lease.signal, ...signals]))
+        await arriveAndWait(key, party, anySignal([part.signal, lease.signal, ...signals]))
       } catch (error) {
         lease.assertHeld()
         throw error

@@ -14,6 +14,7 @@ import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { scopedKey } from '../ids/tool-part.ts'
 import { createLeasePart } from '../lock/lock.ts'
 import { awaitRecord, changeRecord } from './shared-record.ts'
@@ -120,7 +121,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
         }
         const waitsLong = (): void =>
           node.observer.event('partiesMissing', { name, key, parties, arrived })
-        const options = { pollMs, outage: pollOutage, signal: AbortSignal.any(signals), waitsLong }
+        const options = { pollMs, outage: pollOutage, signal: anySignal(signals), waitsLong }
         await awaitRecord(node.runtime, records, { space, key: path }, isOpen, options)
       },
       ...part,

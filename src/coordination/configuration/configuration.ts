@@ -30,6 +30,7 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
@@ -267,7 +268,7 @@ function createConfiguration<Value>(
       checkSignalOption(node, `watch() of ${subject}`, watchOptions)
       const { signal } = watchOptions ?? {}
       const stopSignal =
-        signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
+        signal === undefined ? lifecycle.signal : anySignal([signal, lifecycle.signal])
       if (stopSignal.aborted) return
       await start()
       const changes = notifier(runtime.timers)

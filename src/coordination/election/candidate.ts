@@ -14,6 +14,7 @@ import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { type Held, toHeldLock } from '../lock/held.ts'
 
@@ -61,7 +62,7 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
     const entry = session.register({ prefix, name: token, value })
     observer.event('leaderElected', { name, token })
     term = { token, ending: new AbortController() }
-    const signal = AbortSignal.any([lease.signal, resigning, term.ending.signal])
+    const signal = anySignal([lease.signal, resigning, term.ending.signal])
     try {
       const held = withSignal(toHeldLock(node, name, lease), signal)
       // In a task of its own, so that an async context which one term enters does not reach the next.

@@ -2,8 +2,10 @@
  * Acquires several locks in sorted order, so that two callers cannot deadlock. If one acquisition fails, the earlier locks are
  * released.
  */
+
 import { LeaseLostError } from '../../errors.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { fenceHeld } from './fence.ts'
 import { fenceOf, type Held } from './held.ts'
 import type { Permit } from './keyed-leases.ts'
@@ -59,7 +61,7 @@ function combineLocks(held: ReadonlyMap<string, Held>): HeldTogether {
     key: [...held.keys()].join(', '),
     held,
     get signal() {
-      combined ??= AbortSignal.any(all.map(({ signal }) => signal))
+      combined ??= anySignal(all.map(({ signal }) => signal))
       return combined
     },
     isHeld: () => all.every((lock) => lock.isHeld()),

@@ -33,6 +33,7 @@ import {
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type Cut, encodeMessage, encodeState, toCut, toGlobalSnapshot } from './cut.ts'
@@ -161,7 +162,7 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
     requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
     const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
-    const stopSignal = AbortSignal.any(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
+    const stopSignal = anySignal(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
     const cancelled = () =>
       new CancelledError(`${subject} was cancelled`, { cause: stopSignal.reason })
     if (stopSignal.aborted) throw cancelled()

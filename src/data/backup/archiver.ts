@@ -4,8 +4,10 @@
  *
  * A generation ships its log until the next one is complete, so there is no gap between them.
  */
+
 import { CorruptDataError } from '../../errors.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
   type CompleteGeneration,
@@ -30,7 +32,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   const { name, everyMs, logEveryMs, retainMs } = settings
   const { clock, timers, random } = node.runtime
   const broken = new AbortController()
-  const signal = AbortSignal.any([stopping, broken.signal])
+  const signal = anySignal([stopping, broken.signal])
   const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
   let current: (CompleteGeneration & LogShipper) | undefined
   /** After a secret rotation, take a new base backup so that the old secret can be retired soon. */

@@ -22,6 +22,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
 import {
@@ -148,7 +149,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
     waiting: Waiting | undefined,
     work: (open: OpenBackup, signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const signal = AbortSignal.any(
+    const signal = anySignal(
       waiting?.signal ? [lifecycle.signal, waiting.signal] : [lifecycle.signal],
     )
     try {
@@ -172,7 +173,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
       try {
         const [open, { runArchiver }] = await Promise.all([openLazily(), import('./archiver.ts')])
         const work = (held: { readonly signal: AbortSignal }) =>
-          runArchiver(open, AbortSignal.any([signal, held.signal]))
+          runArchiver(open, anySignal([signal, held.signal]))
         await lease.run('archiver', work, { signal })
       } catch (error) {
         if (!signal.aborted) status.onFailure('start', error)

@@ -23,6 +23,7 @@ import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-hold
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Aggregate, getEventStore } from './aggregate.ts'
@@ -214,10 +215,7 @@ function createProjectionPart<Tx, Event>(
         )
       }
       stopped.throwIfAborted()
-      await rebuild(
-        projector,
-        options.signal ? AbortSignal.any([stopped, options.signal]) : stopped,
-      )
+      await rebuild(projector, options.signal ? anySignal([stopped, options.signal]) : stopped)
     },
     role: 'worker',
     ...lifecycle.running,

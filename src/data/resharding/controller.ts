@@ -9,6 +9,7 @@ import type { End } from '../../ports/durable.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
@@ -71,7 +72,7 @@ export async function controlResharding(
   const { runtime, observer } = set.node
   const lost = new AbortController()
   ownership.heed(() => ownership.stopped && lost.abort(ownership.stopped))
-  const signal = AbortSignal.any([stopping, lost.signal])
+  const signal = anySignal([stopping, lost.signal])
   const outage = trackOutage(set.node, {
     task: `resharding of "${set.name}"`,
     fields: { name: set.name },

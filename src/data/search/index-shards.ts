@@ -1,9 +1,11 @@
 /**
  * Shard routing: the shards of one index in this process. It opens them, sends each id to its shard, and runs their repair.
  */
+
 import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { ShardDefinition } from '../../ports/search/search-store.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { jumpBucket } from '../../services/hashing/jump-hash.ts'
@@ -55,7 +57,7 @@ export function createIndexShards(
         confirmedBy: managed(confirmedBy),
         signal,
       })
-      if (managed(copies) > 1) keepRepaired(node, set, AbortSignal.any([signal]))
+      if (managed(copies) > 1) keepRepaired(node, set, anySignal([signal]))
       return set
     })
     return sets

@@ -142,8 +142,11 @@ export function createJobClient(options: JobClientOptions): JobClient {
     },
     expectCommit(id, debounceKey) {
       if (debounceKey !== undefined) debounceOrder.remember(debounceKey, id)
-      if (expectedSince.size >= pendingCommits.countMax)
-        expectedSince.delete(expectedSince.keys().next().value as string)
+      expectedSince.delete(id)
+      for (const oldest of expectedSince.keys()) {
+        if (expectedSince.size < pendingCommits.countMax && isExpected(oldest)) break
+        expectedSince.delete(oldest)
+      }
       expectedSince.set(id, runtime.clock.monotonicMs())
     },
     write,

@@ -19,6 +19,7 @@ import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,
@@ -93,7 +94,7 @@ export function createSender<Payload>(
         remainingMs,
         backoffMs(capacityBackoff, runtime.random, 'queue-room', tries),
       )
-      const stopSignal = signal === undefined ? closeSignal : AbortSignal.any([signal, closeSignal])
+      const stopSignal = signal === undefined ? closeSignal : anySignal([signal, closeSignal])
       await sleep(runtime.timers, pauseMs, { signal: stopSignal }).catch((error: unknown) => {
         throw closeSignal.aborted ? closeSignal.reason : error
       })

@@ -6,6 +6,7 @@
 import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { unreadableEventName } from '../queue/payloads.ts'
 import { createAttemptCounter } from './attempt-counter.ts'
@@ -52,7 +53,7 @@ export function createPartitionWorker<Payload>(
 
   async function workOn(partition: Partition): Promise<void> {
     const { number, revoked } = partition
-    const lost = AbortSignal.any([partition.lost, halted])
+    const lost = anySignal([partition.lost, halted])
     const counter = createAttemptCounter(() => node.port('records'), label, number)
     const task = `partition ${number} of group "${label}"`
     const fields = { group: label, partition: number }

@@ -9,6 +9,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../runtime/lifecycle/process-hold.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
@@ -73,7 +74,7 @@ export function observedPart<State, Source extends StateSource<State>>(
       checkSignalOption(node, `watch() of the ${subject}`, options)
       const { signal } = options ?? {}
       const stopSignal =
-        signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
+        signal === undefined ? lifecycle.signal : anySignal([signal, lifecycle.signal])
       if (stopSignal.aborted) return
       const source = await opened()
       const changes = notifier(timers)

@@ -8,7 +8,7 @@ import type { Observer } from '../../observability/observer.ts'
 import type { Registry, Session } from '../../ports/registry.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
+import { anySignal, sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type DesiredState, desiredState } from './desired-state.ts'
@@ -115,7 +115,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
         outages.session.recovered()
         failures = 0
         sessions.change(session)
-        await waitForAbort(AbortSignal.any([session.lost, closing.signal]))
+        await waitForAbort(anySignal([session.lost, closing.signal]))
         outages.session.failed(session.lost.reason)
       } catch (error) {
         const isClosed = isHoldfastError(error) && error.code === 'closed'
@@ -159,7 +159,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     const { prefix, name, desired, sequence } = entry
     entry.id ??= { incarnation: session.incarnation, sequence }
     const key = registrationKey(prefix, name, entry.id)
-    const signal = AbortSignal.any([entry.leaving.signal, closing.signal, session.lost])
+    const signal = anySignal([entry.leaving.signal, closing.signal, session.lost])
     while (!signal.aborted) {
       const version = desired.version()
       const write = (): Promise<boolean> => session.register(key, desired.value())
@@ -171,7 +171,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
 
   async function maintainEntry(entry: Entry): Promise<void> {
     const { desired } = entry
-    const signal = AbortSignal.any([entry.leaving.signal, closing.signal])
+    const signal = anySignal([entry.leaving.signal, closing.signal])
     try {
       while (!signal.aborted) {
         const version = sessions.version()
@@ -196,7 +196,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     const session = sessions.value()
     if (session === undefined || entry.id === undefined) return false
     const key = registrationKey(entry.prefix, entry.name, entry.id)
-    const signal = AbortSignal.any([closing.signal, session.lost])
+    const signal = anySignal([closing.signal, session.lost])
     // This follows any write in flight, because a session's calls take effect in order.
     const isAnnounced = await writeWithRetries(session, entry, signal, () =>
       session.register(key, leftValue),

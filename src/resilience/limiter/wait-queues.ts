@@ -2,7 +2,9 @@
  * FIFO waiting for a rate limit within one process. Only the first waiter of a key queries the store, so waiters do not
  * compete for the same tokens. A waiter that gives up has consumed nothing.
  */
+
 import { CancelledError, LimitExceededError } from '../../errors.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -58,7 +60,7 @@ export function createWaitQueues(
   return {
     wake: (key) => queues.get(key)?.values().next().value?.notify(),
     async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: callerSignal }, attempt) {
-      const signal = callerSignal === undefined ? stopped : AbortSignal.any([callerSignal, stopped])
+      const signal = callerSignal === undefined ? stopped : anySignal([callerSignal, stopped])
       const endMs = clock.monotonicMs() + waitMs
       const { line, turn } = join(key)
       const pause = async (pauseMs: number, pollMs = pauseMs): Promise<void> => {

@@ -1,9 +1,10 @@
 /**
- * An abort controller for a signal that many listen to. Node warns of a leak at the eleventh listener, and the user cannot
+ * Abort signals that many calls share. Node warns of a leak at the eleventh listener, and the user cannot
  * reach our signals to raise that limit.
  */
 
 interface NodeProcess {
+  readonly versions?: { readonly node?: string }
   getBuiltinModule?(name: 'node:events'): { setMaxListeners(max: number, target: object): void }
 }
 
@@ -49,4 +50,33 @@ export function isTimeout({ reason }: AbortSignal): boolean {
   } catch {
     return false
   }
+}
+
+type References = Set<WeakRef<object>> | undefined
+
+/** Only Node has these properties, so elsewhere there is nothing to prune. */
+function readInternal(signal: object, name: string): References {
+  const key = Object.getOwnPropertySymbols(signal).find(({ description }) => description === name)
+  return key && Reflect.get(signal, key)
+}
+
+const pruneAtSize = new WeakMap<object, number>()
+const pruneAtSizeMin = 64
+
+/**
+ * `AbortSignal.any` for sources that outlive many calls. Before 22.12, Node keeps a reference to every combined signal in its
+ * sources, also after it was collected (nodejs/node#55351). They are pruned whenever their number has doubled.
+ */
+export function anySignal(signals: readonly AbortSignal[]): AbortSignal {
+  const combined = AbortSignal.any([...signals])
+  const { process } = globalThis as { readonly process?: NodeProcess }
+  if (!/^(2[01]\.|22\.(\d|1[01])\.)/.test(process?.versions?.node ?? '')) return combined
+  for (const reference of readInternal(combined, 'kSourceSignals') ?? []) {
+    const source = reference.deref() ?? {}
+    const dependents = readInternal(source, 'kDependantSignals')
+    if (!dependents || dependents.size < (pruneAtSize.get(source) ?? pruneAtSizeMin)) continue
+    for (const dependent of dependents) if (!dependent.deref()) dependents.delete(dependent)
+    pruneAtSize.set(source, Math.max(pruneAtSizeMin, 2 * dependents.size))
+  }
+  return combined
 }

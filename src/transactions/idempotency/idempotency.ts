@@ -25,6 +25,7 @@ import {
 } from '../../ports/values/codec.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { computeFingerprint } from './fingerprint.ts'
 import {
@@ -265,7 +266,7 @@ function createIdempotency(
       throw new CancelledError('aborted before it began', { cause: signal.reason })
     // Each call gets its own signal, because Node.js warns about many listeners on one.
     const stopSignal =
-      waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(toList))
+      waitMs === 0 ? undefined : anySignal([lifecycle.stopping, signal].flatMap(toList))
     const key = keyOf(id)
     const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
     return (await open()).run<Response>(key, keyRequest, (attempt) =>

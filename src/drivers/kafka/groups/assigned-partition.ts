@@ -1,7 +1,9 @@
 /**
  * An assigned partition as its handler sees it. Reads start at the group's offset, and commits only move forward.
  */
+
 import type { Partition, Position } from '../../../ports/log-store.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { requirePosition, requireReadPage } from '../../shared/logs/log-arguments.ts'
 import { offsetOf, offsetPattern, positionOf } from '../../shared/logs/offset-log.ts'
 import type { MemberContext } from './start-offsets.ts'
@@ -40,7 +42,7 @@ export function assignedPartition(
     lost,
     async read(page) {
       requireReadPage(page)
-      const signal = page.signal === undefined ? revoked : AbortSignal.any([revoked, page.signal])
+      const signal = page.signal === undefined ? revoked : anySignal([revoked, page.signal])
       const { entries, next, missed } = await store.read(log, number, after, { ...page, signal })
       after = next
       const last = entries.at(-1)

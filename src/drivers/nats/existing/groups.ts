@@ -3,12 +3,14 @@
  * and each has a durable consumer besides. That consumer says where a new group begins, makes the stream retain what the
  * group has not handled, and follows the checkpoint.
  */
+
 import type { ConsumerConfig, ConsumerInfo } from '@nats-io/jetstream'
 import { CapabilityMissingError } from '../../../errors.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { JoinOptions, Partition } from '../../../ports/log-store.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { requireGroup, requireJoin } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import {
@@ -114,7 +116,7 @@ export function logsWithExisting(
         await work({
           ...part,
           async read(page) {
-            const signal = page.signal ? AbortSignal.any([part.revoked, page.signal]) : part.revoked
+            const signal = page.signal ? anySignal([part.revoked, page.signal]) : part.revoked
             const read = await store.read(log, 0, after, { ...page, signal })
             const missed = read.missed && !isNew
             if (read.entries.length > 0) isNew = false
@@ -134,7 +136,7 @@ export function logsWithExisting(
 
     const member = store.join(log, group, { ...join, begin: 'oldest' }, runPartition)
     const left = new AbortController()
-    const signal = AbortSignal.any([left.signal, closed.signal])
+    const signal = anySignal([left.signal, closed.signal])
     const retry = { outage, signal, backoff, stream: 'nats-group', background: true }
     // It rejects only when the member leaves, and has reported each failure.
     const opened = retryUntilDone(runtime, retry, open).catch(() => {})

@@ -2,8 +2,10 @@
  * The `Partition` that a group member's handler gets. It reads pages after the group's checkpoint, and its commits apply only
  * while the member holds the partition.
  */
+
 import type { JoinOptions, Partition, Position } from '../../../ports/log-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { createBatcher } from '../batcher.ts'
 import type { HeldPartition } from './held-partitions.ts'
 import { requirePosition, requireReadPage } from './log-arguments.ts'
@@ -59,7 +61,7 @@ export async function openPartition(
       // A new signal for each page would cost more than the page.
       const revokedSignal = revoked.signal
       const signal =
-        page.signal === undefined ? revokedSignal : AbortSignal.any([revokedSignal, page.signal])
+        page.signal === undefined ? revokedSignal : anySignal([revokedSignal, page.signal])
       const { entries, next, missed } = await partitions.read(number, after, { ...page, signal })
       const result = { entries, next, missed: missed && !isFirst }
       if (entries.length > 0) isFirst = false

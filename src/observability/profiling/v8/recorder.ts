@@ -6,6 +6,7 @@ import type { Profiler, Runtime } from 'node:inspector'
 import { Session } from 'node:inspector/promises'
 import { LimitExceededError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { type CallTree, type Frame, type ProfileKind, pruneFrames } from '../call-tree.ts'
@@ -33,7 +34,7 @@ export async function record(
   try {
     const stop = await (kind === 'cpu' ? startCpu : startHeap)(session)
     const [startedAtMs, beganMs] = [clock.wallMs(), clock.monotonicMs()]
-    await sleep(timers, forMs, { signal: AbortSignal.any([signal, node.signal]) })
+    await sleep(timers, forMs, { signal: anySignal([signal, node.signal]) })
     const durationMs = clock.monotonicMs() - beganMs
     return { kind, startedAtMs, durationMs, frames: pruneFrames(await stop(), framesMax) }
   } finally {

@@ -17,7 +17,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import { mayRetry } from '../../../resilience/retry-rule.ts'
-import { isTimeout } from '../../../runtime/lifecycle/shared-signal.ts'
+import { anySignal, isTimeout } from '../../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -181,7 +181,7 @@ export function retryLoop(
     )
     const changed = notifier(timers)
     const unsubscribe = channels.subscribe(changed.notify)
-    const signal = AbortSignal.any([...plan.signals])
+    const signal = anySignal(plan.signals)
     await changed.wait({ timeoutMs: Math.min(leftMs, shortMs), signal })
     unsubscribe()
     if (isAborted(plan)) return cancelledError(plan)
@@ -205,7 +205,7 @@ export function retryLoop(
     // An attempt that cannot end in time is not begun, nor a pause before one.
     if (clock.monotonicMs() + pauseMs >= plan.deadlineMs || isAborted(plan)) return false
     if (!policy.budget.tryTake()) return false
-    const signal = plan.signals.length === 0 ? undefined : AbortSignal.any([...plan.signals])
+    const signal = plan.signals.length === 0 ? undefined : anySignal(plan.signals)
     await sleep(timers, pauseMs, { signal }).catch(() => {})
     return !isAborted(plan)
   }

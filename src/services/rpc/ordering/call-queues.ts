@@ -2,12 +2,14 @@
  * The client's side of ordered calls: a FIFO queue for each key. Only the head of a queue is sent, and it stays the head
  * through all its attempts.
  */
+
 import {
   CancelledError,
   DeadlineExceededError,
   InvalidArgumentError,
   LimitExceededError,
 } from '../../../errors.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
@@ -55,7 +57,7 @@ export function callQueues({ clock, timers }: Runtime, service: string): CallQue
       signal: left.signal,
       async untilFirst(deadlineMs, signals) {
         if (first.signal.aborted) return
-        const signal = AbortSignal.any([first.signal, ...signals])
+        const signal = anySignal([first.signal, ...signals])
         const timeoutMs = Math.max(0, deadlineMs - clock.monotonicMs())
         await notifier(timers).wait({ timeoutMs, signal })
         if (signal.aborted && clock.monotonicMs() < deadlineMs) return
