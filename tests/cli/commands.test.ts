@@ -34,6 +34,22 @@ function sharedBy(group: readonly Command[], partsOf: (command: Command) => stri
     : first.filter((part) => others.every((parts) => parts.includes(part)))
 }
 
+/** Replaces three or more options with a link, if an earlier section of the same group or of no group has them. */
+function withLink(rows: string[], group: readonly Command[], index: number): string[] {
+  const end = commands.findIndex(({ name }) => name === group[index]?.name)
+  const earlier = commands
+    .slice(0, end)
+    .filter((command) => group.includes(command) || !command.name.includes(' '))
+  const commonWith = (command: Command): string[] =>
+    rows.filter((row) => row.startsWith('- `--') && argumentsOf(command).includes(row))
+  const [source] = earlier.toSorted((a, b) => commonWith(b).length - commonWith(a).length)
+  if (source === undefined || commonWith(source).length < 3) return rows
+  const common = commonWith(source)
+  const flags = common.map((row) => `\`${/--[\w-]+/.exec(row)?.[0]}\``)
+  const link = `- ${flags.join(', ')}: as for ${linkTo(source)}`
+  return [...rows.filter((row) => !common.includes(row)), link]
+}
+
 function sectionsOf(group: readonly Command[]): string[] {
   const shared = [...sharedBy(group, argumentsOf), ...sharedBy(group, sentencesOf)]
   const own = (parts: string[]): string[] => parts.filter((part) => !shared.includes(part))
@@ -48,12 +64,13 @@ function sectionsOf(group: readonly Command[]): string[] {
       )
     })
     const inherited = base === undefined ? [] : argumentsOf(base)
+    const added = rows.filter((row) => !inherited.includes(row))
     return [
       `${group.length > 1 ? '###' : '##'} holdfast ${command.name}`,
       command.operands.length > 0 ? `\`${formatUsage(command)}\`` : '',
       command.about +
         (base === undefined ? '' : ` The arguments and notes of ${linkTo(base)} apply.`),
-      rows.filter((row) => !inherited.includes(row)).join('\n'),
+      withLink(added, group, index).join('\n'),
       base === undefined ? escaped(own(sentencesOf(command)).join(' ')) : '',
     ]
   })
@@ -67,7 +84,7 @@ it('docs/reference/command-line.md is what the commands say; after a change run 
     return [
       `## holdfast ${name}`,
       `All \`${name}\` commands take these options:`,
-      sharedBy(group, argumentsOf).join('\n'),
+      withLink(sharedBy(group, argumentsOf), group, 0).join('\n'),
       escaped(sharedBy(group, sentencesOf).join(' ')),
       ...sectionsOf(group),
     ]
