@@ -209,9 +209,16 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     if (!(await this.#write(change, optionsFor))) throw this.stopped
   }
 
-  /** @returns `false` if it was decided by another caller. */
-  #write(change: Change, optionsFor: (next: DecisionDocument) => WriteOptions): Promise<boolean> {
-    return this.#serializeWrite(async () => {
+  /**
+   * @returns `false` if it was decided by another caller, or if the lease expired meanwhile. A write that gives up the ownership
+   * needs no lease afterwards, so it counts once it is stored: no later owner would report what it did.
+   */
+  async #write(
+    change: Change,
+    optionsFor: (next: DecisionDocument) => WriteOptions,
+  ): Promise<boolean> {
+    let isReleased = false
+    const isOwner = await this.#serializeWrite(async () => {
       const { clock } = this.#context.runtime
       const delay = this.#options.commitDelay?.(clock.monotonicMs() - this.#lastWriteAtMs)
       if (delay !== undefined) await delay
@@ -229,8 +236,10 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
       )
       if (written === undefined) return !(await this.#reload())
       this.#recordWrite(written.version, written.document, sentAtMs, writeOptions === this.#renewal)
+      isReleased = next.owner === undefined
       return true
     })
+    return isOwner || isReleased
   }
 
   /**

@@ -86,6 +86,23 @@ describe('an ownership', () => {
       expect(await all.find('x')).toMatchObject({ status: 'open' })
     }))
 
+  it('reports its last write as stored, even if the lease ran out before the response', () =>
+    withDecisions(async ({ all, owned, runtime }) => {
+      const [parked, ended, saved] = [await owned('x'), await owned('y'), await owned('z')]
+      const writes = Promise.allSettled([
+        parked.giveUp({ state: { isParked: true } }),
+        ended.settle('yes', {}),
+        saved.save({ n: 1 }),
+      ])
+      for (const own of [parked, ended, saved]) own.reached(runtime.clock.monotonicMs() + ownedMs)
+      expect(await writes).toEqual([
+        { status: 'fulfilled', value: undefined },
+        { status: 'fulfilled', value: { outcome: 'yes', won: true } },
+        { status: 'rejected', reason: expect.any(LeaseLostError) },
+      ])
+      expect(await all.find('x')).toMatchObject({ state: { isParked: true } })
+    }))
+
   it('G-1: lost answers are settled, not guessed, and requests in between survive', () =>
     withDecisions(async ({ all, owned, lose }) => {
       lose(2)
