@@ -13,7 +13,7 @@ import {
 
 const { branch, remoteBranch, saga, tcc, threePhaseCommit, twoPhaseCommit } =
   await load('./transactions')
-const { role, proxy } = settings
+const { role, proxy, ttlMs } = settings
 const remote = (path) => remoteBranch(`${proxy}/${path}`)
 const timeoutMs = 15_000
 
@@ -49,7 +49,7 @@ function defineBranches() {
 
 /** Each version has other step names. */
 function defineTransactions(version, west) {
-  const options = { version, ttlMs: 2_000, parkedRetryMs: 500 }
+  const options = { version, ttlMs, parkedRetryMs: 500 }
   const [debit, credit] = [`debit${version}`, `credit${version}`]
   const items = ({ credits }) => credits.map((leg) => ({ legs: [leg] }))
   const withJoin = (define, name) =>
@@ -115,7 +115,7 @@ if (role === 'east' || role === 'west') defined = defineBranches()
 else {
   const west = await openWest()
   // Version 1 is what release 0.4 runs.
-  const options = { version: 1, ttlMs: 2_000 }
+  const options = { version: 1, ttlMs }
   defined = defineWithLocalSteps(node, { east: database, west }, options, checkpoint)
   for (let version = 2; version <= settings.version; version++)
     defined = defineTransactions(version, west)

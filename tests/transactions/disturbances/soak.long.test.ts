@@ -54,6 +54,8 @@ async function rest(system: System): Promise<void> {
 async function soak(system: System): Promise<void> {
   const print = progressPrinter('of transactions')
   print(`output in ${system.deployed.folder}`)
+  // Beside other soaks a shorter lease can be lost so often that a saga is parked for an operator.
+  system.controls.ttlMs = 10_000
   await upgrade(system, seededRandom(seed, 'upgrade'))
   const endMs = Date.now() + minutes * 60_000
   for (let round = 1, count = 0; Date.now() < endMs; round++) {

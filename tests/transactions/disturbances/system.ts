@@ -45,6 +45,7 @@ export async function startSystem(databases: Databases, seed: number) {
     /** What the next process that starts will run. */
     build,
     version: 2,
+    ttlMs: 2_000,
     /** The index of the coordinator that gets the callers' requests. */
     coordinator: 0,
     /** Multiplies each caller's pause between transfers. */
@@ -74,6 +75,7 @@ export async function startSystem(databases: Databases, seed: number) {
       role,
       proxy: proxy.url,
       version: controls.version,
+      ttlMs: controls.ttlMs,
     })
     const member = { ...process, role, port: await process.call<number>('port') }
     members.add(member)
