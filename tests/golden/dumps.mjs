@@ -1,7 +1,7 @@
 /**
  * Portable dumps of a store, as gzipped JSON.
  *
- * A server's clock cannot be set, so `load` moves the expiry of records forward by the age of the dump. Leases and due
+ * A server's clock cannot be set, so `load` moves the expiry of records and cache entries forward by the age of the dump. Leases and due
  * times are left to pass, as after an outage. Nothing else is changed.
  */
 import { execFileSync } from 'node:child_process'
@@ -36,9 +36,35 @@ function inFile({ address }, sql) {
   database.close()
 }
 
+/** @returns the statements that fill the connection's current database. */
+async function dumpMariadbDatabase(rows) {
+  const statements = []
+  for (const [table] of await rows('SHOW TABLES')) {
+    statements.push((await rows(`SHOW CREATE TABLE ${table}`))[0][1])
+    const [[columns]] =
+      await rows(`SELECT group_concat('\`', column_name, '\`') FROM information_schema.columns
+          WHERE table_schema = DATABASE() AND table_name = '${table}' AND is_generated = 'NEVER'`)
+    for (const row of await rows(`SELECT ${columns} FROM ${table}`)) {
+      statements.push(mysql.format(`INSERT INTO ${table} (${columns}) VALUES (?)`, [row]))
+    }
+  }
+  for (const [, name] of await rows('SHOW PROCEDURE STATUS WHERE db = DATABASE()')) {
+    const [[, , text]] = await rows(`SHOW CREATE PROCEDURE ${name}`)
+    statements.push(text.replace(/ DEFINER=\S+/, ''))
+  }
+  for (const [name] of await rows('SHOW TRIGGERS')) {
+    const [[, , text]] = await rows(`SHOW CREATE TRIGGER ${name}`)
+    statements.push(text.replace(/ DEFINER=\S+/, ''))
+  }
+  return statements
+}
+
+const hasCache = (schema) => /\bholdfast_cache\b/.test(schema)
+
 const engines = {
   // Its member runs on the reader's clock.
   cluster: files,
+  // Its cache runs on the reader's clock.
   sqlite: {
     dump(store) {
       inFile(store, 'PRAGMA wal_checkpoint(TRUNCATE)')
@@ -67,10 +93,9 @@ const engines = {
         store,
         `DO $$ BEGIN WHILE txid_current() <= ${xid} LOOP COMMIT; END LOOP; END $$`,
       )
-      await runSql(
-        store,
-        `UPDATE holdfast_record SET expires = expires + interval '${ageMs / 1_000} seconds'`,
-      )
+      const age = `interval '${ageMs / 1_000} seconds'`
+      await runSql(store, `UPDATE holdfast_record SET expires = expires + ${age}`)
+      if (hasCache(sql)) await runSql(store, `UPDATE holdfast_cache SET ends = ends + ${age}`)
     },
   },
   mariadb: {
@@ -78,19 +103,14 @@ const engines = {
       const options = { uri: address.url, supportBigNumbers: true, bigNumberStrings: true }
       const connection = await mysql.createConnection({ ...options, rowsAsArray: true })
       const rows = async (text) => (await connection.query(text))[0]
-      const statements = []
-      for (const [table] of await rows('SHOW TABLES')) {
-        statements.push((await rows(`SHOW CREATE TABLE ${table}`))[0][1])
-        const [[columns]] =
-          await rows(`SELECT group_concat('\`', column_name, '\`') FROM information_schema.columns
-          WHERE table_schema = DATABASE() AND table_name = '${table}' AND is_generated = 'NEVER'`)
-        for (const row of await rows(`SELECT ${columns} FROM ${table}`)) {
-          statements.push(mysql.format(`INSERT INTO ${table} (${columns}) VALUES (?)`, [row]))
-        }
-      }
-      for (const [, name] of await rows('SHOW PROCEDURE STATUS WHERE db = DATABASE()')) {
-        const [[, , text]] = await rows(`SHOW CREATE PROCEDURE ${name}`)
-        statements.push(text.replace(/ DEFINER=\S+/, ''))
+      const statements = await dumpMariadbDatabase(rows)
+      for (const [name] of await rows(`SHOW DATABASES LIKE 'app%'`)) {
+        await rows(`USE ${name}`)
+        statements.push(
+          `CREATE DATABASE ${name}`,
+          `USE ${name}`,
+          ...(await dumpMariadbDatabase(rows)),
+        )
       }
       await connection.end()
       return statements
@@ -98,6 +118,11 @@ const engines = {
     async load(store, statements, ageMs) {
       await runSql(store, statements.join(';\n'))
       await runSql(store, `UPDATE holdfast_record SET expires = expires + ${ageMs} * 1000`)
+      if (hasCache(statements.join()))
+        await runSql(
+          store,
+          `UPDATE holdfast_cache SET ends = ends + ${ageMs}, row_ends = row_ends + ${ageMs}`,
+        )
     },
   },
   redis: {
@@ -126,6 +151,7 @@ const engines = {
 
 export const dumpedEngines = Object.keys(engines)
 
+/** @param version a release, or the absolute path of a folder with dumps. */
 export const dumpFile = (version, engine) =>
   new URL(`${version}/${engine}.json.gz`, import.meta.url)
 

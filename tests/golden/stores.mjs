@@ -42,7 +42,10 @@ export function builtRelease(commit) {
 
 /** A new, empty store. `address` is what `program/` takes. */
 export async function newStore(engine) {
-  const server = await Reflect.get(kit, `${engine}Server`)?.()
+  // `program/` has dozens of nodes, each with connections of its own.
+  const isSql = ['postgres', 'mariadb', 'mysql'].includes(engine)
+  const options = isSql ? { settings: { max_connections: '300' } } : undefined
+  const server = await Reflect.get(kit, `${engine}Server`)?.(options)
   const folder = fs.mkdtempSync(join(tmpdir(), 'holdfast-golden-'))
   const address = { url: server?.url, folder }
   async function stop() {

@@ -9,6 +9,15 @@ const modules = {
     '0.3/file-kinds.mjs',
   ],
   0.4: ['0.4/job-kinds.mjs', '0.4/workflow-kinds.mjs', '0.4/database-kinds.mjs'],
+  0.5: [
+    '0.5/value-kinds.mjs',
+    '0.5/job-kinds.mjs',
+    '0.5/workflow-kinds.mjs',
+    '0.5/transaction-kinds.mjs',
+    '0.5/message-kinds.mjs',
+    '0.5/shard-kinds.mjs',
+    '0.5/file-kinds.mjs',
+  ],
 }
 
 /** @returns whether `release` is `first` or a later one. Without a release it is today's build. */

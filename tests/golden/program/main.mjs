@@ -33,10 +33,11 @@ function newNode(more) {
   return nodes.at(-1)
 }
 const node = newNode()
-const { folder } = address
+const { url, folder } = address
 const context = {
   mode,
   engine,
+  url,
   folder,
   node,
   newNode,
@@ -54,7 +55,8 @@ const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not
       !not?.includes(engine) &&
       (only?.includes(name) ?? true),
 )
-kinds.sort(([, a], [, b]) => Number(b.isReadFirst ?? false) - Number(a.isReadFirst ?? false))
+const rank = ([, kind]) => (kind.isReadFirst ? -1 : Number(kind.isWrittenLast ?? false))
+kinds.sort((a, b) => rank(a) - rank(b))
 const defined = []
 for (const [name, kind] of kinds) defined.push([name, await kind.define(context, written?.[name])])
 await Promise.all(nodes.map((one) => one.start()))

@@ -133,6 +133,8 @@ const messages = {
   },
   webhooks: {
     needs: ['records', 'queues'],
+    // If its request in flight timed out twice, the next one would be five minutes later.
+    isWrittenLast: true,
     expected: { delivered: 'delivered', inFlight: 'delivered', received: ['in-flight'] },
     async define({ node, mode, webhookPort }, facts) {
       const [received, receiver] = [[], gate(mode)]

@@ -138,7 +138,11 @@ export const kinds = {
           await refund.rollBack(id, 'the bank has no such payment')
           return {
             listed: entries.map((entry) => entry.id),
-            errors: timeline.flatMap((step) => step.attemptList ?? []).map(({ error }) => error),
+            // In a dump of 0.5 or later, the saga has made another attempt by itself.
+            errors: timeline
+              .flatMap((step) => step.attemptList ?? [])
+              .map(({ error }) => error)
+              .slice(0, 2),
             hasStack: steps[1].errorStack.includes('console-kinds.mjs'),
             end: (await refund.wait(id)).status,
             compensated,

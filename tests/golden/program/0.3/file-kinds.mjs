@@ -9,16 +9,16 @@ import { sqlite } from 'holdfast/drivers/sqlite'
 import { all, until, yearMs } from '../waiting.mjs'
 import { secrets, text } from './shared.mjs'
 
-const onSqlite = { needs: ['database'], not: ['postgres', 'mariadb', 'mysql'] }
+export const onSqlite = { needs: ['database'], not: ['postgres', 'mariadb', 'mysql'] }
 
-const packed = (folder) =>
+export const packed = (folder) =>
   fs
     .readdirSync(folder, { recursive: true })
     .filter((name) => fs.statSync(join(folder, name)).isFile())
     .map((name) => [name, fs.readFileSync(join(folder, name), 'base64')])
 
 /** A new folder inside `parent`, with the files that `packed` gave. */
-function unpacked(parent, entries = []) {
+export function unpacked(parent, entries = []) {
   const folder = fs.mkdtempSync(join(parent, 'files-'))
   for (const [name, bytes] of entries) {
     fs.mkdirSync(dirname(join(folder, name)), { recursive: true })

@@ -153,7 +153,6 @@ const messages = {
 }
 
 const data = {
-  // An entry lasts at most 30 days of the server's clock, so an older dump only shows that it can be replaced.
   'cache entries with a codec': {
     needs: ['cache'],
     expected: true,

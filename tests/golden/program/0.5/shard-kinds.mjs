@@ -1,0 +1,120 @@
+/** Shards in several databases of a server. See `../store-kinds.mjs` for the form. */
+import { byHash, byRange, shards } from 'holdfast/data'
+import { until } from '../waiting.mjs'
+import {
+  interrupt,
+  leavePrepared,
+  onSqlServer,
+  openDatabases,
+  prepareAgain,
+  runAlone,
+} from './shared.mjs'
+
+const createTable = 'CREATE TABLE account (id INT PRIMARY KEY)'
+const tables = { account: 'id' }
+const idsIn = async (context, name) =>
+  (await runAlone(context, `SELECT id FROM ${name}.account ORDER BY id`)).map(({ id }) => id)
+
+/** Defines shards on a new node. One that is defined inside `write` is not started. */
+const open = ({ newNode }, namespace, databases, placement = byHash({ buckets: 4 })) =>
+  shards(newNode({ namespace }), 'accounts', { databases, placement, tables })
+
+export const kinds = {
+  // The new database gets its table from the log of migrations.
+  'guarded shards with migrations and a resharding in flight': {
+    ...onSqlServer,
+    expected: { status: 'committed', moved: [1, 2], left: [], otherKey: 'invalid' },
+    async define(context) {
+      const { app_old, app_new } = await openDatabases(context, ['app_old', 'app_new'])
+      const isWriter = context.mode === 'write'
+      const accounts = open(context, 'growing', isWriter ? { app_old } : { app_old, app_new })
+      const migrate = () => accounts.migrate(createTable, { id: '001' })
+      const insert = (key, id = key) =>
+        accounts.shard(key).transaction((tx) => tx.query(`INSERT INTO account VALUES (${id})`))
+      if (isWriter) await migrate()
+      return {
+        async write() {
+          await insert(1)
+          const { resharding } = open(context, 'growing', { app_old, app_new })
+          await resharding.begin({ databases: ['app_new'] }, { id: 'move' })
+        },
+        async read() {
+          const { status } = await accounts.resharding.wait('move')
+          await migrate()
+          await insert(2)
+          return {
+            status,
+            otherKey: await insert(3, 4).catch(({ outcome }) => outcome),
+            moved: await idsIn(context, 'app_new'),
+            left: await idsIn(context, 'app_old'),
+          }
+        },
+      }
+    },
+  },
+  'interrupted migrations of shards': {
+    ...onSqlServer,
+    expected: { before: 1, after: 2 },
+    async define(context) {
+      const databases = await openDatabases(context, ['app_first', 'app_second'])
+      const accounts = open(context, 'migrating', databases)
+      const migrate = () =>
+        accounts.migrate('ALTER TABLE account ADD COLUMN nickname INT', { id: '002' })
+      const count = async () =>
+        (
+          await runAlone(
+            context,
+            `SELECT 1 FROM information_schema.columns WHERE column_name = 'nickname'`,
+          )
+        ).length
+      const before = await count()
+      if (context.mode === 'write') await accounts.migrate(createTable, { id: '001' })
+      return {
+        // Only the first database commits the change.
+        async write() {
+          const altering = new Set()
+          let commits = 0
+          interrupt(context, (text, client) => {
+            if (/^ALTER TABLE.*nickname/is.test(text)) altering.add(client)
+            const isCommit = context.engine !== 'postgres' || /^COMMIT/i.test(text)
+            return isCommit && altering.delete(client) && ++commits > 1
+          })
+          await Promise.race([migrate(), until(async () => commits > 1 && (await count()) === 1)])
+        },
+        read: () => migrate().then(async () => ({ before, after: await count() })),
+      }
+    },
+  },
+  'atomic commits in doubt': {
+    ...onSqlServer,
+    expected: [[1], [200]],
+    async define(context, facts) {
+      const names = ['app_low', 'app_high']
+      const databases = await openDatabases(context, names)
+      const placement = byRange({ app_low: ['', '100'], app_high: ['100', ''] })
+      const accounts = open(context, 'atomic', databases, placement)
+      const pool = accounts.pool({ acrossShards: 'atomic' })
+      if (facts)
+        await prepareAgain(
+          context,
+          facts,
+          'INSERT INTO app_high.account VALUES (200)',
+          'app_high.holdfast_branch',
+        )
+      else await accounts.migrate(createTable, { id: '001' })
+      async function transfer() {
+        const client = await (context.engine === 'postgres' ? pool.connect() : pool.getConnection())
+        await client.query('BEGIN')
+        for (const id of [1, 200]) await client.query(`INSERT INTO account VALUES (${id})`)
+        await client.query('COMMIT')
+      }
+      return {
+        write: () => leavePrepared(context, transfer),
+        async read() {
+          await until(async () => (await idsIn(context, 'app_high')).length > 0)
+          return Promise.all(names.map((name) => idsIn(context, name)))
+        },
+      }
+    },
+  },
+}
