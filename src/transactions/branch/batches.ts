@@ -53,6 +53,7 @@ export function batchExecutor(
       const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
       async function statements(): Promise<readonly SqlStatement[]> {
         const list = handler ? throwIfRefusal(await handler(input(), context)) : []
+        if (Array.isArray(list) && list.length === 0) return []
         requireList(`result of ${operation} of branch "${name}"`, list, 10_000)
         return list as readonly SqlStatement[]
       }

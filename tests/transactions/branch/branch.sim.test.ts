@@ -162,5 +162,11 @@ it(
     expect(await send('action', 'b', 1)).toMatchObject(refused)
     expect(await send('action', 'c', 4)).toMatchObject(refused)
     expect(await send('action', 'd', 3)).toEqual(done)
+
+    const nothing = branch(node, 'nothing', { database, run: () => [] })
+    const sendEmpty = caller(node, remoteBranch(nothing), 'saga')
+    for (const operation of ['action', 'action', 'compensate', 'compensate'])
+      expect(await sendEmpty(operation, 'a', 1)).toEqual(done)
+    expect(await sendEmpty('action', 'a', 1)).toMatchObject(refused)
   }),
 )
