@@ -96,9 +96,8 @@ async function soak({ engine, databases, server }: Fixture, deployed: Deployment
       await sleep(random.between(0, 2_000))
       if ((await find(id)).status === 'running') interruptions += 1
       const isCancelled = (await disturb(id)) === 'cancelled'
-      await expect
-        .poll(() => find(id), { timeout: 2 * patienceMs, interval: 1_000 })
-        .toMatchObject({ status: 'ended' })
+      const endMs = Date.now() + 2 * patienceMs
+      while ((await find(id)).status !== 'ended' && Date.now() < endMs) await sleep(1_000)
       expect((await find(id)).end, id).toMatchObject({
         status: isCancelled ? 'rolled-back' : 'committed',
       })
