@@ -9,6 +9,7 @@ import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { ConfigurationChange } from '../../protocols/raft/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { withSavedAt } from './backup/backup-age.ts'
 import { writeBackup } from './backup/backup-file.ts'
 import { restoreBackup } from './backup/restore-backup.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
@@ -52,7 +53,7 @@ export interface ClusterOperator extends AsyncDisposable {
   backup(path: string): Promise<number>
   /**
    * Restores a backup into this cluster, which must be empty. Give it new folders, and preferably a new `clusterId`. Tokens,
-   * versions and revisions continue far above those of the backup.
+   * versions and revisions continue far above those of the backup. Records expire and become due as if the cluster had kept running.
    * Nothing is visible before the whole file is in, and an interrupted restore can be run again.
    * @returns The number of restored namespaces.
    * @throws {CorruptDataError} The file is damaged or incomplete. Nothing was sent.
@@ -157,14 +158,13 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
   const change = (request: ConfigurationChange, options?: ChangeOptions): Promise<Configuration> =>
     callLeader('operator.change', request, options?.force === true)
 
-  async function* chunks(): AsyncGenerator<Uint8Array, void, undefined> {
-    const encoder = new TextEncoder()
+  async function* texts(): AsyncGenerator<string, void, undefined> {
     try {
       const id = await callLeader<string>('operator.backup')
       for (;;) {
         const text = await toLeader.call<string | undefined>('operator.backupNext', id)
         if (text === undefined) return
-        yield encoder.encode(text)
+        yield text
       }
     } catch (cause) {
       if (!isHoldfastError(cause) || cause.outcome !== 'unknown') throw cause
@@ -194,7 +194,7 @@ export function createOperator(runtime: Runtime, options: OperatorOptions): Clus
       )
       return taken.filter((index) => index !== undefined).length
     },
-    backup: (path) => writeBackup(disk, path, chunks()),
+    backup: (path) => writeBackup(disk, path, withSavedAt(texts(), runtime.clock.wallMs())),
     restore: (path) =>
       restoreBackup(runtime, path, (...step) => callLeader('operator.restore', ...step)),
     close,

@@ -8,6 +8,7 @@ import type { MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { raftFolder, upgradeCode } from '../member.ts'
 import { clusterMachine } from '../state-machine/state-machine.ts'
+import { withSavedAt } from './backup-age.ts'
 import { writeBackup } from './backup-file.ts'
 
 export interface FolderBackupOptions {
@@ -60,6 +61,7 @@ export async function backupClusterFolder(
       `${folder} holds no state of a cluster; expected the folder of a member that has been part of one`,
     )
   }
-  const sizeBytes = await writeBackup(runtime.disk, path, machine.snapshot())
+  const pieces = withSavedAt(machine.texts(), runtime.clock.wallMs())
+  const sizeBytes = await writeBackup(runtime.disk, path, pieces)
   return { ...position, namespaces: machine.state.keyspaces.size, sizeBytes }
 }

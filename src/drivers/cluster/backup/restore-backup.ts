@@ -6,12 +6,11 @@ import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts
 import type { DiskFile } from '../../../runtime/disk.ts'
 import { lazyModule } from '../../../runtime/lazy-module.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { toMarkedJson } from '../connection/marked-json.ts'
 import { type CommandReply, unwrapReply } from '../state-machine/command.ts'
 import { pieceOrderError } from '../state-machine/restore.ts'
 import { parseLine } from '../state-machine/snapshot.ts'
 import { requireFormat } from '../state-machine/snapshot-loader.ts'
-import { numbersPerMs } from '../state-machine/state-machine.ts'
+import { agedUntil, type Texts } from './backup-age.ts'
 import { readBackup } from './backup-file.ts'
 
 /** Commits one step through the leader. */
@@ -32,14 +31,12 @@ export async function restoreBackup(
   try {
     const texts = await verifiedTexts(file, path)
     const id = runtime.random.id('cluster-restore')
-    await sendPieces(step, id, inPieces(withLaterNumbers(texts, runtime.clock.wallMs())))
+    await sendPieces(step, id, inPieces(agedUntil(texts, runtime.clock.wallMs())))
     return Number(await commit(step, 'restore.end', id))
   } finally {
     await file.close()
   }
 }
-
-type Texts = AsyncIterable<string> | Iterable<string>
 
 async function verifiedTexts(file: DiskFile, path: string): Promise<Texts> {
   const { convertedBackup, isOldBackup } = await upgradeCode()
@@ -52,35 +49,6 @@ async function verifiedTexts(file: DiskFile, path: string): Promise<Texts> {
   if (old.length > 0) return convertedBackup(old)
   requireFormat(parseLine(first?.split('\n', 1)[0] ?? ''))
   return readBackup(file, path)
-}
-
-/**
- * Raises the counter of tokens and versions by the age of the backup's cluster. Without this, two clusters that are restored
- * from one backup, one after the loss of the other, would issue the same tokens.
- */
-async function* withLaterNumbers(texts: Texts, wallMs: number): AsyncGenerator<string> {
-  let head: string | undefined = ''
-  for await (const text of texts) {
-    if (head === undefined) {
-      yield text
-      continue
-    }
-    head += text
-    const [format = '', second = '', ...others]: string[] = head.split('\n')
-    if (others.length === 0) continue
-    head = undefined
-    yield [format, advanceCounter(second, wallMs), ...others].join('\n')
-  }
-  if (head !== undefined) yield head
-}
-
-function advanceCounter(text: string, wallMs: number): string {
-  const line = parseLine(text)
-  if (line[0] !== 'machine') return text
-  const [tag, machine] = line
-  const ageMs = Math.max(0, Math.floor(wallMs - machine.wallOffsetMs))
-  const lastNumber = machine.lastNumber + BigInt(ageMs) * BigInt(numbersPerMs)
-  return toMarkedJson([tag, { ...machine, lastNumber }])
 }
 
 async function* inPieces(texts: Texts): AsyncGenerator<string> {

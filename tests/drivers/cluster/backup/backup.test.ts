@@ -132,6 +132,32 @@ describe('a restore', () => {
       expect(second).toBeGreaterThan(first)
     }))
 
+  it('counts the age of the backup against the expiry and due times of records', () =>
+    inVirtualTime(async (world, runtime) => {
+      const old = await start(world, runtime, 'old')
+      const before = old.connect(runtime)
+      const record = { space: 's', value: textOf(0), expected: 'absent' } as const
+      await before.records.put({ ...record, key: 'code', expiresInMs: 30_000 })
+      await before.records.put({ ...record, key: 'later', expiresInMs: 90_000 })
+      await before.records.put({ ...record, key: 'timer', dueInMs: 30_000 })
+      await before.close()
+      await using saver = old.operator(runtime)
+      await saver.backup('/backup')
+      await sleep(runtime.timers, 60_000)
+
+      const cluster = await start(world, runtime, 'new')
+      await using operator = cluster.operator(runtime)
+      await operator.restore('/backup')
+      const { records, close } = cluster.connect(runtime)
+      const keys = async () => (await records.list('s', { limit: 10 })).map(({ key }) => key)
+      expect(await keys()).toEqual(['later', 'timer'])
+      const due = await records.take('s', { limit: 10, holdMs: 1_000 })
+      expect(due.records.map(({ key }) => key)).toEqual(['timer'])
+      await sleep(runtime.timers, 30_000)
+      expect(await keys()).toEqual(['timer'])
+      await close()
+    }))
+
   it('LK-3: lets leases expire, although the backup is older than the new cluster', () =>
     inVirtualTime(async (world, runtime) => {
       await writeBackup(world, runtime, 120_000)
