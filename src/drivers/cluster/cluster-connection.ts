@@ -13,6 +13,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
+import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { createSequencer } from './command-session.ts'
@@ -39,7 +40,7 @@ const backoff = { baseMs: 20, capMs: 400 } as const
 export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link {
   const { namespace, connectTimeoutMs, answerTimeoutMs } = options
   const { clock, timers, random } = runtime
-  const stopped = new AbortController()
+  const stopped = sharedAbortController()
   const directory = memberDirectory(runtime, options)
   const linkOptions = {
     namespace,

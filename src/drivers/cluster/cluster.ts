@@ -48,7 +48,8 @@ export interface ClusterOptions extends ClusterCredentials {
    */
   readonly connectTimeoutMs?: number
   /**
-   * How long the client waits for a response before it tries another member, 1 to 60_000.
+   * How long the client waits for a response before it tries another member, 1 to 60_000. Responses to earlier calls restart
+   * the wait.
    * @defaultValue 2_000
    */
   readonly answerTimeoutMs?: number

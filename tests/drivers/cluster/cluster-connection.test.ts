@@ -22,6 +22,23 @@ it('a write whose answer was lost is unknown, though the next member lets nobody
     await stores.close()
   }))
 
+it('reads a page of large records in several responses', () =>
+  inVirtualTime(async (world, runtime) => {
+    const cluster = clusterWorld(world, { members: 1 })
+    const { records, close } = cluster.connect(runtime)
+    const value = 'v'.repeat(500_000)
+    for (const key of 'abcd') await records.put({ space: 's', key, value, expected: 'absent' })
+    const keys = async (page: { after?: string; limit: number }) =>
+      (await records.list('s', page)).map(({ key }) => key).join('')
+    expect(await keys({ limit: 10 })).toBe('abcd')
+    expect(await keys({ limit: 3 })).toBe('abc')
+    expect(await keys({ after: 'a', limit: 2 })).toBe('bc')
+    const [member] = cluster.living.values()
+    const [[, space] = []] = member?.machine.state.keyspaces.from('') ?? []
+    expect(space?.records.list('s', { limit: 10, lengthMax: 1_000_000 })).toHaveLength(2)
+    await close()
+  }))
+
 /** After `lose()` the next answer is lost with its connection, and no other connection is let in. */
 function losesOneResponse(runtime: Runtime): { readonly runtime: Runtime; lose(): void } {
   let mode: 'open' | 'losing' | 'refused' = 'open'

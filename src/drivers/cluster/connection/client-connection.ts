@@ -44,7 +44,7 @@ export interface LinkOptions {
   readonly namespace: string
   /** 1 to 600_000, default 1_000. */
   readonly connectTimeoutMs?: number
-  /** How long to wait for an answer. 1 to 600_000, default 3_000. */
+  /** How long to wait for a response, after those to earlier requests. 1 to 600_000, default 3_000. */
   readonly answerTimeoutMs?: number
   readonly handshake?: Handshake
 }
@@ -80,6 +80,8 @@ interface Connection {
   broken: boolean
   pinging: boolean
   idlePing?: Timer
+  /** The latest response to a call other than a ping. */
+  answered?: { readonly id: number; readonly atMs: number }
 }
 
 /** Without pings, a client that only subscribes would not notice a dead server. */
@@ -92,6 +94,7 @@ export function createLink(
   options: LinkOptions,
 ): Link & { connect(): Promise<unknown> } {
   const { namespace, handshake, connectTimeoutMs = 1_000, answerTimeoutMs = 3_000 } = options
+  const { clock, timers } = runtime
   let connecting: Promise<Connection> | undefined
   let current: Connection | undefined
   let newest: Connection | undefined
@@ -147,7 +150,7 @@ export function createLink(
       if (connection.pending.size <= 1) request(connection, pingMethod, []).catch(() => {})
       pingWhenIdle(connection)
     }
-    connection.idlePing = runtime.timers.schedule(idlePingEveryMs, check, { background: true })
+    connection.idlePing = timers.schedule(idlePingEveryMs, check, { background: true })
   }
 
   function attach(stream: ByteStream, address: string): Connection {
@@ -212,6 +215,7 @@ export function createLink(
         kind: 'call',
         resolve(value) {
           timer?.cancel()
+          if (method !== pingMethod) connection.answered = { id, atMs: clock.monotonicMs() }
           resolve(value as Result)
         },
         fail(error) {
@@ -220,10 +224,16 @@ export function createLink(
         },
         news() {},
       }
-      sendRequest(connection, { call: method, with: values }, pending)
-      timer = runtime.timers.schedule(answerTimeoutMs, () =>
-        dropConnection(connection, `"${method}" was not answered in ${answerTimeoutMs} ms`),
-      )
+      /** A request that queues behind others is not late. A new connection would have to send all of them again. */
+      function onTimeout(): void {
+        const { answered } = connection
+        const isQueued = answered !== undefined && answered.id < id
+        const leftMs = isQueued ? answered.atMs + answerTimeoutMs - clock.monotonicMs() : 0
+        if (leftMs >= 1) timer = timers.schedule(leftMs, onTimeout)
+        else dropConnection(connection, `"${method}" was not answered in ${answerTimeoutMs} ms`)
+      }
+      const id = sendRequest(connection, { call: method, with: values }, pending)
+      timer = timers.schedule(answerTimeoutMs, onTimeout)
     })
   }
 
@@ -236,7 +246,7 @@ export function createLink(
     if (!connection.pinging) return
     const next = (): void => ping(connection)
     const scheduleNext = (): void => {
-      runtime.timers.schedule(pingEveryMs, next, { background: true })
+      timers.schedule(pingEveryMs, next, { background: true })
     }
     // A failed ping drops the connection, which notifies all subscribers.
     request(connection, pingMethod, []).then(scheduleNext, () => {})

@@ -22,6 +22,8 @@ const headerBytes = 4
 const bufferBytesMin = 1_024
 /** Above this size, the writer reserves the exact size instead of an estimate. */
 const guessBytesMax = 65_536
+/** A batch of this size is written at once, so that the sender sees the backpressure. */
+const batchBytesMax = 1_048_576
 
 /** @param onFlush Receives the number of bytes written, and whether the stream accepts more. */
 export function frameWriter(
@@ -70,10 +72,12 @@ export function frameWriter(
       throw new LimitExceededError(`a frame of ${length} bytes; expected at most ${frameBytesMax}`)
     }
     new DataView(buffer.buffer).setUint32(start, length)
-    if (start === 0) queueMicrotask(flush)
+    if (size >= batchBytesMax) flush()
+    else if (start === 0) queueMicrotask(flush)
   }
 
   function flush(): void {
+    if (size === 0) return
     const batch = buffer.subarray(0, size)
     // The next one is likely to be as long.
     const guess = Math.min(guessBytesMax, size + (size >> 2))

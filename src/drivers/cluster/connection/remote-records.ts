@@ -18,6 +18,9 @@ import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
+/** A member ends a response once its values have this many characters. Those of 0.4 send the whole page. */
+const responseLengthMax = 1_000_000
+
 /** What the server does. */
 export type ServedRecords = Omit<RecordStore, 'capabilities'>
 
@@ -62,7 +65,15 @@ export function remoteRecords(
     },
     async list(space, page) {
       requirePage(space, page)
-      return link.call<readonly StoredRecord[]>('records.list', space, page)
+      const records: StoredRecord[] = []
+      for (;;) {
+        const after = records.at(-1)?.key ?? page.after
+        const rest = { after, limit: page.limit - records.length, lengthMax: responseLengthMax }
+        const found = await link.call<readonly StoredRecord[]>('records.list', space, rest)
+        records.push(...found)
+        const length = found.reduce((sum, { value }) => sum + value.length, 0)
+        if (length < responseLengthMax || records.length === page.limit) return records
+      }
     },
     watch(space, wake) {
       requireName('space', space, 100)

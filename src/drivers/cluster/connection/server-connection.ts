@@ -43,6 +43,8 @@ export interface LinkServerOptions {
 const inFlightMax = 4_096
 /** The server disconnects a client that leaves this much output unread. */
 const bufferedBytesMax = 67_108_864
+/** Above this, responses wait for the client to read, so that many large ones do not reach that limit. */
+const backpressureBytes = 4_194_304
 
 /** Accepts until the process dies or the listener is closed. */
 export function linkServer(runtime: Runtime, options: LinkServerOptions): Promise<Listener> {
@@ -71,6 +73,7 @@ function serve(
   let open = true
   let inFlight = 0
   let bufferedBytes = 0
+  let drained: Promise<void> | undefined
 
   function close(): void {
     open = false
@@ -82,11 +85,10 @@ function serve(
 
   const writer = frameWriter(stream, (bytes, hasCapacity) => {
     if (hasCapacity || !open) return
-    if (bufferedBytes === 0) {
-      void stream.drained().then(() => {
-        bufferedBytes = 0
-      })
-    }
+    drained ??= stream.drained().then(() => {
+      bufferedBytes = 0
+      drained = undefined
+    })
     bufferedBytes += bytes
     if (bufferedBytes > bufferedBytesMax) close()
   })
@@ -116,6 +118,7 @@ function serve(
       const call = Object.hasOwn(calls, method) ? calls[method] : undefined
       if (call !== undefined) {
         const value = await call(...(values as never[]))
+        while (open && bufferedBytes > backpressureBytes) await drained
         if (!(value instanceof Uint8Array)) return send({ id, answer: value })
         return open ? writer.sendReply(id, value) : undefined
       }

@@ -40,9 +40,10 @@ export interface RecordTable {
   put(write: RecordWrite, nowMs: number): bigint | undefined
   add(space: string, key: string, addition: Addition, nowMs: number): bigint | undefined
   take(space: string, options: TakeOptions, nowMs: number): Taken
+  /** Stops early once the values have `lengthMax` characters. */
   list(
     space: string,
-    page: { readonly after?: string; readonly limit: number },
+    page: { readonly after?: string; readonly limit: number; readonly lengthMax?: number },
   ): readonly StoredRecord[]
   /** The number of rows in all spaces. */
   size(): number
@@ -209,13 +210,16 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const nextMs = due?.firstMs()
       return nextMs === undefined ? { records } : { records, nextInMs: Math.max(0, nextMs - nowMs) }
     },
-    list(space, { after, limit }) {
+    list(space, { after, limit, lengthMax = Infinity }) {
       requireInteger('limit', limit, 1, 1_000)
       const records: StoredRecord[] = []
       const from = after === undefined ? '' : utf8SortKey(after)
+      let length = 0
       for (const [sortKey, row] of spaces.get(space)?.rows.from(from) ?? []) {
-        if (after === undefined || sortKey > from) records.push(toStoredRecord(row))
-        if (records.length === limit) break
+        if (after !== undefined && sortKey <= from) continue
+        records.push(toStoredRecord(row))
+        length += row.value.length
+        if (records.length === limit || length >= lengthMax) break
       }
       return records
     },

@@ -29,6 +29,8 @@ function withServer(
           calls: {
             echo: async (words: string) => words,
             length: async (words: string) => words.length,
+            slow: (delayMs: number) => sleep(runtime.timers, delayMs),
+            large: async () => 'x'.repeat(1_000_000),
             refuse: async () => {
               throw new UnavailableError('elsewhere', { details: { moved: true, to: 'other:1' } })
             },
@@ -54,7 +56,29 @@ async function saidGoodbye(runtime: Runtime, say: (stream: ByteStream) => void):
   return over
 }
 
+describe('the client of a link', () => {
+  it('waits for a call while earlier ones are answered, but not while only later ones are', () =>
+    withServer(async (runtime) => {
+      const options = { address: () => address, namespace: 'n', answerTimeoutMs: 2_000 }
+      const link = createLink(runtime, options)
+      await Promise.all([1_500, 3_000, 4_500].map((delayMs) => link.call('slow', delayMs)))
+      const calls = [3_000, 1_500].map((delayMs) => link.call('slow', delayMs))
+      await expect(Promise.all(calls)).rejects.toMatchObject({ outcome: 'unknown' })
+      link.close()
+    }))
+})
+
 describe('the server of a link', () => {
+  it('sends more responses than it may buffer to a client that reads them', () =>
+    withServer(async (runtime) => {
+      const options = { address: () => address, namespace: 'n', answerTimeoutMs: 60_000 }
+      const link = createLink(runtime, options)
+      const call = async () => (await link.call<string>('large')).length
+      const lengths = await Promise.all(Array.from({ length: 80 }, call))
+      expect(new Set(lengths)).toEqual(new Set([1_000_000]))
+      link.close()
+    }))
+
   it('G-9, G-11: shows out who speaks something else, or too much, and goes on with the others', () =>
     withServer(async (runtime) => {
       const good = createLink(runtime, { address: () => address, namespace: 'n' })
