@@ -18,7 +18,7 @@ import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
 import { type Decisions, decide, fitsHeap, keysMax, sizeMax } from './decisions.ts'
 import { createGroup, type Group } from './group.ts'
-import { type Protocol, validateProtocol } from './protocol.ts'
+import { type Protocol, snapshotBytesMax, validateProtocol } from './protocol.ts'
 
 const names = optionNames<ConsensusOptions<unknown>>({
   protocol: true,
@@ -108,12 +108,20 @@ export function consensus<Value>(
         heapLimit ??= node.runtime.heapLimitBytes?.()
         const heapBytes = (await heapLimit) ?? Number.POSITIVE_INFINITY
         const find = (consistency: 'eventual' | 'linearizable') =>
-          read(consistency, signal, ({ state }) => ({
+          read(consistency, signal, ({ state, snapshotBytes }) => ({
             value: (state as Decisions).chosen[proposal[0]],
             fits: fitsHeap(state as Decisions, proposal, heapBytes),
+            // The rest is for the keys that are chosen until the next snapshot.
+            isFull: snapshotBytes > 0.75 * snapshotBytesMax[protocol.protocol],
           }))
         let local = await find('eventual')
-        if (local.value === undefined && !local.fits) local = await find('linearizable')
+        if (local.value === undefined && (local.isFull || !local.fits))
+          local = await find('linearizable')
+        if (local.value === undefined && local.isFull) {
+          throw new LimitExceededError(
+            `${subject} has filled what a snapshot of Paxos can hold; use a group with another name`,
+          )
+        }
         if (local.value === undefined && !local.fits) {
           throw new LimitExceededError(
             `${subject} has filled its tenth of this process's heap; raise --max-old-space-size on all members, or use a group with another name`,

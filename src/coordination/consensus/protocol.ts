@@ -81,6 +81,12 @@ export function paxos(options: ProtocolOptions): Protocol {
 /** The size limit for the commands in one log entry. With their ids and encryption, they stay within the host's limit. */
 export const entryBytesMax = { raft: 262_144, paxos: 10_240 } as const
 
+/** Paxos stores a snapshot, in Base64 twice, and the entries after it in one record of at most 256 MiB. */
+export const snapshotBytesMax: Readonly<Record<Protocol['protocol'], number>> = {
+  raft: Number.POSITIVE_INFINITY,
+  paxos: 128 * 2 ** 20,
+}
+
 function createProtocol(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
   requireObject(`options of ${protocol}`, options)
   const { members, folder = '.holdfast', timeoutMs = 10_000, electionMs = 1_000 } = options

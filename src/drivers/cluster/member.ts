@@ -14,6 +14,7 @@ import type {
   RaftHostStatus,
   StopReason,
 } from '../../protocol-hosts/raft/types.ts'
+import { watchedDisk } from '../../protocol-hosts/wal/watched-disk.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'
@@ -199,11 +200,14 @@ export async function startMember(
 }
 
 async function runMember(
-  runtime: Runtime,
+  given: Runtime,
   options: ClusterMemberOptions,
   overrides: MemberOverrides,
   monitor?: Monitor,
 ): Promise<ClusterMember> {
+  const { readBy = 'quorum', observer = silentObserver } = options
+  const disk = watchedDisk({ runtime: given, observer }, given.disk, `member "${options.id}"`)
+  const runtime = { ...given, disk }
   const budget = await heapBudget(runtime, options.stateBytesMax)
   const folder = await raftFolder(runtime, options.folder)
   const { upgradingMachine } = await upgradeCode()
@@ -223,7 +227,6 @@ async function runMember(
   const tickMs = timing(options).electionMs
   const real = leaderClock(runtime, host, machine, { door: host.address, tickMs })
   const clock = overrides.clock?.(real, host, machine) ?? real
-  const { readBy = 'quorum', observer = silentObserver } = options
   const { stateBytesMax } = budget
   const quota = createQuota({ ...budget, runtime, observer, host, machine })
   const parts = { runtime, host, machine, clock, readBy, quota }

@@ -67,6 +67,9 @@ const consensus: Section = {
     'Paxos member {id} has waited {forMs} for its disk and does not campaign until the write ends; check the volume of {folder}',
   ),
   paxosDiskRecovered: recovery('the disk of Paxos member {id} responds again after {forMs}'),
+  consensusStateLarge: warn(
+    '{name}: a snapshot has {sizeBytes} bytes, and blocks the event loop while it is taken; shrink the state, or move it to a database',
+  ),
   consensusStateNotJson: error(
     '{name}: no snapshot can be taken[: {error}]; the log grows until a command repairs the state',
   ),

@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { decide } from '../../../src/coordination/consensus/decisions.ts'
+import { snapshotBytesMax } from '../../../src/coordination/consensus/protocol.ts'
 import {
   consensus,
   paxos,
@@ -64,6 +65,7 @@ describe.each([
       three,
       protocol,
       runtime,
+      world,
       pass: (ms: number) => sleep(runtime.timers, ms),
     }
   }
@@ -268,6 +270,23 @@ describe.each([
   )
 
   it(
+    'reports a disk that hangs while it starts',
+    group('a', async ({ define, world }) => {
+      const tasks: unknown[] = []
+      const observe = [
+        { event: (name, { task }) => name === 'backgroundFailed' && tasks.push(task) },
+      ]
+      const a = define('a', {}, { observe })
+      const resume = world.faults.hangDisk('machine')
+      const starting = a.node.start()
+      await sleep(a.node.runtime.timers, 15_000)
+      expect(tasks).toContain('the disk of the state machine "tickets"')
+      resume()
+      await starting
+    }),
+  )
+
+  it(
     'carries the largest command with tls and secrets, and its log needs the secret',
     group('abc', async ({ three, define }) => {
       const tls = simulatedCertificate(['peers.world'])
@@ -365,3 +384,21 @@ it('a consensus refuses new keys before they fill the heap, and still knows the 
     expect(await winners.propose('x', 'w'.repeat(4_000))).toBe(value)
     await winners.stop()
   }))
+
+it('a consensus on Paxos refuses new keys by the bytes of its snapshot', () => {
+  const limits = { ...snapshotBytesMax }
+  onTestFinished(() => void Object.assign(snapshotBytesMax, limits))
+  Object.assign(snapshotBytesMax, { paxos: 30_000 })
+  return inVirtualTime(async (world, runtime) => {
+    const node = world.node({ ...runtime, probe }, { process: 'a' })
+    const protocol = paxos({ members: ['a'], folder: '/data' })
+    const winners = consensus<string>(node, 'winners', { protocol })
+    const value = '订'.repeat(500)
+    async function fill(): Promise<void> {
+      for (let key = 0; key < 30; key++) await winners.propose(`${key}`, value)
+    }
+    await fails(fill(), 'limit-exceeded', 'snapshot of Paxos')
+    expect(await winners.propose('0', 'other')).toBe(value)
+    await winners.stop()
+  })
+})

@@ -8,6 +8,7 @@
 import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { parentOf } from '../../../protocol-hosts/raft/storage/recovery.ts'
+import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupPeers, MemberDescription } from './group-peers.ts'
 import { toStopError } from './log.ts'
@@ -51,10 +52,10 @@ export async function claimFolder(
   definition: Definition,
   peers: GroupPeers,
   groupId: string,
+  disk: Disk,
 ): Promise<ClaimedFolder> {
   const { runtime } = node
   const { subject, protocol } = definition
-  const { disk } = runtime
   const { process, address } = peers.self
   const segments = pathSegments(node, definition)
   const path = memberFolder(node, definition)

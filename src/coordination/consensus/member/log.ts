@@ -4,6 +4,7 @@
  */
 import { ClosedError, ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import type { Disk } from '../../../runtime/disk.ts'
 import type { Protocol } from '../protocol.ts'
 import type { GroupPeers, LogPort } from './group-peers.ts'
 import type { Replica } from './replica.ts'
@@ -12,6 +13,7 @@ export interface LogOptions {
   readonly node: HoldfastNode
   readonly peers: GroupPeers
   readonly replica: Replica
+  readonly disk: Disk
   readonly folder: string
   readonly founders: readonly string[]
   readonly bootstrap: Protocol['bootstrap']

@@ -5,7 +5,8 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { openLocked } from '../../../runtime/disk.ts'
+import { watchedDisk } from '../../../protocol-hosts/wal/watched-disk.ts'
+import { type Disk, openLocked } from '../../../runtime/disk.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import { digestOf } from '../digest.ts'
 import { type DigestFile, openDigestFile } from './digest-file.ts'
@@ -38,10 +39,11 @@ export interface Member
 }
 
 export async function openMember(node: HoldfastNode, definition: Definition): Promise<Member> {
-  const { disk, identity } = node.runtime
+  const { identity } = node.runtime
+  const disk = watchedDisk(node, node.runtime.disk, definition.subject)
   requireText(`the name of a process that runs ${definition.subject}`, identity.process, 64)
   // The lock comes first, so that a second process does not register under the member's name.
-  return openLocked(disk, memberFolder(node, definition), () => startMember(node, definition))
+  return openLocked(disk, memberFolder(node, definition), () => startMember(node, definition, disk))
 }
 
 interface RunningMember {
@@ -50,7 +52,11 @@ interface RunningMember {
   readonly verifier: Verifier | undefined
 }
 
-async function startMember(node: HoldfastNode, definition: Definition): Promise<Member> {
+async function startMember(
+  node: HoldfastNode,
+  definition: Definition,
+  disk: Disk,
+): Promise<Member> {
   const { kind, name, version, restore } = definition
   const { protocol, members: founders, timeoutMs, electionMs = 1_000 } = definition.protocol
   const { process } = node.runtime.identity
@@ -83,7 +89,7 @@ async function startMember(node: HoldfastNode, definition: Definition): Promise<
     },
   })
   try {
-    const folder = await claimFolder(node, definition, peers, groupId)
+    const folder = await claimFolder(node, definition, peers, groupId, disk)
     if (definition.isVerified)
       digestFile = await openDigestFile(node, definition, memberFolder(node, definition))
     const replica = new Replica(node, definition, digestFile?.checkpoints() ?? [])
@@ -95,6 +101,7 @@ async function startMember(node: HoldfastNode, definition: Definition): Promise<
       bootstrap: definition.protocol.bootstrap,
       groupId,
       subject: definition.subject,
+      disk,
       folder: folder.path,
       snapshotEveryEntries: node.runtime.probe.chance('early-snapshots') ? 10 : 1_000,
       electionMs,

@@ -22,7 +22,7 @@ export async function openPaxosLog(options: LogOptions): Promise<ReplicatedLog> 
   const { node, peers, replica, folder, founders, timeoutMs, snapshotEveryEntries } = options
   const { clock, timers } = node.runtime
   const id = peers.self.process
-  const runtime = { ...node.runtime, network: networkOverPeers(options) }
+  const runtime = { ...node.runtime, disk: options.disk, network: networkOverPeers(options) }
   const progress = subscribers()
   const configuration = {
     members: founders,

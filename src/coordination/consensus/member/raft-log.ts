@@ -30,7 +30,7 @@ export async function openRaftLog(options: LogOptions): Promise<ReplicatedLog> {
       clusterId: groupId,
       listen: id,
       advertise: id,
-      runtime: { ...node.runtime, network },
+      runtime: { ...node.runtime, disk: options.disk, network },
       bootstrap: { voters, outgoing: [], learners: [], retired: [], addresses },
       bootstrapPolicy: options.bootstrap ?? 'all',
       machine: toRaftMachine(options.replica),

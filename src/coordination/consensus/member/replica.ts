@@ -10,6 +10,7 @@ import {
   ConfigurationError,
   FormatTooNewError,
   isRefusal,
+  LimitExceededError,
   UnavailableError,
 } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -18,7 +19,7 @@ import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import type { StoredBackup } from '../backup.ts'
 import { digestLength, digestOf } from '../digest.ts'
 import { exactJson, guardStringify } from '../json.ts'
-import { entryBytesMax, type Protocol } from '../protocol.ts'
+import { entryBytesMax, type Protocol, snapshotBytesMax } from '../protocol.ts'
 import { type Checkpoint, Digests, differ } from './digests.ts'
 import { ResultCache, type StoredResults } from './result-cache.ts'
 import { restoreState, type StoredState, storeState } from './stored-state.ts'
@@ -75,6 +76,8 @@ type Snapshot = readonly [
 ]
 
 const format = 1
+/** Writing a larger snapshot blocks the event loop for about an election timeout. */
+const largeSnapshotBytes = 32 * 2 ** 20
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
 
 const sortedJson = (value: unknown): string => canonicalJson('a value', value, Infinity)
@@ -96,6 +99,8 @@ export class Replica {
   version = 1
   /** The entry that this process waits for, and its answers as JSON once it is applied. */
   awaited: { readonly tag: string; answers?: readonly string[] } | undefined
+  /** The size of the latest snapshot, whether or not it could be stored. */
+  snapshotBytes = 0
   /** Why the state must not be used any more. */
   failure: Error | undefined
   readonly digests: Digests
@@ -171,26 +176,33 @@ export class Replica {
     if (this.awaited?.tag === tag) this.awaited.answers = results
   }
 
-  /** @throws {UnavailableError} the state is no JSON. The host keeps its log, so a later command can repair the state. */
+  /** @throws {UnavailableError} the state is no JSON, or too large. The host keeps its log, so a later command can repair the state. */
   snapshot(): Uint8Array {
     // A snapshot would make a divergence permanent, and could pass it on to other members.
     if (this.failure !== undefined || this.isReplaying)
       throw new UnavailableError(`the state of ${this.definition.subject} is not verified`)
     const digest = this.definition.isVerified ? this.digests.results : undefined
     const head = JSON.stringify({ format, version: this.version, applied: this.applied, digest })
-    const subject = `the state of ${this.definition.subject}`
-    let state: string
+    const { name, subject, protocol, isVerified } = this.definition
+    const bytesMax = snapshotBytesMax[protocol.protocol]
     try {
-      state = this.stateText()
+      const results = JSON.stringify(this.answers.toStored())
+      const bytes = this.encode('snapshot', `[${head},${results},${this.stateText()}]`)
+      const sizeBytes = bytes.length
+      this.snapshotBytes = sizeBytes
+      if (sizeBytes > bytesMax)
+        throw new LimitExceededError(`it has ${sizeBytes} bytes; expected at most ${bytesMax}`)
+      if (isVerified && sizeBytes > largeSnapshotBytes)
+        this.node.observer.event('consensusStateLarge', { name, sizeBytes })
+      return bytes
     } catch (cause) {
-      const { name } = this.definition
       this.node.observer.event('consensusStateNotJson', { name, ...errorFields(cause) })
-      throw new UnavailableError(`${subject} cannot be stored`, { cause })
+      throw new UnavailableError(`the state of ${subject} cannot be stored`, { cause })
     }
-    return this.encode('snapshot', `[${head},${JSON.stringify(this.answers.toStored())},${state}]`)
   }
 
   restore(snapshot: Uint8Array): void {
+    this.snapshotBytes = snapshot.length
     const [{ applied, digest }, results, state] = this.decode<Snapshot>('snapshot', snapshot)
     this.state = restoreState(state)
     this.applied = applied
