@@ -15,11 +15,11 @@ import {
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { randomUuid } from '../../services/http/caller.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
   hasId,
   type Idempotency,
-  type IdempotentAttempt,
   type IdempotentRunOptions,
   misuseContext,
   requestScope,
@@ -34,7 +34,14 @@ import {
   type Step,
   safeMethods,
 } from './exchange.ts'
-import { digest, isReused, storedId, unownedScope } from './key-scope.ts'
+import {
+  type Attempt,
+  type Run,
+  type StoredReply,
+  storedLengthMax,
+  withKeyGuard,
+} from './key-guard.ts'
+import { type CallerKind, digest, isReused, storedId, unownedScope } from './key-scope.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface IdempotentOptions<Request> {
@@ -52,19 +59,6 @@ export interface IdempotentOptions<Request> {
   readonly holdMaxMs?: number
 }
 
-/** The stored format of a response, with the body in Base64. */
-type StoredReply = Omit<Reply, 'body'> & { readonly body: string }
-
-type Attempt = Pick<IdempotentAttempt, 'signal' | 'attempt'> & { readonly requestId?: string }
-/** Runs the work for one request under an id. */
-type Run = (
-  id: string,
-  work: (attempt: Attempt) => Promise<StoredReply>,
-) => Promise<
-  | { readonly status: 'in-progress' }
-  | { readonly status: 'executed' | 'replayed'; readonly response: StoredReply }
->
-
 const names = optionNames<IdempotentOptions<unknown>>(
   { owner: true, holdMaxMs: true },
   { scope: 'owner', timeoutMs: 'holdMaxMs' },
@@ -72,8 +66,6 @@ const names = optionNames<IdempotentOptions<unknown>>(
 /** Like server errors, these say nothing final about the request. */
 const transientStatuses = new Set([401, 403, 408, 425, 429])
 const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
-/** The longest response that an idempotency stores. */
-const storedLengthMax = 65_536
 
 const invalidReply = (status: number, code: string, detail: string): Reply =>
   jsonReply(problem(status, code, 'invalid', detail))
@@ -126,8 +118,15 @@ export function idempotentStep<Request>(
     }
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
-    const { id, run } = await locate(exchange, key, body)
-    const reply = await runOnce(exchange, run, id, holdMaxMs)
+    const { id, run, kind } = await locate(exchange, key, body)
+    // A client that authenticates with a header has no session that another request could change.
+    const hasCookieLogin = state.session !== undefined || !exchange.header('authorization')
+    const request = [exchange.method, exchange.target, digest(body)]
+    const guarded =
+      getOwner === undefined && hasCookieLogin && randomUuid.test(key)
+        ? withKeyGuard(run, idempotency as Idempotency, { key, request, kind })
+        : run
+    const reply = await runOnce(exchange, guarded, id, holdMaxMs)
     if (getOwner === undefined && state.isCaptured && state.hasNewSessionId && isFinal(reply)) {
       // The handler has created a session, as a sign-up does, and a repeat will come with its cookie.
       try {
@@ -146,7 +145,7 @@ export function idempotentStep<Request>(
     exchange: Exchange<Request>,
     key: string,
     body: Uint8Array,
-  ): Promise<{ id: string; run: Run }> {
+  ): Promise<{ id: string; run: Run; kind: CallerKind }> {
     const owner =
       getOwner === undefined ? await sessionOwner(exchange, key) : getOwner(exchange.request)
     if (getOwner !== undefined) requireText('owner of the request', owner as string, 1_000)
@@ -157,7 +156,8 @@ export function idempotentStep<Request>(
     const request = [exchange.method, exchange.target, caller, digest(body)]
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
-    return { id, run: id === sharedId ? run : withLegacyId(run, sharedId) }
+    const kind = scope?.kind ?? 'user'
+    return { id, kind, run: id === sharedId ? run : withLegacyId(run, sharedId) }
   }
 
   return async (exchange) => {

@@ -9,8 +9,12 @@ import { parseIpAddress } from '../../services/http/client-address.ts'
 import type { Peer } from './client-address.ts'
 import type { Exchange } from './exchange.ts'
 
+/** `anonymous`: the request has no credential, so its response is not private. */
+export type CallerKind = 'user' | 'guest' | 'anonymous'
+
 export interface KeyScope {
   readonly id: string
+  readonly kind: CallerKind
   /** What a retry must have in common with the first request, besides `Authorization`. */
   readonly proof: string | undefined
 }
@@ -32,7 +36,9 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
   // The proof includes the scope, because the request also claims the id that release 0.2 gives to all callers.
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
-  return { id: storedId(undefined, key, ...scope), proof }
+  const hasCredential = guest || caller.proof || header('authorization')
+  const kind = scopes.claimed || scopes.user ? 'user' : hasCredential ? 'guest' : 'anonymous'
+  return { id: storedId(undefined, key, ...scope), kind, proof }
 }
 
 /** Passport, NestJS guards and most authentication plugins leave such an object. */
