@@ -1,4 +1,5 @@
 /** Requests during or between which the session's id changes, in all four frameworks. */
+import { randomUUID } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -79,6 +80,80 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
       for (const sent of [cookie, '']) expect((await post('once', sent, key)).isReplay).toBe(true)
     },
   )
+
+  it.each([
+    ['none', 'guest', 201],
+    ['none', 'ann', 201],
+    ['guest', 'guest', 422],
+    ['guest', 'ann', 422],
+    ['guest', 'none', 422],
+    ['ann', 'none', 422],
+    ['ann', 'ended', 422],
+    ['ann', 'ann', 201],
+  ])(
+    'IK-2: a random key does not run again when the session changes from %s to %s',
+    async (before, after, status) => {
+      const key = randomUUID()
+      let runs = 0
+      const first = before === 'none' ? '' : await login(before)
+      handler = async () => ({ run: ++runs })
+      await post('once', first, key)
+      if (after === 'ended') await logins.delete(first.split('=')[1] as string)
+      const second = { none: '', ended: first }[after] ?? (await login(after))
+      expect((await post('once', second, key)).status).toBe(status)
+      expect(runs).toBe(1)
+    },
+  )
+
+  it('IK-2: a random key that has failed runs again after a login, with the same requestId', async () => {
+    const key = randomUUID()
+    handler = async ({ session }) => session.require()
+    expect((await post('once', '', key)).status).toBe(401)
+    const ids: unknown[] = []
+    handler = async ({ requestId }) => {
+      if (ids.push(requestId) === 1) throw new Error('the bank is down')
+      return {}
+    }
+    expect((await post('once', await login('guest'), key)).status).toBe(500)
+    expect((await post('once', await login('ann'), key)).status).toBe(201)
+    expect(ids[1]).toBe(ids[0])
+  })
+
+  it('IK-2: two users can have the same random key', async () => {
+    const key = `join-${randomUUID()}`
+    handler = async ({ session }) => session.require()
+    for (const user of ['ann', 'bob', 'ann'])
+      expect((await post('once', await login(user), key)).json).toMatchObject({ user })
+  })
+
+  it.each([
+    ['a login', 'guest', (data: Login) => ({ user: 'ann', cart: [...data.cart, randomUUID()] })],
+    ['a new privilege', 'ann', (data: Login) => ({ ...data, cart: ['verified'] })],
+  ])('%s that is submitted twice succeeds twice', async (_, user, change) => {
+    const cookie = await login(user)
+    handler = ({ session }) => session.renew(change)
+    const responses = await Promise.all([post('plain', cookie), post('plain', cookie)])
+    handler = async ({ session }) => session.require()
+    for (const response of responses) {
+      expect(response.status).toBe(201)
+      expect((await post('plain', response.cookie)).json).toEqual(response.json)
+    }
+  })
+
+  it('a second renew neither keeps a dropped privilege nor outlives a logout', async () => {
+    const ann = await login('ann')
+    handler = ({ session }) => session.renew((data) => ({ ...data, user: 'guest' }))
+    await post('plain', ann)
+    handler = ({ session }) => session.renew((data) => data)
+    expect((await post('plain', ann)).status).toBe(401)
+
+    const guest = await login('guest')
+    const logIn = (data: Login) => ({ ...data, user: 'eve' })
+    handler = ({ session }) => session.renew(logIn)
+    await post('plain', guest)
+    handler = ({ session }) => logins.deleteAll('eve').then(() => session.renew(logIn))
+    expect((await post('plain', guest)).status).toBe(401)
+  })
 
   it('the changes of one request take effect in order', async () => {
     handler = async ({ session }) => {

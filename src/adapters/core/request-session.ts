@@ -24,7 +24,7 @@ export interface RequestSession<Data> {
   update(change: (data: Data) => Data): Promise<Data>
   /**
    * Like `update`, and gives the session a new id. Use it at a login that keeps a guest's data, and when privileges
-   * change.
+   * change. If a login is submitted twice within ten seconds, the second request gets a session of its own.
    */
   renew(change?: (data: Data) => Data): Promise<Data>
   delete(): Promise<void>

@@ -4,6 +4,7 @@
  */
 
 import type { Session, Sessions } from '../../data/sessions/sessions.ts'
+import { repeatRenewal } from '../../data/sessions/types.ts'
 import {
   CancelledError,
   HoldfastError,
@@ -187,7 +188,11 @@ async function openRequestSession<Data>(
     renew: (change) =>
       inOrder(async () => {
         requireOpenResponse('renew')
-        return adopt(await sessions.renew(requireSession().id, change))
+        const old = requireSession().id
+        const next = await sessions.renew(old, change)
+        return adopt(
+          next ?? (change && (await Reflect.get(sessions, repeatRenewal)?.(old, change))),
+        )
       }),
     delete: () =>
       inOrder(async () => {

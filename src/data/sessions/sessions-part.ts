@@ -23,7 +23,7 @@ import {
 } from './session-record.ts'
 import { createSessionRecords, type RefusalReason, type SessionLookup } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
-import type { Session, Sessions, SessionsOptions } from './types.ts'
+import { repeatRenewal, type Session, type Sessions, type SessionsOptions } from './types.ts'
 import { createWriteQueue } from './write-queue.ts'
 
 /** The grace period for requests that were in flight during a `renew`. */
@@ -53,7 +53,7 @@ export function createSessionsPart<Data>(
   node: HoldfastNode,
   name: string,
   options: SessionsOptions<Data> & { readonly ageMaxMs: number; readonly store: SessionStore },
-): Sessions<Data> & Part {
+): Sessions<Data> & Part & { readonly [repeatRenewal]: unknown } {
   const { runtime, observer } = node
   const { idleMs, ageMaxMs, store } = options
   const subject = `a session of "${name}"`
@@ -163,6 +163,28 @@ export function createSessionsPart<Data>(
     })
   }
 
+  async function create(content: Content<Data>, before?: SessionLookup): Promise<Session<Data>> {
+    const secrets = { handle: randomId(), secret: randomId() }
+    const record = await createRecord(secrets.secret, content, before)
+    const id = await encode(secrets, record, content.stored)
+    await records.put(secrets.handle, record, 'absent')
+    observer.count('sessionsCreated', { name })
+    return { id, data: content.data, owner: content.owner }
+  }
+
+  /** The first renewal's id cannot be read from its digest, so the repeat gets a session of its own. */
+  async function repeat(id: string, change: (data: Data) => Data) {
+    const claims = await decode(id)
+    const lookup = claims && (await records.find(claims))
+    if (typeof lookup !== 'object' || lookup.status !== 'renewed') return undefined
+    const opened = await open(lookup, structuredClone(lookup.data))
+    if (opened === undefined) return undefined
+    const content = await encodeContent(change(opened.value))
+    if (!isSameRenewal(opened, content)) return undefined
+    // It shares the epoch of the first, so that it cannot survive a concurrent logout.
+    return create(content, { ...lookup, owner: lookup.record.owner })
+  }
+
   /** A touch that fails changes nothing about the read, and the next request tries again. */
   async function touch(
     claims: Claims,
@@ -194,15 +216,8 @@ export function createSessionsPart<Data>(
     ...createOwnerOperations({ name, hasOwners, records, serialize, readData: values.read }),
     name,
     ageMaxMs,
-    async create(input) {
-      const content = await encodeContent(input)
-      const secrets = { handle: randomId(), secret: randomId() }
-      const record = await createRecord(secrets.secret, content)
-      const id = await encode(secrets, record, content.stored)
-      await records.put(secrets.handle, record, 'absent')
-      observer.count('sessionsCreated', { name })
-      return { id, data: content.data, owner: content.owner }
-    },
+    create: async (input) => create(await encodeContent(input)),
+    [repeatRenewal]: repeat,
     async get(id) {
       const claims = await decode(id)
       if (claims === undefined) return undefined
@@ -236,6 +251,14 @@ export function createSessionsPart<Data>(
     },
     start: async () => void (customStorage ?? (await node.port('records'))),
   }
+}
+
+/** Whether the change itself leads to the owner or data of the first renewal. An old id thus neither gains nor keeps a privilege. */
+function isSameRenewal<Data>(old: SessionLookup, next: Content<Data>): boolean {
+  const { owner, data } = old.record
+  if (owner !== undefined && owner !== old.owner && owner === next.owner) return true
+  const text = JSON.stringify(next.stored)
+  return text === JSON.stringify(data) && text !== JSON.stringify(old.data)
 }
 
 function createContentCodec<Data>(

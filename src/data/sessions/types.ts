@@ -4,6 +4,9 @@
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import type { SessionStore } from './session-store.ts'
 
+/** The middleware's method for a `renew` that has lost to an equal one, as when a login form is submitted twice. */
+export const repeatRenewal: unique symbol = Symbol.for('holdfast.sessions.repeatRenewal')
+
 export interface Session<Data> {
   /**
    * The secret session id. With `sealedCookie` and `jwt`, any call may return a new one: always send the latest to the
