@@ -6,6 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { createKeyvNamespace } from './keyv-namespace.ts'
 import { roundTtl } from './ttl.ts'
 
 /** The part of Keyv's adapter interface whose types Keyv 5 and 6 agree on. */
@@ -33,7 +34,8 @@ interface KeyvEntry {
  * Creates a store for Keyv, and so for cache-manager and NestJS's cache. Its entries are durable, and are never evicted
  * before their TTL ends.
  *
- * Call it once for each Keyv instance, because Keyv writes its namespace into the store.
+ * Call it once for each Keyv instance, because Keyv writes its namespace into the store. A second instance with another
+ * namespace throws `configuration`.
  *
  * @param name that of the underlying `store`.
  * @example
@@ -45,6 +47,7 @@ interface KeyvEntry {
 export function keyvStore(node: HoldfastNode, name: string): KeyvStore {
   const entries = store<unknown>(node, name)
   const reported = reportFailures(node, name)
+  const namespace = createKeyvNamespace(name)
   /** The length keeps the namespace `a` apart from `a:b`. */
   const prefix = (): string => `${adapter.namespace?.length ?? 0}:${adapter.namespace ?? ''}:`
   const get = <Value>(key: string): Promise<Value | undefined> =>
@@ -77,7 +80,12 @@ export function keyvStore(node: HoldfastNode, name: string): KeyvStore {
   let isKeyv5 = false
   const adapter: KeyvStore = {
     ...bulkMethods,
-    namespace: undefined,
+    get namespace() {
+      return namespace.get()
+    },
+    set namespace(next) {
+      namespace.set(next)
+    },
     opts: {
       /** Keyv 5 offers `iterator` only for the dialects in its own list. */
       get dialect(): string {
@@ -90,7 +98,10 @@ export function keyvStore(node: HoldfastNode, name: string): KeyvStore {
     has,
     delete: remove,
     clear: async () => void (await reported(entries.clear({ prefix: prefix() }))),
-    on: () => adapter,
+    on() {
+      namespace.onListener(isKeyv5)
+      return adapter
+    },
   }
   return adapter
 }

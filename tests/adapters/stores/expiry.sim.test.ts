@@ -1,5 +1,6 @@
 import { promisify } from 'node:util'
 import 'express-session'
+import { Keyv } from 'keyv'
 import { expect, it, vi } from 'vitest'
 import {
   expressSessionStore,
@@ -43,6 +44,18 @@ it(
     await sleep(node.runtime.timers, 10)
     expect(await outer.has('b:key')).toBe(false)
     expect(await inner.getMany(['key', 'brief'])).toEqual(['inner', undefined])
+  }),
+)
+
+it(
+  'keyvStore refuses a second Keyv instance whose clear() would delete the entries of the first',
+  withNode(async ({ node }) => {
+    const store = keyvStore(node, 'pages').on('error', () => {})
+    const first = new Keyv({ store, namespace: 'draft' })
+    first.namespace = 'a'
+    await first.set('key', 1)
+    expect(() => new Keyv({ store, namespace: 'b' })).toThrow('once for each instance')
+    expect(await new Keyv({ store, namespace: 'a' }).get('key')).toBe(1)
   }),
 )
 

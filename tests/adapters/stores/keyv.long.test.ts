@@ -33,6 +33,14 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
     suite.default(vitest, load('keyv').Keyv, store)
     suite.keyvIteratorTests(vitest, load('keyv').Keyv, store)
 
+    it.each(['one', undefined])('refuses a second Keyv 6 beside the namespace %s', (namespace) => {
+      const { Keyv } = load('keyv-6')
+      const shared = store().on('error', () => {})
+      new Keyv({ store: shared, namespace })
+      expect(() => new Keyv({ store: shared, namespace: 'two' })).toThrow('once for each')
+      expect(shared.namespace).toBe(namespace)
+    })
+
     it('serves Keyv 6', async () => {
       const { Keyv } = load('keyv-6')
       const [one, other] = ['one', undefined].map(
