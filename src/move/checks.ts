@@ -5,7 +5,7 @@ import { ConfigurationError, LimitExceededError, StoreBusyError } from '../error
 import type { TransferItem } from '../ports/transfer/collection.ts'
 import type { StoredJobItem } from '../ports/transfer/job-items.ts'
 import type { MoveMark } from '../ports/transfer/move-mark.ts'
-import type { Activity, CollectionKind, Leftover } from '../ports/transfer/transfer.ts'
+import type { Activity, CollectionKind, Leftover, RecordItem } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { portsIn } from './plan.ts'
@@ -178,7 +178,17 @@ const needLastingRecords = new Map([
 export async function unsupportedFeatures({ target, kinds }: Stores): Promise<readonly string[]> {
   const spaces =
     target.forgetsRecords && kinds.includes('records') ? await listNames(target, 'records') : []
-  return spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
+  const features = spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
+  const hasCommits = spaces.includes('decision') && (await hasCommitRecords(target))
+  return hasCommits ? [...features, 'TCC transactions and commit protocols'] : features
+}
+
+/** They share their space with sagas, which run on any engine. */
+async function hasCommitRecords(store: Store): Promise<boolean> {
+  const records = getCollection(store, 'records')
+  for await (const { items } of readPages((after) => records.read('decision', after)))
+    if (items.some((item) => (item as RecordItem).key.startsWith('commit/'))) return true
+  return false
 }
 
 /** Reads all values of a kind that the target limits. */

@@ -149,7 +149,7 @@ async function moveBetween(
   const copied = [...Object.values(markerLeftovers), ports.includes('jobs') && stepRecordsLeftover]
   const leftovers = (await source.leftovers()).filter(({ what }) =>
     what === ratesLeftover.what
-      ? !ports.includes('rates')
+      ? !ports.includes('rates') && marks.sourceMark.ports.rates?.state !== 'left'
       : target.database === undefined || !copied.includes(what),
   )
   return {
@@ -292,10 +292,18 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
   }
   await claim.update((mark) => {
     const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
-      const { offset: inherited = '0', additionsUntilMs } = sourceMark.ports[port] ?? {}
+      const {
+        offset: inherited = '0',
+        additionsUntilMs,
+        earlierEngines = [],
+      } = sourceMark.ports[port] ?? {}
       const offset = larger(BigInt(inherited) + gap, BigInt(mark.ports[port]?.offset ?? 0))
       const hasNumbers = port === 'records' || port === 'leases' || port === 'registry'
-      return { offset: hasNumbers && offset > 0n ? String(offset) : undefined, additionsUntilMs }
+      return {
+        offset: hasNumbers && offset > 0n ? String(offset) : undefined,
+        additionsUntilMs,
+        earlierEngines: [...new Set([...earlierEngines, source.driver.name])],
+      }
     })
     return { ...marked, run: { id: move.id, ports: move.ports, checkpoint } }
   })

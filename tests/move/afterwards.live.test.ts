@@ -5,8 +5,12 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { DatabaseSync } from '@photostructure/sqlite'
+import { reencrypt } from 'holdfast'
 import { counter, lock, sequence } from 'holdfast/coordination'
 import { job } from 'holdfast/jobs'
+import { queue } from 'holdfast/messaging'
+import { limiter, tokenBucket } from 'holdfast/resilience'
+import { tcc } from 'holdfast/transactions'
 import { test } from 'vitest'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { expectRecords, golden, namespace as oldNamespace } from '../golden/0.1/fixture.ts'
@@ -132,7 +136,16 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
 
   test('the summary names what stays, and what the target cannot do', async ({ expect }) => {
     const [from, to] = [await newStore('postgres'), await newStore('redis')]
-    await withNode(from, (node) => counter(node, 'stock').add('soap', 1))
+    await withNode(from, async (node) => {
+      await counter(node, 'stock').add('soap', 1)
+      const book = tcc(node, 'book', { version: 1 }).step('seat', {
+        try() {},
+        confirm() {},
+        cancel() {},
+      })
+      await node.start()
+      await book.run({})
+    })
     await runSql(
       from,
       `CREATE TABLE holdfast_outbox (outbox TEXT); INSERT INTO holdfast_outbox VALUES ('shop/mail'), ('shop2/mail')`,
@@ -142,8 +155,40 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
       'unsent outbox messages and their dead letters: 1; they are sent only if',
     )
     expect(stdout).toContain('does not offer search, database')
-    expect(stdout).toContain('counters refuse to run on it')
+    expect(stdout).toContain('counters, TCC transactions and commit protocols refuse to run on it')
     await withNode(from, (node) => node.port('database'))
+  })
+
+  test('reencrypt checks jobs and messages on the engine to which they have moved', async ({
+    expect,
+  }) => {
+    const stores = [await newStore('sqlite'), await newStore('redis'), await newStore('postgres')]
+    const [old, next] = ['0123456789abcdef'.repeat(4), 'fedcba9876543210'.repeat(4)]
+    const write = async (node) => {
+      await job(node, 'mail').begin('hello')
+      await queue(node, 'orders').send('soap')
+      const records = await node.port('records')
+      await expect.poll(() => records.list('encrypted-uses', { limit: 10 })).toHaveLength(2)
+    }
+    await withNode(stores[0], write, { secrets: [old] })
+    await move(stores[0], stores[1])
+    await move(stores[1], stores[2])
+    const rotate = async (node) => {
+      expect(await reencrypt(node, { check: true })).toMatchObject({ oldSecrets: 'needed' })
+      expect(await reencrypt(node)).toMatchObject({ oldSecrets: 'unused', unchecked: [] })
+    }
+    await withNode(stores[2], rotate, { secrets: [next, old] })
+  })
+
+  test('a second move does not report the limits that the first has moved', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('redis')]
+    await withNode(from, async (node) => {
+      const rate = tokenBucket({ count: 1, everyMs: 1_000 })
+      await limiter(node, 'logins', { rate, outage: 'refuse' }).block('ann', { forMs: 3_600_000 })
+      await job(node, 'mail').begin('hello')
+    })
+    await move(from, to, { ports: ['rates'] })
+    expect((await move(from, to, { ports: ['jobs'] })).leftovers).toEqual([])
   })
 
   test('a file of release 0.1 has moved', async ({ expect }) => {

@@ -25,8 +25,10 @@ export function wrapMovedStore<Name extends Port>(
   if (portMark === undefined) return store
   const refusal = movedError(context.namespace, name, portMark)
   if (refusal) throw refusal
+  const { earlierEngines } = portMark
   // Not a copy, because a job store has getters.
-  if (name === 'jobs') return Object.assign(store, { wasMoved: true })
+  if (name === 'jobs') return Object.assign(store, { wasMoved: true, earlierEngines })
+  if (name === 'queues' || name === 'logs') return Object.assign(store, { earlierEngines })
   let result: Stores[Port] = store
   if (portMark.additionsUntilMs !== undefined) {
     result = withAdditions(context, result as RecordStore, portMark.additionsUntilMs)

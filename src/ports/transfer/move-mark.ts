@@ -31,6 +31,8 @@ export interface PortMark {
    * behind the numbers of the source. In decimal digits.
    */
   readonly offset?: string | undefined
+  /** The names of the drivers from which the port's data has come, in this and earlier moves. */
+  readonly earlierEngines?: readonly string[] | undefined
   /** Until then, `additionSpace` has ids that were added on the source. */
   readonly additionsUntilMs?: number | undefined
 }

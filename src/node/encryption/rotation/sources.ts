@@ -9,6 +9,7 @@ import type { Port, Stores } from '../../../ports/driver.ts'
 import type { LogStore } from '../../../ports/log-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueStore } from '../../../ports/queue-store.ts'
+import type { PortMark } from '../../../ports/transfer/move-mark.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
 import { featureColumns } from './feature-columns.ts'
@@ -60,7 +61,12 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
   }
   const records = await openStore('records')
   if (records) {
-    for await (const { key } of allRecords(records, usageSpace)) uses.push(parseUsageKey(key))
+    for await (const { key } of allRecords(records, usageSpace)) {
+      const use = parseUsageKey(key)
+      const port = portOfKind.get(use.kind)
+      const hasMoved = port !== undefined && cameFrom(await openStore(port), use.engine)
+      uses.push(hasMoved ? { ...use, engine: keys.engineOf(port) ?? '' } : use)
+    }
     yield* recordValues(records)
   } else scan.unchecked('record', 'no engine for records was given')
 
@@ -102,6 +108,12 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
 function isOnOtherEngine(keys: NodeKeyring, { kind, engine }: Usage): boolean {
   const port = portOfKind.get(kind)
   return port !== undefined && familyOf(engine) !== familyOf(keys.engineOf(port))
+}
+
+/** Whether `holdfast move` has brought the data of that engine to this store. The default file has no name. */
+function cameFrom(store: object | undefined, engine: string): boolean {
+  const { earlierEngines = [] }: Pick<PortMark, 'earlierEngines'> = store ?? {}
+  return earlierEngines.map(familyOf).includes(familyOf(engine || 'sqlite'))
 }
 
 /** A URL with `mysql://` also names MariaDB, and both drivers use the same tables. */
