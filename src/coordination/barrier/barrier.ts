@@ -98,6 +98,14 @@ function createBarrier(
         const value = next(before ?? { rounds: [] })
         return value && { value, expiresInMs: retainMs, wakes: value.rounds[0]?.state !== 'open' }
       })
+    async function breakIfCrashed(waiting: string | undefined): Promise<void> {
+      if (waiting === undefined || waiting === party) return
+      if ((await leases.read(`barrier/${waiting}`)).length > 0) return
+      await change((record) => breakRound(record, waiting))
+    }
+    // If all waiting parties have crashed, none was left to notice it, and they must not count towards this round.
+    const [latest] = (await change(() => undefined))?.rounds ?? []
+    if (latest?.state === 'open') await breakIfCrashed(latest.here[0])
     const newId = (): string => runtime.random.id('barrier-round').slice(0, 16)
     const joined = await change((record) => joinRound(record, party, parties, newId))
     let round = joined?.rounds.find(({ here }) => here.includes(party))
@@ -113,10 +121,7 @@ function createBarrier(
     }
     async function checkNeighbour(): Promise<void> {
       const arrived = round?.here ?? []
-      const neighbour = arrived[(arrived.indexOf(party) + 1) % arrived.length]
-      if (neighbour === undefined || neighbour === party) return
-      if ((await leases.read(`barrier/${neighbour}`)).length > 0) return
-      await change((record) => breakRound(record, neighbour))
+      await breakIfCrashed(arrived[(arrived.indexOf(party) + 1) % arrived.length])
     }
     const waitsLong = (): void =>
       observer.event('partiesMissing', { name, key, parties, arrived: round?.here.length })

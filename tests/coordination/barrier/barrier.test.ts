@@ -77,6 +77,35 @@ describe('barrier', () => {
     expectClean(report)
     expect(report.reached).toEqual({ 'heard of it': 1, 'met again': 1 })
   })
+
+  it('LX-3: a party that crashed while it waited alone does not count in a later round', async () => {
+    const report = await simulate({ durationMs: 60_000 }, (world) => {
+      const parties = { parties: 2, ttlMs }
+      let starts = 0
+      let entered = 0
+      const dying = world.process('dying', async (node) => {
+        starts += 1
+        if (starts === 1) await barrier(node, 'b', parties).enter('a')
+      })
+      for (const delayMs of [10_000, 15_000]) {
+        world.process(`after-${delayMs}`, async (node) => {
+          const meeting = barrier(node, 'b', parties)
+          await sleep(node.runtime.timers, delayMs)
+          entered += 1
+          await meeting.enter('a')
+          if (entered < 2) world.fail('early', 'one party passed alone')
+          world.reached('met')
+        })
+      }
+      world.client('fate', async (runtime) => {
+        await sleep(runtime.timers, 500)
+        dying.kill()
+        await sleep(runtime.timers, 20_000)
+      })
+    })
+    expectClean(report)
+    expect(report.reached).toEqual({ met: 1 })
+  })
 })
 
 describe('latch', () => {
