@@ -44,10 +44,21 @@ const undelivered: Meaning = { ...broken, kind: 'undelivered' }
 /** A healthy HTTP/2 server refuses streams whenever it renews a connection (RFC 9113, section 8.7). */
 const refusedStream: Meaning = { ...undelivered }
 const noChannel: Meaning = { ...undelivered }
+/**
+ * Addresses for which grpc-js had no channel. They are probed before the next call, because a probe after a call cannot tell a
+ * server that was down from one that has closed since. The set belongs to the process, as grpc-js's connections do: a client that
+ * finds a shared one failed reports "Last error: null".
+ */
+const suspected = new Set<string>()
+const suspectedMax = 1_000
 const connectFailure = /connect E[A-Z]+ (\S+):(\d+)/
 const probeMs = 1_000
-/** grpc-js and Connect can report a server that dies as `CANCELLED`. Only the text differs from a cancellation by the caller. */
-const resetAsCancelled = /^1 CANCELLED: Call cancelled$|^\[canceled\] http\/2 stream closed/
+/**
+ * grpc-js and Connect can report a server that dies as `CANCELLED`, and servers on gRPC's C core answer so while they stop. Only
+ * the text differs from a cancellation by the caller.
+ */
+const resetAsCancelled =
+  /^1 CANCELLED: (?:Call cancelled|CANCELLED)$|^\[canceled\] (?:http\/2 stream closed|CANCELLED$)/
 
 export function balancedRun<Result>(
   context: CallContext,
@@ -82,20 +93,25 @@ export function balancedRun<Result>(
         remainingMs,
         signal: controller.signal,
       })
-        .then((given) => {
+        .then(async (given): Promise<AttemptEnd<Result>> => {
+          if (suspected.has(address)) {
+            const { error } = await probe(context, address, given.signal)
+            if (error !== undefined) return { ...undelivered, error, cause: errorMessage(error) }
+            suspected.delete(address)
+          }
           given.signal.throwIfAborted()
-          return work(given)
+          return endOfValue(throwIfRefusal(await work(given)))
         })
-        .then((value) => endOfValue(throwIfRefusal(value)))
         .finally(unwatch)
         .then(ended, async (thrown: unknown) => {
           const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
           let shown = meaningOf(error, address)
-          if (
-            shown === noChannel &&
-            (await mayBeRelayed(context, error as ClientError, address, controller.signal))
-          )
-            shown = { ...answered, ...resultOfGrpcStatus(grpcStatusNames.indexOf('UNAVAILABLE')) }
+          if (shown === noChannel) {
+            if (suspected.size >= suspectedMax) suspected.clear()
+            suspected.add(address)
+            if (!(await namesEndpoint(context, error as ClientError, address, controller.signal)))
+              shown = broken
+          }
           // The request that could not connect may have been the second one.
           const meaning = mayBeRedirected && shown.kind === 'undelivered' ? broken : shown
           if (meaning === refusedStream) choice.finish('cancelled', 0)
@@ -164,7 +180,7 @@ function isConnectFailure(error: ClientError | undefined, address: string, depth
   return causes.every((cause) => isConnectFailure(cause, address, depth + 1))
 }
 
-/** grpc-js has no code for a call that never left. A server can relay such a text, see `mayBeRelayed`. */
+/** grpc-js has no code for a call that never left. A server can relay such a text, see `namesEndpoint`. */
 function hasNoChannel({ code, details = '', metadata }: ClientError, address: string): boolean {
   if (grpcStatusNames[Number(code)] !== 'UNAVAILABLE' || metadata?.getMap === undefined)
     return false
@@ -176,29 +192,47 @@ function hasNoChannel({ code, details = '', metadata }: ClientError, address: st
 }
 
 /**
- * After a server has sent its headers, an error that it relays from its own dependency looks like one of our channel. Unless the
- * text names this very endpoint, it is believed only if we cannot connect either. Never rejects.
+ * After a server has sent its headers, an error that it relays from its own dependency looks like one of our channel. So the text
+ * is believed only if it names this very endpoint, or an address that its host name leads to. Never rejects.
  */
-async function mayBeRelayed(
-  { runtime }: CallContext,
+async function namesEndpoint(
+  context: CallContext,
   { details = '' }: ClientError,
   address: string,
   signal: AbortSignal,
 ): Promise<boolean> {
+  if (details.endsWith(`dns:${address}`)) return true
   const [, host, port] = connectFailure.exec(details) ?? []
+  if (port === undefined) return false
   const named = `${host}:${port}`
-  if (details.endsWith(`dns:${address}`) || named === address || isLoopback(named)) return false
+  if (named === withoutBrackets(address)) return true
+  if (isLoopback(named) && isLoopback(address)) return true
+  return (await probe(context, address, signal)).resolved.includes(named)
+}
+
+/** Opens a connection and closes it. Never rejects. @returns the addresses that it reached or tried, and its failure. */
+async function probe(
+  { runtime }: CallContext,
+  address: string,
+  signal: AbortSignal,
+): Promise<{ readonly resolved: readonly string[]; readonly error?: unknown }> {
   try {
     const stream = await runtime.network.connect(address, { timeoutMs: probeMs, signal })
     stream.destroy()
-    return stream.remote.replace(/[[\]]/g, '') !== named
-  } catch {
-    return false
+    return { resolved: [withoutBrackets(stream.remote)] }
+  } catch (error) {
+    const { cause } = error as ClientError
+    const tried = cause?.errors ?? (cause ? [cause] : [])
+    return { resolved: tried.map((one) => `${one.address}:${one.port}`), error }
   }
+}
+
+function withoutBrackets(address: string): string {
+  return address.replace(/[[\]]/g, '')
 }
 
 /** Errors name the resolved address, so of an endpoint with a host name only the port can be compared. */
 function isAt(address: string, host: string | undefined, port: number | undefined): boolean {
   if (!/^(?:\[|[\d.]+:)/.test(address)) return address.endsWith(`:${port}`)
-  return address.replace(/[[\]]/g, '') === `${host}:${port}`
+  return withoutBrackets(address) === `${host}:${port}`
 }

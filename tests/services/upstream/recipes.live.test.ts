@@ -151,13 +151,33 @@ it('grpc-js: a call is not repeated if its server relays "No connection establis
   const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
   await expect(getUser('7')).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
   expect(arrivals).toBe(1)
-
-  const unnamed = { code: 14, details: 'No connection established', metadata: new grpc.Metadata() }
-  const down = upstreamTo([await refusing()]).users.run(() => Promise.reject(unnamed))
-  await expect(down).rejects.toMatchObject({ outcome: 'not-applied' })
 })
 
-it('grpc-js: nor is it repeated if that server is shutting down', async () => {
+it('grpc-js: an error without an address proves nothing, so the next call connects first', async () => {
+  const unnamed = { code: 14, details: 'No connection established', metadata: new grpc.Metadata() }
+  const { users } = upstreamTo([await refusing()])
+  const work = vi.fn(() => Promise.reject(unnamed))
+  await expect(users.run(work)).rejects.toBe(unnamed)
+  await expect(users.run(work)).rejects.toMatchObject({ outcome: 'not-applied' })
+  expect(work).toHaveBeenCalledOnce()
+})
+
+const unary = (address: string) =>
+  new Promise((resolve, reject) => {
+    const client = new UsersClient(address, grpc.credentials.createInsecure())
+    onTestFinished(() => client.close())
+    client.get({ id: '7' }, (error, user) => (error ? reject(error) : resolve(user)))
+  })
+
+it('grpc-js: a call that a host name refuses goes to another endpoint', async () => {
+  const down = (await refusing()).replace('127.0.0.1', 'localhost')
+  const { users } = upstreamTo([down, await grpcServer(() => 0)], {
+    prefer: ({ address }) => address === down,
+  })
+  expect(await users.run(({ address }) => unary(address))).toEqual({ id: '7' })
+})
+
+it('grpc-js: an error that a closing server relays repeats no call, even without the recipe', async () => {
   let arrivals = 0
   const addresses = []
   for (const server of [new grpc.Server(), new grpc.Server()]) {
@@ -165,7 +185,10 @@ it('grpc-js: nor is it repeated if that server is shutting down', async () => {
       arrivals += 1
       call.sendMetadata(new grpc.Metadata())
       server.tryShutdown(() => {})
-      done({ code: grpc.status.UNAVAILABLE, details: 'No connection established' })
+      done({
+        code: grpc.status.UNAVAILABLE,
+        details: 'No connection established. Last error: null',
+      })
     }
     server.register('/Users/Get', relay, encode, JSON.parse, 'unary')
     onTestFinished(() => server.forceShutdown())
@@ -175,8 +198,8 @@ it('grpc-js: nor is it repeated if that server is shutting down', async () => {
     )
   }
   const { users } = upstreamTo(addresses)
-  const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
-  await expect(getUser('7')).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
+  const call = users.run(({ address }) => unary(address))
+  await expect(call).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
   expect(arrivals).toBe(1)
 })
 

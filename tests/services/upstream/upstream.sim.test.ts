@@ -132,6 +132,7 @@ describe('upstream', () => {
 
   it.each([
     ['1 CANCELLED: Call cancelled', 'b'],
+    ['1 CANCELLED: CANCELLED', 'b'],
     ['[canceled] http/2 stream closed with error code CANCEL (0x8)', 'b'],
     ['1 CANCELLED: Cancelled on client', '!b'],
   ])('tells a dead server from a cancellation: %s', (message, expected) =>
