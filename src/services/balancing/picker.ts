@@ -29,7 +29,7 @@ export interface Picker {
 /** `failed` is for failures of the endpoint: unreachable, overloaded, too late. `cancelled`: nothing is known about it. */
 export type CallResult = 'succeeded' | 'failed' | 'cancelled'
 
-/** Causes of calls that have not failed, but that balancers or rollouts take into account. */
+/** Causes that balancers or rollouts take into account. */
 export const causes = {
   /** HTTP 4xx, or such a gRPC status. */
   rejected: 'rejected',
@@ -37,6 +37,8 @@ export const causes = {
   overloaded: 'overloaded',
   /** A client that sends no deadline has stopped waiting. */
   abandoned: 'abandoned',
+  /** With `failed`: the caller left a body that had been silent for long. */
+  stalled: 'the response body stalled',
 } as const
 
 export interface Choice {

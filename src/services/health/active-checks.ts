@@ -19,15 +19,19 @@ export interface ActiveChecks {
 
 /** This many consecutive results change the state, in either direction. */
 const threshold = 2
+/** The first pause after a failed check of a new endpoint. It doubles up to `everyMs`. */
+const startupPauseMs = 250
 
 /**
- * Checks until the signal aborts. The endpoint counts as healthy at first. Never rejects.
- * @param onChange gets the last failure, or `undefined` when the endpoint is healthy again.
+ * Checks until the signal aborts. Never rejects.
+ * @param isNew it is checked at once, and single results count until it has passed. Any other counts as healthy at first.
+ * @param onChange gets the last failure, or `undefined` when the endpoint has become healthy.
  */
 export async function checkEndpoint(
   runtime: Pick<Runtime, 'clock' | 'random' | 'timers'>,
   { probe, everyMs, timeoutMs = Math.max(everyMs, 1_000) }: ActiveChecks,
   endpoint: Endpoint,
+  isNew: boolean,
   signal: AbortSignal,
   onChange: (failure: string | undefined) => void,
 ): Promise<void> {
@@ -35,7 +39,8 @@ export async function checkEndpoint(
   const timed = timeoutExecutor(runtime, { timeoutMs })
   let isHealthy = true
   let streak = 0
-  let pauseMs = everyMs * random.fraction('health-check')
+  let isStarting = isNew
+  let pauseMs = isNew ? 0 : everyMs * random.fraction('health-check')
   for (;;) {
     const failure = await sleep(timers, pauseMs, { signal, background: true })
       .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))
@@ -44,6 +49,12 @@ export async function checkEndpoint(
         errorText,
       )
     if (signal.aborted) return
+    if (isStarting) {
+      isStarting = failure !== undefined
+      if (pauseMs === 0 || !isStarting) onChange(failure)
+      pauseMs = Math.min(everyMs, Math.max(startupPauseMs, pauseMs * 2))
+      if (isStarting) continue
+    }
     streak = isHealthy === (failure === undefined) ? 0 : streak + 1
     if (streak === threshold) {
       isHealthy = !isHealthy

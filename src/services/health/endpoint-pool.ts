@@ -33,8 +33,8 @@ export type EndpointPoolOptions = HealthyPickerOptions &
 const shownMax = 100
 
 export function endpointPool(balancer: Balancer, options: EndpointPoolOptions): EndpointPool {
-  const picker = releasePicker(options, options.registeredAs ?? options.service, () =>
-    healthyPicker(balancer.picker(options.runtime), options),
+  const picker = releasePicker(options, options.registeredAs ?? options.service, (isCanary) =>
+    healthyPicker(balancer.picker(options.runtime), { ...options, isCanary }),
   )
   function viewOf({ id, instance, address }: Endpoint): EndpointView {
     const state = picker.stateOf(id) ?? 'draining'

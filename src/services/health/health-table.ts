@@ -26,6 +26,8 @@ export interface HealthTableOptions {
   readonly service: string
   /** Default: none, so only the results of calls count. */
   readonly checks?: ActiveChecks | undefined
+  /** Whether the endpoints of the first list are new too, and so wait for their first check. Default `false`. */
+  readonly isCanary?: boolean | undefined
   /** Default 0: a new endpoint gets its whole share at once. */
   readonly slowStartMs?: number | undefined
   /**
@@ -38,12 +40,14 @@ export interface HealthTableOptions {
 export type EndpointState = 'healthy' | 'warming' | 'ejected' | 'unhealthy'
 
 export interface HealthTable {
-  /** The ids of the ejected and the unhealthy. */
+  /** The ids of the ejected, the unhealthy, and the new ones that have not passed a check yet. */
   readonly excluded: ReadonlySet<string>
   readonly ramp: SlowStart
   tracked(): ReadonlyMap<string, Readonly<EndpointHealth>>
   usableWeight(): number
   isPanicking(): boolean
+  /** Whether an endpoint is past its startup, even if it has failed since. */
+  hasStarted(): boolean
   update(endpoints: readonly Endpoint[]): void
   /** Ends the ejections whose time is over. */
   readmit(): void
@@ -80,6 +84,8 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   let tracked = new Map<string, EndpointHealth>()
   const ejected = new Set<EndpointHealth>()
   const excluded = new Set<string>()
+  /** New endpoints that have not passed a check yet. They count neither towards panic nor towards the limit of ejections. */
+  const starting = new Set<string>()
   let usableWeight = 0
   let nextReturnMs = Number.POSITIVE_INFINITY
   let isPanicking = false
@@ -87,14 +93,15 @@ export function healthTable(options: HealthTableOptions): HealthTable {
 
   function checkPanic(): void {
     const usable = tracked.size - excluded.size
-    if (isPanicking === usable < tracked.size * panicShare) return
+    const listed = tracked.size - starting.size
+    if (isPanicking === usable < listed * panicShare) return
     isPanicking = !isPanicking
-    const fields = { service, usable, listed: tracked.size }
+    const fields = { service, usable, listed }
     if (isPanicking) observer.event('panicBegan', fields)
     else observer.event('panicEnded', fields)
   }
 
-  function onHealthChange(health: EndpointHealth): void {
+  function onHealthChange(health: EndpointHealth, isSilent = false): void {
     const { id, instance, weight } = health.endpoint
     const isExcluded = health.isUnhealthy || ejected.has(health)
     if (isExcluded === excluded.has(id)) return
@@ -105,7 +112,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     } else {
       excluded.delete(id)
       ramp.begin(health.endpoint)
-      observer.event('endpointReturned', { service, instance })
+      if (!isSilent) observer.event('endpointReturned', { service, instance })
     }
     checkPanic()
   }
@@ -122,7 +129,8 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     }
   }
 
-  const mayEject = (): boolean => excluded.size + 1 <= tracked.size * ejectedShareMax
+  const mayEject = (): boolean =>
+    excluded.size - starting.size + 1 <= (tracked.size - starting.size) * ejectedShareMax
 
   function beginEjection(health: EndpointHealth): void {
     eject(health, clock.monotonicMs(), random.fraction('outlier-ejection'))
@@ -179,6 +187,17 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     onHealthChange(health)
   }
 
+  function onChecked(health: EndpointHealth, error: string | undefined): void {
+    const { id, instance } = health.endpoint
+    const wasUnhealthy = health.isUnhealthy
+    if (error === undefined) starting.delete(id)
+    else if (!excluded.has(id)) makeRoom()
+    health.isUnhealthy = error !== undefined
+    health.checkFailure = error
+    if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
+    onHealthChange(health, !wasUnhealthy)
+  }
+
   function track(endpoint: Endpoint): EndpointHealth {
     const health: EndpointHealth = {
       ...neverEjected(),
@@ -191,15 +210,14 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     if (checks === undefined || isClosed) return health
     health.checking = new AbortController()
     const { signal } = health.checking
-    const { instance } = endpoint
-    runtime.tasks.spawn(`health checks of ${instance}`, () =>
-      checkEndpoint(runtime, checks, endpoint, signal, (error) => {
-        if (error !== undefined && !excluded.has(endpoint.id)) makeRoom()
-        health.isUnhealthy = error !== undefined
-        health.checkFailure = error
-        if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
-        onHealthChange(health)
-      }),
+    const isNew = tracked.size > 0 || options.isCanary === true
+    if (isNew) {
+      starting.add(endpoint.id)
+      excluded.add(endpoint.id)
+      ramp.end(endpoint.id)
+    }
+    runtime.tasks.spawn(`health checks of ${endpoint.instance}`, () =>
+      checkEndpoint(runtime, checks, endpoint, isNew, signal, (error) => onChecked(health, error)),
     )
     return health
   }
@@ -219,6 +237,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
       health.checking?.abort()
       ejected.delete(health)
       excluded.delete(id)
+      starting.delete(id)
       ramp.end(id)
     }
     tracked = next
@@ -231,6 +250,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     tracked: () => tracked,
     usableWeight: () => usableWeight,
     isPanicking: () => isPanicking,
+    hasStarted: () => tracked.size > starting.size,
     update,
     readmit,
     report,
@@ -245,8 +265,10 @@ export function healthTable(options: HealthTableOptions): HealthTable {
       readmit()
       const health = tracked.get(id)
       if (health === undefined) return undefined
-      if (excluded.has(id)) return health.isUnhealthy ? 'unhealthy' : 'ejected'
-      return ramp.warming.has(id) ? 'warming' : 'healthy'
+      if (health.isUnhealthy) return 'unhealthy'
+      if (ejected.has(health)) return 'ejected'
+      // A sticky session stays on an endpoint whose first check is under way.
+      return ramp.warming.has(id) || starting.has(id) ? 'warming' : 'healthy'
     },
     close() {
       isClosed = true

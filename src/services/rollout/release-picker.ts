@@ -11,7 +11,7 @@ import { countCall, emptySamples, type Sample } from './call-samples.ts'
 import { type CallerNode, followSplit } from './split-follower.ts'
 import type { Split } from './traffic-split.ts'
 
-export interface ReleasePicker extends Omit<HealthyPicker, 'report'> {
+export interface ReleasePicker extends Omit<HealthyPicker, 'hasStarted' | 'report'> {
   /** Set during the first read of the split, for at most half a second. Meanwhile `pick` returns nothing. */
   readonly reading: Promise<void> | undefined
   listed(): readonly Endpoint[]
@@ -25,12 +25,11 @@ const firstReadMs = 500
 export function releasePicker(
   node: CallerNode,
   service: string,
-  createPicker: () => HealthyPicker,
+  createPicker: (isCanary: boolean) => HealthyPicker,
 ): ReleasePicker {
   const { random, tasks, timers } = node.runtime
-  const sides = { present: createPicker(), next: createPicker() }
+  const sides = { present: createPicker(false), next: createPicker(true) }
   let listed: readonly Endpoint[] = []
-  let hasCanary = false
   /** Until the record is read: the release that was alone before, if one was. */
   let split: Split = {}
   let samples = emptySamples()
@@ -70,7 +69,6 @@ export function releasePicker(
     } else if (following === undefined && !isClosed) follow()
     const next = (canary && releases.get(canary.release)) ?? []
     const present = split.present === undefined ? undefined : releases.get(split.present)
-    hasCanary = next.length > 0
     sides.next.update(next)
     // Without a process of the present release, any other is better than no answer.
     sides.present.update(
@@ -80,7 +78,7 @@ export function releasePicker(
 
   /** A user who is in at 1 % is in at 10 %, in every process. */
   function sideOf(key: string | undefined): keyof typeof sides {
-    if (!hasCanary) return 'present'
+    if (!sides.next.hasStarted()) return 'present'
     const place = key === undefined ? random.fraction('rollout') : hash(key).high / 2 ** 32
     return place * 100 < (split.canary?.percent ?? 0) ? 'next' : 'present'
   }
@@ -180,7 +178,8 @@ function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Cho
       // Abandoned calls count too: a release that hangs until its callers give up must not look healthy.
       if (result === 'cancelled' && tookMs === 0) return
       count(tookMs)
-      if (isError || result !== 'succeeded') blame()
+      // A stalled body is among the abandoned ones, of which only an excess counts.
+      if (isError || (result !== 'succeeded' && cause !== causes.stalled)) blame()
       else if (cause === causes.rejected || cause === causes.overloaded) unserved('unserved')
     },
     release: { isCanary, count, blame, cancelled, overtaken, unhedged, abandoned, skip },

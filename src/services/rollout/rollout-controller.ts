@@ -35,7 +35,8 @@ const reportAfterMs = 60_000
 const reasons: Readonly<Record<string, string>> = {
   'no-process': 'no process of this release is registered',
   'no-baseline': 'no process of the current release is registered, so there is nothing to compare',
-  'too-few-calls': 'one of the releases has had fewer than callsMin calls',
+  'too-few-calls':
+    'one of the releases has had fewer than callsMin calls, or has not passed a health check',
   inconclusive: 'the measurements neither pass nor fail the health rule',
 }
 

@@ -80,7 +80,7 @@ export interface UpstreamOptions extends PoolOptions {
   readonly balancer?: Balancer
   /**
    * Active health checks: a GET of `path`, or gRPC's health service. An endpoint that fails two in a row gets no calls until
-   * it has passed two.
+   * it has passed two, and a new one until it has passed one.
    * @defaultValue none
    */
   readonly health?: HealthCheck

@@ -64,6 +64,24 @@ describe('endpoint health', () => {
     }),
   )
 
+  it('HC-1: new endpoints get no calls until they pass a check, and cause no panic', () =>
+    inVirtualTime(async (_world, runtime) => {
+      let ready = 'a'
+      const checks = { probe: async ({ id }: Endpoint) => ready.includes(id), everyMs: 60_000 }
+      const { picker, picks, pass, events } = fixture(runtime, 'a', { checks })
+      picker.update([...'abcde'].map(endpointAt))
+      expect([picks(4), picker.stateOf('b')]).toEqual(['aaaa', 'warming'])
+      await pass(1_000)
+      expect([picks(4), picker.stateOf('b')]).toEqual(['aaaa', 'unhealthy'])
+      ready = 'ab'
+      await pass(5_000)
+      expect(picks(4)).toBe('aabb')
+      expect(events).not.toContain('panicBegan')
+      picker.update([endpointAt('z')])
+      expect(picks(2)).toBe('zz')
+      picker.close()
+    }))
+
   it('takes a slow endpoint back when the other fails its checks', () =>
     inVirtualTime(async (_world, runtime) => {
       let sick = ''
