@@ -46,8 +46,8 @@ export interface ResponseListener {
 export interface BodyListener extends Pick<ForwardRequest, 'inspect'> {
   /** @param failure present if the server broke off or stalled, and not if the caller left. */
   ended(failure?: Error): void
-  /** Before `ended`: the caller's signal aborted while it waited for more. */
-  abandoned?(): void
+  /** Before `ended`: the caller's signal aborted after it had waited `silentMs` for more. */
+  abandoned?(silentMs: number, isTimeout: boolean): void
 }
 
 export interface Sending {

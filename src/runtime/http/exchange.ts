@@ -152,6 +152,8 @@ export interface ForwardRequest {
     | undefined
   /** Called when this response is chosen for the client. Cancel all other attempts then. */
   responded(status: number): void
+  /** The trailers that end an incomplete gRPC response. Without them it is reset, which clients report as `INTERNAL`. */
+  grpcTrailers?(end: ForwardEnd): HttpHeaders
   /** Called once, never before `forward` has returned, and not after `cancel`. */
   ended(end: ForwardEnd, cause?: unknown): void
 }
@@ -165,6 +167,8 @@ export type ForwardEnd = 'completed' | 'failed' | 'refused' | 'idle' | 'too-larg
 export interface Forwarded {
   /** If `false`, no byte was sent, so the request was not applied. */
   readonly isSent: boolean
+  /** How long the endpoint has sent nothing of an unfinished body. `undefined` while a slow client holds it back. */
+  readonly silentMs?: number | undefined
   /** Sends the client a response that has begun but is held back. @returns whether there was one. */
   commit(): boolean
   /** Breaks the connection to the endpoint. Safe to repeat. */

@@ -6,7 +6,7 @@ import type { Observer } from '../../observability/observer.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import type { Problem, ProblemDocument } from '../http/problem.ts'
 import { respondProblem } from '../http/rpc-problem.ts'
-import type { UpstreamFailure } from './reverse-proxy.ts'
+import type { UpstreamFailure } from './proxy-options.ts'
 
 export interface Failures {
   fail(exchange: HttpExchange, problem: Problem): void

@@ -6,65 +6,32 @@
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
-import type { Observer } from '../../observability/observer.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
 import type {
   ForwardEnd,
   Forwarded,
   HttpExchange,
-  HttpUpstream,
+  HttpHeaders,
 } from '../../runtime/http/exchange.ts'
 import {
   createDeadlines,
   type Deadline,
   type Deadlines,
 } from '../../runtime/lifecycle/deadlines.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import { type Choice, causes } from '../balancing/picker.ts'
-import type { Preference } from '../health/preference.ts'
 import { type Problem, problem } from '../http/problem.ts'
 import {
   failedBy,
   hasTimedOut,
   isStreamType,
   type ResponseResult,
+  resultOfAbandonedBody,
   resultOfHttpStatus,
 } from '../http/response-result.ts'
+import { grpcTrailersOf } from '../http/rpc-problem.ts'
 import { isRpc, RpcResponse, rpcTimeoutMs } from '../http/rpc-response.ts'
 import { forwardingHeaders, type Origin } from './forwarding.ts'
-import type { StickyPool } from './sticky-pool.ts'
-
-export interface ReverseProxyOptions {
-  readonly runtime: Pick<Runtime, 'clock' | 'timers'>
-  readonly observer: Pick<Observer, 'count' | 'measure'>
-  /** For metrics. */
-  readonly route: string
-  readonly pool: StickyPool
-  readonly preference?: Preference | undefined
-  readonly upstream?: HttpUpstream | undefined
-  readonly namespace?: string | undefined
-  /** The time until the response begins. It is divided into one equal slice for each attempt. */
-  readonly timeoutMs: number
-  /** How many endpoints may get one request. Connections that fail do not count. */
-  readonly attemptsMax: number
-  readonly idempotent: boolean
-  readonly isSticky: boolean
-  /** Statuses after which an idempotent request is sent again. */
-  readonly retryStatuses?: ReadonlySet<number> | undefined
-  fail(exchange: HttpExchange, problem: Problem): void
-  /** The client got a server error from the endpoint, or its deadline passed. */
-  markFailed(exchange: HttpExchange): void
-  /** Is called once for each failure. */
-  report(exchange: HttpExchange, failure: UpstreamFailure): void
-}
-
-export interface UpstreamFailure {
-  /** Absent if there was none to try. */
-  readonly endpoint?: string | undefined
-  readonly cause: unknown
-  /** What the client gets: another attempt, half a response, or this status. */
-  readonly next: 'retried' | 'cut-off' | number
-}
+import type { ReverseProxyOptions, UpstreamFailure } from './proxy-options.ts'
 
 interface ProxyContext extends ReverseProxyOptions {
   readonly deadlines: Deadlines
@@ -103,6 +70,19 @@ const abandoned: ResponseResult = { result: 'cancelled', isError: false }
 const unanswered: ResponseResult = { ...abandoned, cause: causes.abandoned }
 /** It says nothing about the endpoint or its release. */
 const ignored: ResponseResult = { ...abandoned }
+
+const tooLarge = problem(
+  413,
+  'too-large',
+  'unknown',
+  "The request is over the gateway's bodyBytesMax. A part of it may have been applied.",
+)
+const broken = problem(502, 'outcome-unknown', 'unknown')
+const timedOut = problem(504, 'deadline-exceeded', 'unknown')
+const unavailable = problem(503, 'unavailable', 'not-applied')
+
+const grpcTrailers = (end: ForwardEnd): HttpHeaders =>
+  grpcTrailersOf((end === 'too-large' ? tooLarge : broken).body)
 
 export function reverseProxy(
   options: ReverseProxyOptions,
@@ -157,7 +137,7 @@ class ProxiedRequest implements Deadline {
       ? pool.stickyEndpoint(this.#exchange.header('cookie'), this.#origin.address)
       : undefined
     const choice = stickyEndpoint ?? this.#pick()
-    if (choice === undefined) this.#fail(503, 'unavailable', 'no endpoint is available')
+    if (choice === undefined) this.#fail(unavailable, 'no endpoint is available')
     else this.#send(choice, nowMs, isSticky && stickyEndpoint === undefined)
   }
 
@@ -178,7 +158,7 @@ class ProxiedRequest implements Deadline {
     const cause = `${missing} within ${Math.round((++this.#slicesUsed * timeoutMs) / attemptsMax)} ms`
     if (this.#slicesUsed >= attemptsMax) {
       if (waiting.some(({ forwarded }) => forwarded.commit())) return
-      this.#fail(504, 'deadline-exceeded', cause, waiting)
+      this.#fail(timedOut, cause, waiting)
       return
     }
     this.#armDeadline(runtime.clock.monotonicMs())
@@ -219,12 +199,12 @@ class ProxiedRequest implements Deadline {
         : undefined,
       inspect: (status, headers, decompress) => {
         if (this.#isRpc) attempt.response = new RpcResponse(status, headers, decompress)
-        else if (choice.release)
-          attempt.isExpectedToEnd = status === 200 && !isStreamType(headers['content-type'])
+        else attempt.isExpectedToEnd = status === 200 && !isStreamType(headers['content-type'])
         return attempt.response
       },
       responded: (status) => this.#onResponse(attempt, status),
       declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
+      grpcTrailers,
       ended: (end, cause) => this.#onEnd(attempt, end, cause),
     })
     const attempt: Attempt = { choice, forwarded, beganMs, isRepeat, isLate: false }
@@ -308,10 +288,10 @@ class ProxiedRequest implements Deadline {
     if (end === 'completed' || (end === 'refused' && this.#resend(attempt))) return
     const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
     if (this.#status !== 0) this.#report([attempt], reason, 'cut-off')
-    else if (end === 'too-large') this.#fail(413, 'too-large', reason, [attempt])
+    else if (end === 'too-large') this.#fail(tooLarge, reason, [attempt])
     else if (this.#tryAnother() || this.#attempts.length > 0) {
       this.#report([attempt], reason, 'retried')
-    } else this.#fail(502, 'outcome-unknown', reason, [attempt])
+    } else this.#fail(broken, reason, [attempt])
   }
 
   /** A healthy endpoint refuses streams whenever it renews a connection, so the request starts over. */
@@ -355,13 +335,16 @@ class ProxiedRequest implements Deadline {
     this.#shared.report(this.#exchange, { endpoint, cause, next })
   }
 
-  #resultOf({ isLate, response }: Attempt): ResponseResult {
+  #resultOf({ isLate, response, forwarded, isExpectedToEnd }: Attempt): ResponseResult {
     if (this.#status === 0)
       return isLate
         ? late
         : this.#exchange.isOver && this.#exchange.isComplete
           ? unanswered
           : abandoned
+    const { timeoutMs, attemptsMax } = this.#shared
+    const silentMs = isExpectedToEnd && !this.#isRpc ? forwarded.silentMs : undefined
+    if (silentMs !== undefined) return resultOfAbandonedBody(silentMs >= timeoutMs / attemptsMax)
     return response?.result ?? resultOfHttpStatus(this.#status)
   }
 
@@ -384,13 +367,10 @@ class ProxiedRequest implements Deadline {
     for (const attempt of this.#attempts) if (attempt !== except) this.#drop(attempt)
   }
 
-  /** Responds with this status if the request was sent. Otherwise it responds with 503, `not-applied`. */
-  #fail(status: number, code: string, cause: unknown, attempts: readonly Attempt[] = []): void {
+  /** Responds with this problem if the request was sent. Otherwise it responds with 503, `not-applied`. */
+  #fail(ifSent: Problem, cause: unknown, attempts: readonly Attempt[] = []): void {
     this.#stop()
-    const failure =
-      this.#abandoned > 0
-        ? problem(status, code, 'unknown')
-        : problem(503, 'unavailable', 'not-applied')
+    const failure = this.#abandoned > 0 ? ifSent : unavailable
     this.#report(attempts, cause, failure.status)
     this.#shared.fail(this.#exchange, failure)
   }

@@ -84,6 +84,16 @@ export function isStreamType(contentType: unknown): boolean {
 }
 
 /**
+ * The result of a response whose caller left while it waited for more of a body that should have an end.
+ * @param isStalled the body had been silent for so long that the endpoint has failed. Otherwise it only gets fewer calls.
+ */
+export function resultOfAbandonedBody(isStalled: boolean): ResponseResult {
+  return isStalled
+    ? { result: 'failed', isError: false, cause: causes.stalled }
+    : { ...answered, cause: causes.abandoned }
+}
+
+/**
  * Whether a caller that left after `tookMs` had run out of time, which is a failure of the endpoint and no cancellation. The
  * margin is for the caller's timer, which started before the request arrived.
  */

@@ -33,6 +33,16 @@ export function grpcStatusOf(problem: ProblemDocument): GrpcStatus {
   return byHttpStatus[problem.status] ?? status(2, 'unknown')
 }
 
+/** The status of a gRPC call, and its outcome. */
+export function grpcTrailersOf(body: ProblemDocument): Record<string, string> {
+  return {
+    'holdfast-code': body.code,
+    'holdfast-outcome': body.outcome,
+    'grpc-status': String(grpcStatusOf(body).number),
+    'grpc-message': encodeURIComponent(body.detail.toWellFormed()),
+  }
+}
+
 /** @param document what a plain HTTP client gets in place of the problem document. */
 export function respondProblem(
   exchange: HttpExchange,
@@ -45,7 +55,7 @@ export function respondProblem(
     exchange.respond(status, { ...headers, ...jsonType }, JSON.stringify(document ?? body))
     return
   }
-  const { number, name } = grpcStatusOf(body)
+  const { name } = grpcStatusOf(body)
   const message = body.detail.toWellFormed()
   const metadata = { ...headers, 'holdfast-code': body.code, 'holdfast-outcome': body.outcome }
   const all = { ...metadata, 'content-type': type?.[0] ?? 'application/json' }
@@ -53,8 +63,7 @@ export function respondProblem(
   if (type === null) exchange.respond(status, all, JSON.stringify(error))
   else if (type[1]?.toLowerCase() === 'grpc') {
     // gRPC calls this form "Trailers-Only".
-    const trailers = { 'grpc-status': String(number), 'grpc-message': encodeURIComponent(message) }
-    exchange.respond(200, { ...all, ...trailers }, '')
+    exchange.respond(200, { ...all, ...grpcTrailersOf(body) }, '')
   } else {
     const fields = { 'holdfast-code': [body.code], 'holdfast-outcome': [body.outcome] }
     void exchange.respondStream(200, all, endOfStream({ error, metadata: fields }))

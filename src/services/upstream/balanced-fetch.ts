@@ -5,12 +5,14 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import type { Clock } from '../../runtime/clock.ts'
 import type { BodyListener, HttpClient } from '../../runtime/http/client.ts'
 import type { Choice } from '../balancing/picker.ts'
 import { headerReader } from '../health/preference.ts'
 import {
   isStreamType,
   type ResponseResult,
+  resultOfAbandonedBody,
   resultOfGrpcStatus,
   resultOfHttpStatus,
 } from '../http/response-result.ts'
@@ -21,6 +23,8 @@ import type { UpstreamCallOptions } from './upstream-options.ts'
 
 const redirectStatuses: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 const redirectsMax = 20
+
+type IsStalled = (silentMs: number, isTimeout: boolean) => boolean
 
 export async function balancedFetch(
   context: CallContext,
@@ -37,7 +41,7 @@ export async function balancedFetch(
       const response = await balancedCall(
         context,
         scope,
-        planOf(context, http, request, options, answered),
+        planOf(context, scope, http, request, options, answered),
       )
       if (!redirectStatuses.has(response.status) || request.redirect === 'manual') return response
       const next = request.redirect === 'error' ? request : redirected(context, request, response)
@@ -96,7 +100,8 @@ function repeatsOf(
 
 /** @param answered gets each choice whose endpoint answers well. */
 function planOf(
-  { runtime: { clock }, preference, service }: CallContext,
+  { runtime: { clock }, preference, service, attemptsMax }: CallContext,
+  { deadlineMs }: CallScope,
   http: HttpClient,
   request: FetchRequest,
   { key, idempotent }: UpstreamCallOptions,
@@ -114,6 +119,7 @@ function planOf(
     begin(choice, _, ended) {
       const { address } = choice.endpoint
       const beganMs = clock.monotonicMs()
+      const isStalled = stallRule(clock, beganMs, (deadlineMs - beganMs) / attemptsMax)
       const sending = http.send(address, request, {
         responded(value) {
           const meaning = resultOfHead(value)
@@ -127,7 +133,7 @@ function planOf(
             meaning,
             clock.monotonicMs() - beganMs,
             isRpc({ header: (name) => headers[name] }),
-            choice.release !== undefined && !isStreamType(value.headers.get('content-type')),
+            isStreamType(value.headers.get('content-type')) ? undefined : isStalled,
           )
         },
         failed(error, isCallersFault) {
@@ -152,19 +158,29 @@ function planOf(
   }
 }
 
+/** A function of its own, because a closure beside the response would keep that from being collected. */
+function stallRule(clock: Clock, beganMs: number, shareMs: number): IsStalled {
+  // The caller's own timeout may be shorter than the share of an attempt.
+  return (silentMs, isTimeout) =>
+    silentMs >= shareMs || (isTimeout && silentMs >= (clock.monotonicMs() - beganMs) / 2)
+}
+
 /** A gRPC-Web response without a message may have its status in the headers. */
 function resultOfHead({ status, headers }: Response): ResponseResult {
   const code = status === 200 ? headers.get('grpc-status') : null
   return code === null ? resultOfHttpStatus(status) : resultOfGrpcStatus(Number(code))
 }
 
-/** The call is in flight until its body ends, which is also where gRPC-Web and Connect streams have their status. */
+/**
+ * The call is in flight until its body ends, which is also where gRPC-Web and Connect streams have their status.
+ * @param isStalled absent if the body may be endless.
+ */
 function bodyListener(
   choice: Choice,
   meaning: ResponseResult,
   tookMs: number,
   hasRpcStatus: boolean,
-  isExpectedToEnd: boolean,
+  isStalled: IsStalled | undefined,
 ): BodyListener {
   let rpc: RpcResponse | undefined
   const inspect: BodyListener['inspect'] = (...head) => {
@@ -175,8 +191,11 @@ function bodyListener(
   choice.release?.count?.(tookMs)
   return {
     inspect: hasRpcStatus ? inspect : undefined,
-    abandoned() {
-      if (isExpectedToEnd) choice.release?.abandoned?.()
+    abandoned(...silence) {
+      if (isStalled === undefined) return
+      choice.release?.abandoned?.()
+      const { result, cause } = resultOfAbandonedBody(isStalled(...silence))
+      choice.finish(result, tookMs, meaning.isError, cause)
     },
     ended(failure) {
       const { result, isError, cause } = rpc?.result ?? meaning

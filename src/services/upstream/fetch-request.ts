@@ -94,10 +94,20 @@ function urlOf(input: unknown, isSecure: boolean): URL {
   return url
 }
 
+/** The error of `Headers` quotes an invalid value, which may be a credential. */
+function parseHeaders(given: RequestInit['headers']): Headers {
+  try {
+    return new Headers(given)
+  } catch (error) {
+    if (!errorMessage(error).includes('invalid header value')) throw error
+  }
+  throw new TypeError('the value of a header has a line break or a null character')
+}
+
 function headersOf(given: RequestInit['headers']): Record<string, string> {
   const headers: Record<string, string> = { ...defaultHeaders }
   if (given === undefined) return headers
-  const parsed = new Headers(given)
+  const parsed = parseHeaders(given)
   // A part of a compressed body cannot be decoded.
   if (parsed.has('range')) headers['accept-encoding'] = 'identity'
   for (const [name, value] of parsed) {

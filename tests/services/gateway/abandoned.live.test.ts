@@ -12,6 +12,7 @@ import {
   rollout,
   upstream,
 } from '../../../src/services/index.ts'
+import { upstreamTo } from '../upstream/fixture.ts'
 import { backend, front, sendRequest, until } from './fixture.ts'
 
 it('serves a POST on a connection that was idle when the shutdown began', async () => {
@@ -44,6 +45,60 @@ it('avoids an endpoint that its clients give up on, without ejecting it', async 
   expect(frozenCalls).toBeLessThan(10)
   expect(events).not.toContain('endpointEjected')
 })
+
+/** Answers with the start of a body, and never ends it. */
+const stalling = (type: string) =>
+  backend((_, response) => response.writeHead(200, { 'content-type': type }).write(' '))
+
+async function leaveBody(send: typeof fetch, url: string, afterMs: number) {
+  const caller = new AbortController()
+  const { body } = await send(url, { signal: caller.signal })
+  let timer: NodeJS.Timeout | undefined
+  try {
+    for await (const _ of body) timer = setTimeout(() => caller.abort(), afterMs)
+  } catch {
+    return
+  }
+  clearTimeout(timer)
+}
+
+it.each([
+  ['gateway', 'application/json', true],
+  ['gateway', 'text/event-stream', false],
+  ['upstream', 'application/json', true],
+  ['upstream', 'text/event-stream', false],
+])('the %s, when callers leave silent bodies of %s: ejects is %s', async (via, type, ejects) => {
+  const addresses = [await stalling(type), await backend((_, response) => response.end())]
+  // An attempt has 500 ms.
+  const options = {
+    timeoutMs: 10_000,
+    attemptsMax: 20,
+    prefer: ({ address }) => address === addresses[0],
+  }
+  const { url, inFlight, events } = await front(addresses, options)
+  const { users, named } = upstreamTo(addresses, options)
+  const send = via === 'gateway' ? fetch : users.fetch
+  const post: typeof fetch = (input, init) => send(input, { ...init, method: 'POST' })
+  await Promise.all(Array.from({ length: 8 }, () => leaveBody(post, url, 1_000)))
+  await until(() => inFlight() === 0)
+  expect(events.includes('endpointEjected') || named('endpointEjected').length > 0).toBe(ejects)
+})
+
+it.each(['gateway', 'upstream'])(
+  'the %s avoids an endpoint whose bodies are left early',
+  async (via) => {
+    let served = 0
+    const well = await backend((_, response) => response.end(void served++))
+    const addresses = [await stalling('application/json'), well]
+    const { url, inFlight } = await front(addresses, { balancer: powerOfTwo() })
+    const { users } = upstreamTo(addresses, { balancer: powerOfTwo() })
+    for (let call = 0; call < 60; call++) {
+      await leaveBody(via === 'gateway' ? fetch : users.fetch, url, 1)
+      await until(() => inFlight() === 0)
+    }
+    expect(served).toBeGreaterThan(50)
+  },
+)
 
 it('keeps using every endpoint if one path fails on all of them', async () => {
   const served = [0, 0]

@@ -168,6 +168,34 @@ it("blames a silent endpoint for a caller's deadline, but not for its cancellati
   }
 })
 
+it('ends a gRPC stream over bodyBytesMax with RESOURCE_EXHAUSTED', async () => {
+  const { url } = await front([await grpcServer({})], http2, { bodyBytesMax: 1_000 })
+  const stream = grpcClient(url).stream('/t.T/Echo')
+  stream.write('short')
+  await once(stream, 'data')
+  stream.resume().write('x'.repeat(2_000))
+  const [error] = await once(stream, 'error')
+  expect(error).toMatchObject({ code: status.RESOURCE_EXHAUSTED })
+  expect(error.details).toContain('bodyBytesMax')
+})
+
+it('ends a gRPC stream whose endpoint breaks off with an unknown outcome', async () => {
+  const held: ServerHttp2Stream[] = []
+  const address = await streaming((stream) => {
+    stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true })
+    held.push(stream)
+  })
+  const stream = grpcClient((await front([address], http2)).url).stream('/t.T/Echo')
+  stream.resume().write('hello')
+  await once(stream, 'metadata')
+  held[0].destroy(new Error('crashed'))
+  const [error] = await once(stream, 'error')
+  expect([error.code, error.metadata.get('holdfast-outcome')]).toEqual([
+    status.UNKNOWN,
+    ['unknown'],
+  ])
+})
+
 it('sends a refused stream again on a new connection, and blames nobody', async () => {
   const sessions = new Set()
   let refusals = 3

@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { inspect } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
@@ -108,6 +109,14 @@ it('calls no other host, whatever the path, URL or redirect', async () => {
   await expect(moved(302, '/moved')).rejects.toMatchObject({ outcome: 'unknown' })
   await expect(users.fetch(`https://${other}/`)).rejects.toMatchObject({ outcome: 'invalid' })
   expect(strays).toBe(0)
+})
+
+it('does not show an invalid header value', async () => {
+  const { users } = upstreamTo([await refusing()])
+  const headers = { authorization: 'Bearer secret\nmore' }
+  const error = await users.fetch('/', { headers }).catch((thrown) => thrown)
+  expect(error.outcome).toBe('invalid')
+  expect(inspect(error)).not.toContain('secret')
 })
 
 it.each([

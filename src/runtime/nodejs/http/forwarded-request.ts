@@ -45,6 +45,8 @@ export abstract class ForwardedRequest implements Forwarded {
   #held: Buffer[] | undefined
   #reader: ResponseReader | undefined
   #isResponding = false
+  /** When the body last moved. `undefined` while it is paused, and once it is complete. */
+  #movedMs: number | undefined
   isSent = false
 
   constructor(downstream: Downstream, attempt: ForwardRequest) {
@@ -54,6 +56,10 @@ export abstract class ForwardedRequest implements Forwarded {
 
   /** Frees the connection or the stream. */
   protected abstract release(): void
+
+  get silentMs(): number | undefined {
+    return this.#movedMs === undefined ? undefined : performance.now() - this.#movedMs
+  }
 
   cancel(): void {
     if (this.isOver) return
@@ -73,10 +79,19 @@ export abstract class ForwardedRequest implements Forwarded {
   protected end(end: ForwardEnd, cause?: unknown): void {
     if (this.isOver) return
     this.cancel()
-    if (this.#isResponding && end !== 'completed') {
-      this.downstream.response.destroy(new Error('the response is incomplete'))
-    }
+    if (this.#isResponding && end !== 'completed') this.#cutOff(end)
     this.attempt.ended(end, cause)
+  }
+
+  #cutOff(end: ForwardEnd): void {
+    const { request, response } = this.downstream
+    const type = this.#head?.headers['content-type'] ?? ''
+    const isGrpc = 'stream' in request && /^application\/grpc(?:[+;]|$)/i.test(type)
+    const trailers = isGrpc && end !== 'idle' ? this.attempt.grpcTrailers?.(end) : undefined
+    if (trailers === undefined)
+      return void response.destroy(new Error('the response is incomplete'))
+    response.addTrailers(trailers)
+    response.end()
   }
 
   /** Alternating names and values, without the framing headers. */
@@ -105,8 +120,10 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.isOver || this.attempt.declines?.(status, headers['retry-after'] !== undefined)) return
     this.#head = head
     this.#body = body
+    this.#movedMs = performance.now()
     this.#reader = this.attempt.inspect?.(status, headers, decompress)
     body.on('data', (chunk: Buffer) => {
+      this.#movedMs = performance.now()
       this.#reader?.read(chunk)
       this.#forwardChunk(chunk)
     })
@@ -117,6 +134,7 @@ export abstract class ForwardedRequest implements Forwarded {
 
   protected complete(trailers?: IncomingHttpHeaders): void {
     if (!this.respond(this.#head)) return
+    this.#movedMs = undefined
     this.#reader?.end(trailers)
     const { response } = this.downstream
     try {
@@ -132,7 +150,10 @@ export abstract class ForwardedRequest implements Forwarded {
 
   #forwardChunk(chunk: Buffer): void {
     if (this.#held !== undefined) this.#held.push(chunk)
-    else if (this.respond(this.#head) && !this.downstream.response.write(chunk)) this.#body?.pause()
+    else if (this.respond(this.#head) && !this.downstream.response.write(chunk)) {
+      this.#movedMs = undefined
+      this.#body?.pause()
+    }
   }
 
   /** Sends the headers now, because the first bytes of the body may come much later. */
@@ -141,7 +162,10 @@ export abstract class ForwardedRequest implements Forwarded {
     const needsFlush = !this.#isResponding
     if (!this.respond(this.#head)) return
     if (needsFlush) this.downstream.flushHead()
-    response.on('drain', () => this.#body?.resume())
+    response.on('drain', () => {
+      this.#movedMs = performance.now()
+      this.#body?.resume()
+    })
     response.on('timeout', () => {
       this.end('idle', new Error('no byte moved within idleMs'))
       response.destroy()

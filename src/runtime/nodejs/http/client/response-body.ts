@@ -35,6 +35,7 @@ export class ResponseBody {
   #weakController: WeakRef<ReadableByteStreamController> | undefined
   #weakStream: WeakRef<ReadableStream> | undefined
   #isAwaited = false
+  #awaitedSinceMs = 0
   #isOver = false
   #hasBytes = false
   #idle: NodeJS.Timeout | undefined
@@ -73,6 +74,7 @@ export class ResponseBody {
         this.#held = controller
       },
       pull: () => {
+        this.#awaitedSinceMs = performance.now()
         this.#setAwaited(true)
         this.#source.resume()
       },
@@ -100,7 +102,8 @@ export class ResponseBody {
   #onAbort(signal: AbortSignal): void {
     const mayBeEndless = this.#hasBytes && this.#message.headers['content-length'] === undefined
     const isLate = this.#isAwaited && !mayBeEndless && isTimeout(signal)
-    if (this.#isAwaited && !isLate) this.#listener?.abandoned?.()
+    if (this.#isAwaited && !isLate)
+      this.#listener?.abandoned?.(performance.now() - this.#awaitedSinceMs, isTimeout(signal))
     this.abort(signal.reason, isLate ? new Error('the response did not end in time') : undefined)
   }
 
