@@ -11,13 +11,26 @@ import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
 
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>
 
+/** `fetch` rejects a URL with credentials, so they become a header, as in `node:http`. */
+function withoutCredentials({ url, headers }: HttpRequest): Pick<HttpRequest, 'url' | 'headers'> {
+  const parsed = new URL(url)
+  if (parsed.username === '' && parsed.password === '') return { url, headers }
+  const bytes = `${parsed.username}:${parsed.password}`.replace(/%([\da-f]{2})/gi, (_, hex) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  )
+  parsed.username = ''
+  parsed.password = ''
+  return { url: parsed.href, headers: { authorization: `Basic ${btoa(bytes)}`, ...headers } }
+}
+
 /** As `Network.request`. */
 export async function sendByFetch(
   send: Fetch,
   timers: Timers,
   request: HttpRequest,
 ): Promise<HttpClientResponse> {
-  const { url, method, headers, body, timeoutMs, signal, answerBytesMax = 0 } = request
+  const { url, headers } = withoutCredentials(request)
+  const { method, body, timeoutMs, signal, answerBytesMax = 0 } = request
   const ended = new AbortController()
   const timer = timers.schedule(timeoutMs, () =>
     ended.abort(new Error(`no response within ${timeoutMs} ms`)),

@@ -49,3 +49,20 @@ it(
     ])
   }),
 )
+
+it(
+  'the credentials of a URL reach a fetch as a header',
+  withNode(async ({ node }) => {
+    const requests: Request[] = []
+    const remote = remoteBranch('http://ann:p%C3%A4ss@127.0.0.1/reserve', {
+      async fetch(url, init) {
+        requests.push(new Request(url, init))
+        return { status: 200, headers: [], body: null } as never
+      },
+    })
+    await caller(node, remote)('try', 'a')
+    expect(requests[0]?.headers.get('authorization')).toBe(
+      `Basic ${Buffer.from('ann:päss').toString('base64')}`,
+    )
+  }),
+)
