@@ -54,12 +54,20 @@ function findStep(
 const hashTarget = ({ remote, name }: PlanStep, gid: string): string | undefined =>
   remote?.hashXaTarget?.(name, gid)
 
-/** Records in a new transaction what another version needs to recognise its remote steps. */
+/** Records where this process runs the local steps, so that a successor cannot roll them back in other databases. */
+export function recordDatabaseIds(protocol: CommitPlan['protocol'], steps: BranchState[]): void {
+  const local = steps.filter((step) => isDeclared(step) && step.address === undefined)
+  const ids = protocol.databaseIds?.()
+  if (ids !== undefined) for (const [at, step] of local.entries()) step.databaseId = ids[at]
+}
+
+/** Records in a new transaction what another version needs to recognise its steps. */
 export function withTargetHashes(plan: CommitPlan, state: CommitState): CommitState {
   if (plan.protocol.adopt === undefined) return state
   const steps = state.steps.map((step, index) => {
     const targetHash = hashTarget(plan.steps[index] as PlanStep, state.gid ?? '')
-    return targetHash === undefined ? step : { ...step, targetHash }
+    return targetHash === undefined ? { ...step } : { ...step, targetHash }
   })
+  if (state.xid !== undefined) recordDatabaseIds(plan.protocol, steps)
   return { ...state, steps }
 }

@@ -112,7 +112,9 @@ export function defineCoordinated<Step extends object>(
     requireOneOf('until', callOptions?.until ?? 'ended', ['decided', 'ended'])
   }
   const transaction: CoordinatedTransaction<Step> = {
-    ...commitOperator(node, name, readerOf),
+    ...commitOperator(node, name, readerOf, (state) =>
+      (part.planOf(name, state.version) ?? plan).protocol.showsCommit?.(state),
+    ),
     ...registrationEndpoint(node, name, (version) => part.planOf(name, version) ?? plan),
     step(stepName, step) {
       addStep(node, plan, names, { name: stepName, step, isList: false })

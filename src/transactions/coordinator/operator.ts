@@ -47,6 +47,7 @@ export function commitOperator(
   node: HoldfastNode,
   name: string,
   readerOf?: (state: CommitState | null) => ResultReader,
+  showsCommit?: (state: CommitState) => Promise<boolean> | undefined,
 ): OperatorActions & Pick<Durable<never, End<unknown>>, 'find' | 'cancel'> {
   const openLog = async () => decisions(node.runtime, await node.port('records'))
 
@@ -100,7 +101,10 @@ export function commitOperator(
         rollbackDecision(reason),
         ifAbsent,
       )
-      return early?.won ?? sendRequest(id, { kind: 'cancel', reason })
+      if (early !== undefined) return early.won
+      if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
+      // A record that was restored from a backup can lack its decision, and recovery then follows the databases.
+      return !(decision?.state && (await showsCommit?.(decision.state)))
     },
     async retry(id) {
       const decision = await read(id)

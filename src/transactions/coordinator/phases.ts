@@ -10,6 +10,7 @@ import type { BranchOutcome } from '../../ports/database-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { parkedRetryMsDefault } from '../steps/parking.ts'
+import { recordDatabaseIds } from './adoption.ts'
 import type { CommitProtocol, Participants } from './protocol.ts'
 import { finishRemotely } from './remote-calls.ts'
 import type { Round } from './round.ts'
@@ -38,7 +39,7 @@ export function newXid({ clock, random }: Runtime, epoch: number): string {
 }
 
 /** A restored copy of a record that waited for a slot gets the same id again, so its branches cannot commit twice. */
-const queuedXid = ({ gid, startedAtMs }: CommitState): string | undefined =>
+export const queuedXid = ({ gid, startedAtMs }: CommitState): string | undefined =>
   gid && `${Math.floor(startedAtMs).toString(36)}-${gid.slice(0, 20)}-0`
 
 /** All have voted yes, and no database has committed yet. */
@@ -60,6 +61,7 @@ export async function coordinate(
   state.blocked = undefined
   const handledRequestIds = ['cancel', joinsRequestId, ...ownership.requests.map(({ id }) => id)]
   if (applyOperatorRequests(round) === 'forced') return settleByForce(round, protocol)
+  if (state.xid === undefined) recordDatabaseIds(protocol, state.steps)
   const participants = protocol.participants(round)
   try {
     let verdict = ownership.outcome ?? (await decide(round, participants, isNew))

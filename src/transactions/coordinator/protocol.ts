@@ -21,6 +21,10 @@ export interface CommitProtocol<Step> {
   recover?(host: RecoveryHost): Promise<void>
   /** The databases of the local steps, in their order. */
   stores?(): readonly StepStore[]
+  /** The ids of `stores`, as far as `check` has read them. */
+  databaseIds?(): readonly (string | undefined)[]
+  /** Whether a database of this definition shows that the transaction has committed. */
+  showsCommit?(state: CommitState): Promise<boolean>
   /** The participants of a transaction of another definition, as far as these plans have their databases. */
   adopt?(round: Round, plans: readonly CommitPlan[]): Participants
 }

@@ -73,6 +73,8 @@ export interface BranchState {
   address?: string
   /** For a remote XA step: see `RemoteBranch.hashXaTarget`. */
   readonly targetHash?: string
+  /** For a local step that prepares: the `identify()` of the database in which it votes. */
+  databaseId?: string | undefined
   /** What the branch gets in place of the transaction's input. */
   input?: unknown
   /** A step of `each`. It is never called itself, and is `prepared` once its items are known. */
@@ -132,7 +134,8 @@ export function listBranches(steps: readonly BranchState[]): BranchState[] {
 }
 
 function withoutValues(step: BranchState) {
-  const { result, failed, input, isList, parent, item, joined, targetHash, ...shown } = step
+  const { result, failed, input, isList, parent, item, joined, targetHash, databaseId, ...shown } =
+    step
   return shown
 }
 

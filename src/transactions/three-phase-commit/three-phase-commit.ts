@@ -17,7 +17,7 @@ import { adoptedParticipants } from '../two-phase-commit/adopted-branches.ts'
 import { branchParticipants } from '../two-phase-commit/branches.ts'
 import { createRecoveryScan } from '../two-phase-commit/recovery.ts'
 import { Resources, type Step, stepNames } from '../two-phase-commit/resources.ts'
-import { agree } from '../two-phase-commit/termination.ts'
+import { agree, showsCommit } from '../two-phase-commit/termination.ts'
 import type { Atomic } from '../two-phase-commit/two-phase-commit.ts'
 
 export interface ThreePhaseOptions<Input> extends TransactionOptions<Input> {
@@ -103,6 +103,8 @@ export function threePhaseCommit(
           },
         }),
         stores: () => resources.stores(),
+        databaseIds: () => resources.databaseIds,
+        showsCommit: (state) => showsCommit(node.namespace, state, resources.stores()),
         adopt: adoptedParticipants,
         recover: createRecoveryScan(resources, (xid) =>
           agree(resources.stores(), resources.keyOf(xid), 'rolled-back'),

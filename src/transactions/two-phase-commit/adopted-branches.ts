@@ -8,7 +8,7 @@ import type { CommitPlan, Participants, StepStore } from '../coordinator/protoco
 import type { Round } from '../coordinator/round.ts'
 import { type BranchState, isDeclared } from '../coordinator/state.ts'
 import { branchPrefix, branchSuffix, labelOf } from './resources.ts'
-import { agree, hasCommitted, probeBranch } from './termination.ts'
+import { agree, hasCommitted, hasMoved, probeBranch } from './termination.ts'
 
 export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]): Participants {
   const { state, node } = round
@@ -92,10 +92,10 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
       const step = round.step(index)
       if (step === last) return outcome
       if (!local.includes(step)) return block(step)
-      const store = await locate(
-        step,
-        outcome === 'rolled-back' && step.status !== 'prepared' ? storeOfSameName(step) : undefined,
-      )
+      const mayLackTrace = outcome === 'rolled-back' && step.status !== 'prepared'
+      const named = mayLackTrace ? storeOfSameName(step) : undefined
+      const store = await locate(step, named)
+      if (store === named && (await hasMoved(step, store, keyOf(step)))) return block(step)
       return store.prepares
         ? store.finish({ key: keyOf(step), label: labelOf(round.id) }, outcome)
         : outcome

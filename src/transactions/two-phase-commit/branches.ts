@@ -2,12 +2,13 @@
  * The branches of one transaction. They work one after the other, so all transactions of a name take their locks in
  * the same order. A remote one prepares in its turn, and the local ones then prepare at once.
  */
+import { ConfigurationError } from '../../errors.ts'
 import type { Branch, BranchOutcome, BranchStore } from '../../ports/database-store.ts'
 import type { Participants } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
 import { voteStep } from '../coordinator/step-branches.ts'
 import { branchSuffix, type Resource, type Resources } from './resources.ts'
-import { hasCommitted, probeBranch } from './termination.ts'
+import { hasCommitted, hasMoved, probeBranch } from './termination.ts'
 
 interface OpenBranch {
   branch?: Branch<unknown>
@@ -52,6 +53,12 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[positionOf(index)] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open.get(index) ?? {}
+    const step = round.step(index)
+    if (!open.has(index) && (await hasMoved(step, store, idOf(index).key))) {
+      throw new ConfigurationError(
+        `step "${step.name}" ran in another database than it has now, and may be prepared there. Start a process with that database, or skip the step once it is parked`,
+      )
+    }
     if (branch?.hasEnded?.()) round.markEndedByStep(index)
     // If this fails, `store.finish` below tries on another connection, and its failure is reported.
     if (

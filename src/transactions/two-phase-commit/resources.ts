@@ -10,11 +10,13 @@ import { requireHandler, shownValue } from '../../ports/arguments.ts'
 import type {
   BranchDatabase,
   BranchId,
+  BranchNotes,
   BranchStore,
   LastResource,
 } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { isShardView } from '../../primitives/join/shard-access.ts'
 import { callMsDefault } from '../coordinator/round.ts'
 import type { CommitState } from '../coordinator/state.ts'
 import type { Answer, StepContext } from '../steps/step.ts'
@@ -46,6 +48,8 @@ export class Resources {
   readonly name: string
   readonly preparing: Resource<BranchStore<unknown>>[] = []
   last: Resource<LastResource<unknown>> | undefined
+  /** Of `preparing`, after `check`. */
+  databaseIds: readonly (string | undefined)[] = []
   readonly #prefix: string
   readonly #callMs: number
 
@@ -73,6 +77,8 @@ export class Resources {
         `has the database ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
       )
     }
+    if (isShardView(database))
+      throw invalidStep('has the pool of shards, which cannot prepare; expected one database')
     if (this.last !== undefined) {
       throw invalidStep(
         'comes after a database without prepared transactions; expected one such at most, as the last step',
@@ -101,6 +107,7 @@ export class Resources {
   async check(): Promise<void> {
     await this.node.nameClaims?.claim('atomic commit', this.name)
     await Promise.all(this.stores().map((store) => store.check()))
+    this.databaseIds = await Promise.all(this.preparing.map(({ store }) => databaseIdOf(store)))
   }
 
   /** Returns the key of the records about the whole transaction. */
@@ -112,6 +119,10 @@ export class Resources {
     return { key: this.keyOf(state.xid) + branchSuffix(state, index), label: labelOf(id) }
   }
 }
+
+/** Shortened, because each record stores it. */
+export const databaseIdOf = async (store: BranchNotes): Promise<string | undefined> =>
+  (await store.identify?.())?.slice(-12)
 
 export const branchPrefix = (namespace: string, name: string, version: number): string =>
   `hf-${bytesToHex(sha256(utf8ToBytes(`${namespace}/${name}@${version}`))).slice(0, 16)}-`

@@ -4,7 +4,10 @@
 import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { BranchNotes, BranchOutcome } from '../../ports/database-store.ts'
+import { queuedXid } from '../coordinator/phases.ts'
 import type { StepStore } from '../coordinator/protocol.ts'
+import type { BranchState, CommitState } from '../coordinator/state.ts'
+import { branchPrefix, branchSuffix, databaseIdOf } from './resources.ts'
 
 /**
  * Whether a database has committed its branch, or holds a decision to commit.
@@ -42,6 +45,36 @@ export async function probeBranch(
   } catch {
     return 'unknown' // `hasCommitted` reports the outage
   }
+}
+
+/** Whether the step voted in another database. This one would acknowledge the rollback of a branch that it never had. */
+export async function hasMoved(
+  { databaseId }: BranchState,
+  store: StepStore,
+  key: string,
+): Promise<boolean> {
+  if (databaseId === undefined || databaseId === (await databaseIdOf(store))) return false
+  // The id changes if the marker table is emptied.
+  return (
+    !store.prepares ||
+    (!(await store.prepared()).some((id) => id.key === key) &&
+      (await store.read?.(key)) === undefined)
+  )
+}
+
+/**
+ * Whether a database shows a commit, which only a restored record can lack. It ignores the databases that do not respond.
+ */
+export function showsCommit(
+  namespace: string,
+  state: CommitState,
+  stores: readonly StepStore[],
+): Promise<boolean> {
+  const key = branchPrefix(namespace, state.name, state.version) + (state.xid ?? queuedXid(state))
+  const places = stores.flatMap((store, at) =>
+    [key, key + branchSuffix(state, at)].map((id) => [store, id] as const),
+  )
+  return hasCommitted(places, async () => true)
 }
 
 /**

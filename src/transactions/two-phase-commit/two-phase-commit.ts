@@ -25,6 +25,7 @@ import { branchParticipants } from './branches.ts'
 import { lastResourceArbiter } from './last-resource.ts'
 import { createRecoveryScan } from './recovery.ts'
 import { type AtomicStep, Resources, type Step, stepNames } from './resources.ts'
+import { showsCommit } from './termination.ts'
 
 /** `Input` is what `run` takes, and `Seen` is what the steps get. */
 export interface Atomic<Input, Results, Seen = Input>
@@ -152,6 +153,8 @@ export function twoPhaseCommit(
           arbiter: lastResourceArbiter(resources, round),
         }),
         stores: () => resources.stores(),
+        databaseIds: () => resources.databaseIds,
+        showsCommit: (state) => showsCommit(node.namespace, state, resources.stores()),
         adopt: adoptedParticipants,
         recover: createRecoveryScan(resources),
       }

@@ -71,6 +71,7 @@ export class BankModel {
           prepares: true,
           check: async () => {},
           forget: async () => {},
+          identify: async () => this.name,
           read: (key) => call(undefined, () => this.#notes.get(key)),
           note: (key, value) => call('note', () => this.#note(key, value)),
           finish: (id, outcome) => call('finish', () => this.finish(id.key, outcome)),

@@ -6,6 +6,7 @@ import { sleep } from '../../../src/runtime/sleep.ts'
 import type { SyncSqlite } from '../../../src/runtime/sqlite/sqlite.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { findTransactions, remoteBranch, twoPhaseCommit } from '../../../src/transactions/index.ts'
+import { BankModel } from '../../scenarios/commit/bank-model.sim.ts'
 import {
   type Bank,
   banksOf,
@@ -290,4 +291,41 @@ it(
     await sleep(node.runtime.timers, 5_000)
     expect(await next.find(id)).toMatchObject({ status: 'parked' })
   }),
+)
+
+it.each([1, 2])(
+  'without a decision, version %i does not roll a step back in a database that has taken its name',
+  (version) =>
+    withNode(async (context) => {
+      const { node, another } = context
+      const { banks, pass, prepared, view } = await interrupted(
+        context,
+        'two-phase',
+        'before target prepare',
+      )
+      const moved = new BankModel('moved', () => node.runtime.clock.monotonicMs())
+      release(node, 'two-phase', version)
+        .step('source', { database: moved.database(async () => {}), run() {} })
+        .step('target', stepOn(banks[1]))
+      await node.start()
+      while ((await view())?.status === 'running') await pass(5_000)
+      expect(await view()).toMatchObject({ status: 'parked' })
+      await node.stop()
+      const old = another()
+      const end = await transfers(old, 'two-phase', banks).run({ id }, { id })
+      expect([end.status, prepared()]).toEqual(['rolled-back', 0])
+      await old.stop()
+    })(),
+)
+
+it.each([
+  ['before source finish', false, 'committed'],
+  ['before target prepare', true, 'rolled-back'],
+] as const)('lost %s, with a copy of the log: cancel returns %s', (at, isCancelled, status) =>
+  withNode(async (context) => {
+    const { banks } = await interrupted(context, 'two-phase', at, 'before source prepare')
+    const transfer = transfers(context.node, 'two-phase', banks)
+    expect(await transfer.cancel(id, 'unwanted')).toBe(isCancelled)
+    expect(await transfer.run({ id }, { id })).toMatchObject({ status })
+  })(),
 )

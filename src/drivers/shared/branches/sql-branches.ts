@@ -72,6 +72,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   return {
     ...markers,
     prepares: true,
+    identify: openOnce(() => markers.note('identity', runtime.random.id('branch-database'))),
     async begin(id, isUrgent) {
       requireId(id)
       await markers.check()
