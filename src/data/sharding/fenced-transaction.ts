@@ -104,12 +104,13 @@ export function createPause(router: Router, signal?: AbortSignal): Pause {
   }
 }
 
-/** The work runs at most once. */
+/** The work runs at most once. @param onShard gets each shard that is tried, and the work runs in the last. */
 export async function fencedTransaction<Result>(
   router: Router,
   key: CanonicalKey,
   work: (tx: unknown) => Result | Promise<Result>,
   options: DatabaseTransactionOptions | undefined,
+  onShard?: (shard: Shard) => void,
 ): Promise<Result> {
   const { set } = router
   const { clock } = set.node.runtime
@@ -129,6 +130,7 @@ export async function fencedTransaction<Result>(
     const name = router.owners[bucket] ?? ''
     try {
       const shard = getShard(set, name)
+      onShard?.(shard)
       try {
         return await shard.database.transaction((tx) => {
           // SQLite ignores the option, so the work may write there.

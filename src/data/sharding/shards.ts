@@ -22,6 +22,7 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import { shardAccess, shardViews } from '../../primitives/join/shard-access.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { ReadWriteSplit } from '../read-write-split/read-write-split.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
@@ -244,10 +245,10 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   const methods = (requireOpen: () => void): Shards<Tx> => ({
     resharding,
     ...migrationMethods<Tx>(set, open, requireOpen),
-    pool: (options) => createShardPool<Tx>(set, open, options),
+    pool: (options) => asView(createShardPool<Tx>(set, open, options)),
     shard(key) {
       canonicalKey(key, anyText)
-      return {
+      return asView<ShardDatabase<Tx>>({
         dialect,
         table(table, tableKey) {
           const [first = '', ...others] = physicalTables(set, open.current, table, key, tableKey)
@@ -271,7 +272,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
             'a shard has no sessions, since its key can move; use transaction()',
           )
         },
-      }
+      })
     },
     async broadcast(work, options) {
       requireFunction('work', work)
@@ -299,7 +300,24 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
     open,
   )
   publishShards(set, open, resharding, part.signal)
+  shardAccess.set(part.methods, {
+    databases: [...set.shards.values()].map(({ database }) => database),
+    async transaction(key, work, options) {
+      const router = await open()
+      const canonical = canonicalKey(key as ShardKey, router.kinds)
+      let owner: Shard
+      const run = (tx: unknown) => work(tx, owner.database)
+      return fencedTransaction(router, canonical, run, options, (shard) => {
+        owner = shard
+      })
+    },
+  })
   return part
+}
+
+function asView<View extends object>(view: View): View {
+  shardViews.add(view)
+  return view
 }
 
 /** The physical tables that may have rows of the shard key, and of the table key if there is one. */

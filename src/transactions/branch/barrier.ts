@@ -5,23 +5,18 @@ import { checkResponse } from '../../errors/http-response.ts'
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isRefusal } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { migratedDatabase } from '../../primitives/join/run-alone.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notSynchronousError } from '../../runtime/sqlite/synchronous-work.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { isSqlConflict } from '../isolation/transaction.ts'
-import { participantSchema } from '../participant/marker-table.ts'
-import { createParticipant, type SyncTransaction } from '../participant/node-participant.ts'
+import type { Participant, SyncTransaction } from '../participant/node-participant.ts'
 import { runAsync, runSync, type Steps } from '../participant/savepoints.ts'
 import { createJoins, type Joins } from './joins.ts'
+import { isSynchronous, markerDatabases } from './marker-databases.ts'
 import type { AnyOptions, BranchExecutor, ReceivedCall } from './types.ts'
 
 /** A synchronous transaction cannot wait for a join. It rolls back, and runs again when the join has succeeded. */
 class JoinPending extends Error {}
-
-export const isSynchronous = ({ database }: AnyOptions): boolean =>
-  database.dialect === 'sqlite' && !database.allowsAsyncWork
 
 /** The result is the body of the response, so the caller would take these for a branch that changed nothing. */
 function requireSuccess(result: unknown): void {
@@ -44,10 +39,10 @@ export function barrierExecutor(
   options: AnyOptions,
   retainMs: number,
 ): BranchExecutor {
-  const { database, isolation = 'read committed', appliedRetainMs, ifNotApplied } = options
+  const { isolation = 'read committed', ifNotApplied } = options
   const isSync = isSynchronous(options)
   const run = isSync ? runSync : runAsync
-  const once = createParticipant(node, name, { retainMs, appliedRetainMs, schema: database.schema })
+  const databases = markerDatabases(node, name, options, retainMs)
 
   function* firstPhase(
     { call, context, input }: ReceivedCall,
@@ -80,7 +75,12 @@ export function barrierExecutor(
   }
 
   /** `tx` may be asynchronous, too. */
-  function* steps(received: ReceivedCall, tx: SyncTransaction, progress: Progress): Steps {
+  function* steps(
+    received: ReceivedCall,
+    tx: SyncTransaction,
+    once: Participant,
+    progress: Progress,
+  ): Steps {
     const { call, context, input, isInputValid } = received
     const { id } = context
     if (call.operation === 'try' || call.operation === 'action') {
@@ -101,21 +101,18 @@ export function barrierExecutor(
   }
 
   return {
-    async start() {
-      await once.start?.()
-      // On a synchronous connection, the first use creates the table.
-      if (!isSync) await ensureSchema(node, migratedDatabase(database), participantSchema)
-    },
+    start: databases.start,
     async execute(received) {
       const { signal } = received.context
       const progress: Progress = { joins: createJoins(node, received) }
       const retry = { name, attemptsMax: 20, signal, isConflict: isSqlConflict }
-      const work = (tx: unknown) => run(steps(received, tx as SyncTransaction, progress))
+      const work = (tx: unknown, once: Participant) =>
+        run(steps(received, tx as SyncTransaction, once, progress))
       for (;;) {
         const { refusal } = progress
         try {
           const [result] = (await retryConflicts(node, retry, () =>
-            database.transaction(work, { isolation, signal }),
+            databases.transaction(received, work, { isolation, signal }),
           )) as unknown[]
           return { status: 'done', result: throwIfRefusal(result) ?? undefined }
         } catch (error) {

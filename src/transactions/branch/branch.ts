@@ -12,6 +12,7 @@ import {
 } from '../../errors.ts'
 import type { SpanOptions } from '../../observability/observer.ts'
 import {
+  requireFunction,
   requireHandler,
   requireInteger,
   requireNode,
@@ -25,6 +26,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { parseWith, requireSchema } from '../../ports/schema.ts'
 import { isolations } from '../../ports/transaction.ts'
 import type { AsJson } from '../../ports/values/codec.ts'
+import { isShardView, shardAccess } from '../../primitives/join/shard-access.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type { BranchProtocol, BranchResponse } from '../../primitives/remote-branch/types.ts'
 import { trackInFlight } from '../../resilience/in-flight.ts'
@@ -35,8 +37,9 @@ import { problem, problemOf } from '../../services/http/problem.ts'
 import { type EndpointRequest, type EndpointResponse, httpEndpoint } from '../remote/endpoint.ts'
 import { type BranchCall, idHeader, parseHttpUrl, timeoutHeader } from '../remote/wire.ts'
 import { undecided } from '../steps/step-context.ts'
-import { barrierExecutor, isSynchronous } from './barrier.ts'
+import { barrierExecutor } from './barrier.ts'
 import { batchExecutor, isBatchDatabase } from './batches.ts'
+import { isSynchronous } from './marker-databases.ts'
 import type { AnyOptions, BatchBranchOptions, BranchOptions, LocalBranch } from './types.ts'
 import { xaExecutor } from './xa.ts'
 
@@ -44,6 +47,7 @@ const dayMs = 86_400_000
 const names = optionNames<AnyOptions>(
   {
     database: true,
+    shardKey: true,
     input: true,
     try: true,
     confirm: true,
@@ -120,11 +124,7 @@ export function branch(node: HoldfastNode, name: string, definition: object): Lo
     retainMs = 30 * dayMs,
     appliedRetainMs = retainMs,
   } = options
-  if (typeof database?.session !== 'function' && !isBatchDatabase(database)) {
-    throw new InvalidArgumentError(
-      `database of ${subject} is ${shownValue(database)}; expected postgres(pool), mysql(pool), mariadb(pool), sqlite(connection) or ormDatabase(orm)`,
-    )
-  }
+  requireDatabase(subject, options)
   const given = handlerNames.filter((handler) => options[handler] !== undefined)
   if (!/^(prepare|(try,confirm,cancel|run(,compensate)?)(,ifNotApplied)?)$/.test(given.join())) {
     throw new InvalidArgumentError(
@@ -148,6 +148,27 @@ export function branch(node: HoldfastNode, name: string, definition: object): Lo
   requireInteger(`appliedRetainMs of ${subject}`, appliedRetainMs, 1_000, 36_500 * dayMs)
   return node.part('branch', name, options, () =>
     createBranch(node, name, options, timeoutMs, retainMs),
+  )
+}
+
+function requireDatabase(subject: string, { database, shardKey, prepare }: AnyOptions): void {
+  const invalid = (found: string, expected: string) =>
+    new InvalidArgumentError(`database of ${subject} is ${found}; expected ${expected}`)
+  const isSharded = shardAccess.has(database)
+  if (prepare !== undefined && (isSharded || isShardView(database)))
+    throw invalid('sharded', 'one database for prepare, or the handlers try, confirm and cancel')
+  if (isSharded) {
+    requireFunction(`shardKey of ${subject}`, shardKey)
+    return
+  }
+  if (isShardView(database))
+    throw invalid('a pool or a key of shards', 'what shards() returns, with the option shardKey')
+  if (shardKey !== undefined)
+    throw invalid('not sharded', 'what shards() returns, because it has a shardKey')
+  if (typeof database?.session === 'function' || isBatchDatabase(database)) return
+  throw invalid(
+    shownValue(database),
+    'postgres(pool), mysql(pool), mariadb(pool), sqlite(connection), ormDatabase(orm) or shards(…)',
   )
 }
 

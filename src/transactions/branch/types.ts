@@ -2,6 +2,7 @@
  * A branch as its author writes it.
  */
 
+import type { ShardKey } from '../../data/sharding/shard-key.ts'
 import type { Refusal } from '../../errors.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
@@ -39,10 +40,17 @@ type SecondPhase<Input, Result, Tx> = (
   context: BranchContext<Tx> & { readonly result: StoredResult<Exclude<Result, Refusal>> },
 ) => unknown
 
+/** What `shards()` returns. */
+interface ShardedDatabase<Tx> {
+  shard(key: ShardKey): Database<Tx>
+}
+
 /** Give `try`, `confirm` and `cancel`; or `run`, with or without `compensate`; or `prepare`. */
 export interface BranchOptions<Input, Result, Tx> extends Omit<ParticipantOptions, 'database'> {
-  /** `postgres(pool)`, `mysql(pool)`, `mariadb(pool)`, `ormDatabase(orm)`, or `sqlite(connection)` with synchronous handlers. */
-  readonly database: Database<Tx>
+  /** `postgres(pool)`, `mysql(pool)`, `mariadb(pool)`, `ormDatabase(orm)`, `sqlite(connection)` with synchronous handlers, or `shards(…)`. */
+  readonly database: Database<Tx> | ShardedDatabase<Tx>
+  /** With `shards(…)`: the shard key of the rows that the handlers write. It must never change for an input. */
+  readonly shardKey?: (input: Input) => ShardKey
   /** A Standard Schema, which validates the input before each handler. */
   readonly input?: Schema<Input>
   /** For TCC: reserves. The result is stored as JSON, at most 65_536 characters. */
@@ -90,7 +98,10 @@ export interface LocalBranch<Input = unknown, Result = unknown> extends HttpEndp
   readonly rpc: (call: BranchCall<Input>) => Promise<BranchResponse<Result>>
 }
 
-export type AnyOptions = BranchOptions<unknown, unknown, unknown>
+export type AnyOptions = BranchOptions<unknown, unknown, unknown> & {
+  /** With `shardKey`, it is only the key of `shardAccess`. */
+  readonly database: Database<unknown>
+}
 
 export interface ReceivedCall {
   readonly call: BranchCall

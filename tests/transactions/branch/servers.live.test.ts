@@ -3,6 +3,7 @@ import { json } from 'node:stream/consumers'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { byHash, shards } from '../../../src/data/index.ts'
 import { mariadb } from '../../../src/drivers/mariadb/index.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { refuse } from '../../../src/errors.ts'
@@ -17,7 +18,7 @@ import {
   postgresServer,
 } from '../../../src/testing/engines/index.ts'
 import { until } from '../../../src/testing/engines/until.ts'
-import { branch, remoteBranch } from '../../../src/transactions/index.ts'
+import { branch, remoteBranch, twoPhaseCommit } from '../../../src/transactions/index.ts'
 import { caller, listen } from './fixture.ts'
 
 interface Tx {
@@ -102,6 +103,51 @@ function postgresCases(server: () => EngineServer): void {
     )
     await xa('action', 'a', 1)
     expect([await xa('commit', 'a'), await balance()]).toEqual(['done', 1])
+  })
+
+  it('on shards, a marker is in the schema of its key and moves with it', async () => {
+    const schemaOf = async (schema: string) => {
+      const options = `-c search_path=${schema}`
+      const pool = new pg.Pool({ connectionString: server().url, options }).on('error', () => {})
+      onTestFinished(() => pool.end())
+      await pool.query(`CREATE SCHEMA ${schema}; CREATE TABLE holds (sku INT PRIMARY KEY)`)
+      return postgres(pool, { schema: `${schema}_holdfast` })
+    }
+    const databases = { east: await schemaOf('east'), west: await schemaOf('west') }
+    const node = holdfast({ namespace: 'sharded', otherwise: databases.east, observe: [] })
+    onTestFinished(() => node.stop())
+    const placement = byHash({ buckets: 2 })
+    const shop = shards(node, 'shop', { databases, placement, tables: { holds: 'sku' } })
+    const released: unknown[] = []
+    const hold = branch(node, 'hold', {
+      database: shop,
+      shardKey: (sku: number) => sku,
+      try: async (sku, { tx }) => void (await tx.query('INSERT INTO holds VALUES ($1)', [sku])),
+      confirm() {},
+      cancel: (sku) => released.push(sku),
+    })
+    await node.start()
+    const send = statusOf(caller(node, remoteBranch(hold)))
+    const skus = [0, 1, 2, 3]
+    for (const sku of skus) await send('try', `g${sku}`, sku)
+    for (const name of ['west', 'east']) {
+      const end = await shop.resharding.run({ databases: [name] }, { id: name })
+      expect(end).toMatchObject({ status: 'committed' })
+      for (const sku of skus) await send('cancel', `g${sku}`, sku)
+    }
+    expect(released).toEqual(skus)
+
+    const run = () => {}
+    const database = postgres(shop.pool())
+    expect(() => branch(node, 'pool', { database, run })).toThrow('with the option shardKey')
+    const commit = twoPhaseCommit(node, 'pool', { version: 1 })
+    expect(() => commit.step('a', { database, run })).toThrow('cannot prepare')
+    const [east, west, again] = await Promise.all(
+      [databases.east, databases.west, databases.east].map((one) =>
+        one.branches(node.runtime).identify?.(),
+      ),
+    )
+    expect([east === west, east === again]).toEqual([false, true])
   })
 
   it('reports the commit of a branch whose marker is in another schema', async () => {

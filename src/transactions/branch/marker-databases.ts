@@ -1,0 +1,141 @@
+/**
+ * Where the markers of a branch are: in its only database, or in the shard of each input's key. A resharding copies them with
+ * the rows.
+ */
+import { ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import { isMissingTable } from '../../primitives/join/join.ts'
+import { migratedDatabase, runAlone } from '../../primitives/join/run-alone.ts'
+import { textOf } from '../../primitives/join/runner.ts'
+import { type ShardAccess, shardAccess } from '../../primitives/join/shard-access.ts'
+import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { inSchema } from '../../runtime/text/sql-schema-names.ts'
+import { participantSchema } from '../participant/marker-table.ts'
+import { createParticipant, type Participant } from '../participant/node-participant.ts'
+import type { AnyOptions, ReceivedCall } from './types.ts'
+
+export interface MarkerDatabases {
+  start(): Promise<void>
+  /** @returns what the work returns, or `[]` for a rollback that has no shard and nothing to undo. */
+  transaction(
+    received: ReceivedCall,
+    work: (tx: unknown, participant: Participant) => unknown,
+    options: DatabaseTransactionOptions,
+  ): Promise<unknown>
+}
+
+type Open = OpenOnce<Participant>
+
+/** How long the start waits for a shard that does not respond. */
+const startMs = 5_000
+
+export function isSynchronous({ database }: Pick<AnyOptions, 'database'>): boolean {
+  const [first = database] = shardAccess.get(database)?.databases ?? []
+  return first.dialect === 'sqlite' && !first.allowsAsyncWork
+}
+
+export function markerDatabases(
+  node: HoldfastNode,
+  name: string,
+  options: AnyOptions,
+  retainMs: number,
+): MarkerDatabases {
+  const { database, appliedRetainMs } = options
+  const opener = (one: Database<unknown>): Open =>
+    openOnce(async () => {
+      const retention = { retainMs, appliedRetainMs, schema: one.schema }
+      const participant = createParticipant(node, name, retention)
+      await participant.start?.()
+      // On a synchronous connection, the first use creates the table.
+      if (!isSynchronous(options))
+        await ensureSchema(node, migratedDatabase(one), participantSchema)
+      return participant
+    })
+  const shards = shardAccess.get(database)
+  if (shards !== undefined) {
+    const openers = new Map(shards.databases.map((one) => [one, opener(one)]))
+    return shardedMarkers(node, name, options, shards, openers)
+  }
+  const open = opener(database)
+  return {
+    start: async () => void (await open()),
+    transaction: (_, work, settings) =>
+      database.transaction((tx) => work(tx, open.current as Participant), settings),
+  }
+}
+
+function shardedMarkers(
+  node: HoldfastNode,
+  name: string,
+  { shardKey }: AnyOptions,
+  shards: ShardAccess,
+  openers: ReadonlyMap<Database<unknown>, Open>,
+): MarkerDatabases {
+  /** Other shards can have an older copy of a marker, so the latest state counts. */
+  async function isApplied(id: string): Promise<boolean> {
+    const text = 'SELECT state FROM holdfast_effects WHERE scope = ? AND id = ?'
+    const reads = shards.databases.map((one) =>
+      runAlone(one, inSchema(text, one.schema), `${node.namespace}/${name}`, id).catch((error) =>
+        isMissingTable(error) ? [] : Promise.reject(error),
+      ),
+    )
+    const states = (await Promise.all(reads)).flat().map(({ state }) => textOf(state))
+    return !states.includes('undone') && states.some((state) => /applied|confirmed/.test(state))
+  }
+
+  /** An input without a valid key cannot have been applied, unless a deploy has changed the schema or `shardKey`. */
+  async function withoutShard({ call, context }: ReceivedCall, cause: unknown): Promise<[]> {
+    if (await untilAborted(isApplied(context.id), context.signal)) {
+      const message = `"${context.id}" was applied, but its input now has no valid shard key`
+      throw new InvalidArgumentError(message, { cause })
+    }
+    if (call.operation === 'cancel' || call.operation === 'compensate') return []
+    throw cause
+  }
+
+  const transaction: MarkerDatabases['transaction'] = async (received, work, settings) => {
+    let key: unknown
+    try {
+      key = shardKey?.(received.input())
+    } catch (cause) {
+      return withoutShard(received, cause)
+    }
+    let open: Open | undefined
+    let hasRun = false
+    function begin(tx: unknown, database: Database<unknown>): unknown {
+      open = openers.get(database)
+      if (open?.current === undefined) return undefined
+      hasRun = true
+      return work(tx, open.current)
+    }
+    try {
+      const result = await shards.transaction(key, begin, settings)
+      if (hasRun) return result
+    } catch (error) {
+      const isInvalid = !open && isHoldfastError(error) && error.code === 'invalid-argument'
+      if (isInvalid && !('shard' in error.details)) return withoutShard(received, error)
+      throw error
+    }
+    // The shard was down at the start, and its table cannot be created inside a transaction.
+    await untilAborted((open as Open)(), settings.signal)
+    return transaction(received, work, settings)
+  }
+
+  return {
+    transaction,
+    async start() {
+      const failures: unknown[] = []
+      const attempts = [...openers.values()].map((open) =>
+        open().catch((error) => failures.push(error)),
+      )
+      await settledWithin(node.runtime.timers, startMs, Promise.all(attempts))
+      // The requests for a shard that is down try again, and report it.
+      const misconfigured = failures.find((error) => error instanceof ConfigurationError)
+      if (misconfigured !== undefined) throw misconfigured
+    },
+  }
+}
