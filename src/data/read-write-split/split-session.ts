@@ -11,6 +11,7 @@ import {
   changesOfSet,
   evaluateSettings,
   noSettings,
+  queryWithSettings,
   type Settings,
   withSettings,
 } from '../sql/pool/settings.ts'
@@ -27,6 +28,9 @@ interface Held extends DatabaseSession<unknown> {
   isStateful: boolean
   locks: number
 }
+
+const readOnly: Settings = new Map([['transaction_read_only', "'on'"]])
+const readOnlyViolation = '25006'
 
 export class SplitSession implements PoolSession {
   readonly #reads: ReplicaReads
@@ -64,7 +68,7 @@ export class SplitSession implements PoolSession {
       throw unsupportedSql('This pool delivers no notifications', "Use the primary's own pool")
     if (this.#held === undefined && statements !== undefined) {
       if (kinds.every((kind) => kind === 'read' || kind === 'call'))
-        return this.#read(request, kinds.includes('call'))
+        return this.#read(request, kinds.includes('call') || kinds.length > 1)
       if (kinds[0]?.startsWith('follow-up')) {
         throw unsupportedSql(
           'The statement depends on the connection of an earlier one',
@@ -105,9 +109,20 @@ export class SplitSession implements PoolSession {
       }),
       onPrimary: () =>
         this.#onPrimary((held) =>
-          mayWrite ? this.#write(held, request, []) : this.#send(held.tx, request),
+          mayWrite ? this.#write(held, request, []) : this.#readOnPrimary(held, request),
         ),
     })
+  }
+
+  /** A view or an operator can hide a write, which later reads must see. */
+  async #readOnPrimary(held: Held, request: SqlRequest): Promise<SqlResult> {
+    if (this.#engine === 'mysql') return this.#send(held.tx, request)
+    try {
+      return await queryWithSettings('postgres', held.tx, readOnly, (tx) => this.#send(tx, request))
+    } catch (error) {
+      if (Object(error).code !== readOnlyViolation) throw error
+      return this.#write(held, request, [])
+    }
   }
 
   /** Returns `undefined` if the settings cannot be carried to other connections. */
