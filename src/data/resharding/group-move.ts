@@ -24,6 +24,7 @@ import { cleanUp } from './rows/row-delete.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { verify } from './rows/verification.ts'
 import { columnList, type Side } from './schema/schema.ts'
+import { waitForStandbys } from './standbys.ts'
 
 /** Its shards are fenced. */
 export interface Mover extends ShardSet, Pick<Layout, 'kinds'> {
@@ -141,6 +142,7 @@ async function moveGroup(
   )
   await catchUp(mover, copy)
   await verify(copy, () => catchUp(mover, copy))
+  await waitForStandbys(mover, target)
   await shrinkBacklog(mover, async () => {
     await syncAuxiliary(copy, relayMs)
     await catchUp(mover, copy)

@@ -56,7 +56,7 @@ export function schemaCases(fixture: Fixture): void {
   })
 
   it.runIf(engine === 'mysql')(
-    'OR-4: a negative zero moves, and so does a DECIMAL in JSON unless it would lose digits',
+    'OR-4: a negative zero moves, and so does a DECIMAL in JSON unless it would lose digits, but no date',
     async () => {
       const { a, start } = await moving(
         fixture,
@@ -70,6 +70,9 @@ export function schemaCases(fixture: Fixture): void {
       const remedy = 'UPDATE points SET doc = CAST(doc AS CHAR)'
       await expectRefused(/DECIMAL.*SET doc = CAST\(doc AS CHAR\)/)
       await a.ask(remedy)
+      await a.ask("UPDATE points SET doc = JSON_ARRAY(DATE '2024-01-15') WHERE user_id = 2")
+      await expectRefused(/date.*SET doc = CAST\(doc AS CHAR\)/)
+      await a.ask(`${remedy} WHERE user_id = 2`)
       await (await start()).expectMoved()
     },
   )

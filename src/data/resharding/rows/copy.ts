@@ -64,11 +64,11 @@ export function selectKeys(
   }
 }
 
-/** MySQL keeps a DECIMAL in a document, but reads every fraction in a text as a double. */
+/** MySQL keeps the type of a DECIMAL or a date in a document, but its text has only doubles and strings. */
 function jsonHint({ shard, schema }: Side, table: string): string {
   const column = schema.catalog.get(table)?.find(({ type }) => type === 'json')?.name
   if (shard.dialect.name !== 'mysql' || column === undefined) return ''
-  return `; if a JSON column has DECIMAL values, first turn them into doubles, as with UPDATE ${table} SET ${column} = CAST(${column} AS CHAR)`
+  return `; if a JSON column has DECIMAL, date or binary values, first turn them into doubles and strings, as with UPDATE ${table} SET ${column} = CAST(${column} AS CHAR)`
 }
 
 export const changedByTargetError = ({ target }: CopyContext, table: string): Error =>

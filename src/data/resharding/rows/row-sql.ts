@@ -43,9 +43,9 @@ function mysqlLiteral(column: string, type: string): string {
   if (type.startsWith('bit')) return unlessNull(`CONCAT(${column} + 0)`)
   const text = (value: string): string =>
     unlessNull(`CONCAT('_utf8mb4 x''', HEX(CONVERT(${value} USING utf8mb4)), '''')`)
-  // The target reads the DECIMAL 1.50 as the double 1.5. If that loses digits, the checksums differ.
+  // The target reads the DECIMAL 1.50 as the double 1.5. If that loses digits, or the type of a date, the space makes the checksums differ.
   const reread = `CAST(CONVERT(${column} USING utf8mb4) AS JSON)`
-  if (type === 'json') return text(`IF(${reread} = ${column}, ${reread}, ${column})`)
+  if (type === 'json') return text(`IF(${reread} = ${column}, ${reread}, CONCAT(${column}, ' '))`)
   if (/^(\w*char|\w*text|enum|set|uuid|inet\d)\b/.test(type)) return text(column)
   return unlessNull(`CONCAT('x''', HEX(${column}), '''')`)
 }
