@@ -269,7 +269,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
         },
         async session() {
           throw new CapabilityMissingError(
-            'a shard has no sessions, since its key can move; use transaction()',
+            'a shard has no sessions, since its key can move; use transaction(), or for flow.transaction an ormDatabase() on an atomic pool',
           )
         },
       })

@@ -18,10 +18,17 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { locksOwnRows, withoutSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import type { AsyncRunner, StatementRunner } from './runner.ts'
 import { statementRunner } from './statement-runner.ts'
+
+/** The connections that `shard(key).transaction()` has lent. Which database they lead to depends on the key. */
+export const shardConnections: WeakSet<object> = processWide(
+  'join.shardConnections',
+  () => new WeakSet(),
+)
 
 /**
  * Runs a generator of statements in the transaction. It returns a promise only if the client is asynchronous.

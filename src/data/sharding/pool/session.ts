@@ -246,7 +246,8 @@ async function executeQuery(
 
 /**
  * Holdfast's tables are in the default database, like all that are not sharded. Without two-phase commits that would exclude
- * them from a key's transaction, so markers and outbox rows then stay with the key, as in `shard(key).transaction()`.
+ * them from a key's transaction, so markers then stay with the key, as in `shard(key).transaction()`. Outbox rows cannot, because a
+ * relay reads only one database.
  */
 async function executeOwn(
   session: SessionState,

@@ -112,7 +112,10 @@ function findFacts({ tree, text }: ParsedStatement): StatementFacts {
 const textAndComments = /'(?:[^'\\]|\\.)*'|\/\*.*?\*\/|--[^\n]*/gs
 const ownObject =
   /\b(?:(?:from|into|update|call)\s+(?:"[^"]+"\.|\w+\.)?(holdfast_\w+)(?![\w.])|(holdfast_\w+)\()/i
-const tableOfKey = /^holdfast_(effects|inbox|answer|outbox)$/
+const tableOfKey = /^holdfast_(effects|inbox|answer)$/
+/** On Postgres, the wait for a leased row. It must use the connection of the statement that tried to lock the row. */
+const rowWait =
+  /^(DO 'DECLARE saved text|SELECT 1 AS locked WHERE current_setting\('holdfast\.|SELECT pg_terminate_backend\(pid\) AS ended FROM pg_locks)/
 
 /**
  * Recognizes the statements with which Holdfast's features join a transaction. They are not parsed, because they have calls and
@@ -122,6 +125,8 @@ export function findOwnTable(
   set: ShardSet,
   text: string,
 ): { readonly name: string; readonly followsKey: boolean; readonly isWrite: boolean } | undefined {
+  if (rowWait.test(text)) return { name: 'lock', followsKey: true, isWrite: false }
+  if (text.startsWith('DO $holdfast$')) return { name: 'schema', followsKey: false, isWrite: true }
   if (!text.includes('holdfast_')) return undefined
   const code = text.replace(textAndComments, ' ')
   const [, table, name = table] = ownObject.exec(code) ?? []

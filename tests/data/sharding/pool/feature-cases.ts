@@ -7,9 +7,10 @@ import { Kysely, MysqlDialect, PostgresDialect, sql } from 'kysely'
 import { expect, it, onTestFinished } from 'vitest'
 import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { job } from '../../../../src/jobs/index.ts'
+import { job, workflow } from '../../../../src/jobs/index.ts'
 import { outbox, queue } from '../../../../src/messaging/index.ts'
-import { participant } from '../../../../src/transactions/index.ts'
+import { migrate } from '../../../../src/migrations/index.ts'
+import { ormDatabase, participant } from '../../../../src/transactions/index.ts'
 import { participantTables } from '../../../../src/transactions/participant/marker-table.ts'
 import { type PoolFixture, rowsOf } from './fixture.ts'
 import { nameOf, rename, script } from './transaction-cases.ts'
@@ -58,17 +59,12 @@ export function featureCases(fixture: PoolFixture): void {
     return { stock, mail, received, send: (tx, id) => events.send(tx, orders, id) }
   }
 
-  it.each([
-    ['atomic', 'a'],
-    ['pool', 'b'],
-  ] as const)('commits jobs, messages and markers through the %s, in %s', async (pool, name) => {
-    const { stock, mail, received, send } = await startNode(name)
+  it('commits jobs, messages and markers through an atomic pool', async () => {
+    const { stock, mail, received, send } = await startNode('a')
     const [user] = fixture.usersIn.b
-    for (const [client, transaction] of Object.entries(clients)) {
-      const id = `${pool} ${client}`
+    for (const [id, transaction] of Object.entries(clients)) {
       const place = (value) =>
-        transaction(fixture[pool], async (tx, run) => {
-          if (pool === 'pool') await run(`${nameOf(user)} FOR UPDATE`)
+        transaction(fixture.atomic, async (tx, run) => {
           await stock.apply(tx, id, async () => {
             await mail.beginIn(tx, value, { id })
             await send(tx, value)
@@ -82,13 +78,66 @@ export function featureCases(fixture: PoolFixture): void {
       expect(await rowsOf(fixture.pool, nameOf(user))).toEqual([{ name: id }])
       expect(JSON.stringify(await mail.wait(id))).not.toMatch(/undone|repeated/)
       await expect.poll(() => received.has(id), { timeout: 100_000 }).toBe(true)
-      await expect(transaction(fixture.pool, (tx) => send(tx, 'first'))).rejects.toThrow(
-        /First write a row/,
-      )
     }
-    expect(await script(fixture, (tx) => send(tx, 'outside'))(fixture[pool])).toEqual([
+    expect(await script(fixture, (tx) => send(tx, 'outside'))(fixture.atomic)).toEqual([
       expect.stringMatching(/no transaction/),
     ])
     expect(received.size).toBe(2)
+  })
+
+  it("keeps markers with the key in a plain pool, and refuses messages in the key's transaction", async () => {
+    const { stock, send } = await startNode('b')
+    const [user] = fixture.usersIn.b
+    const locked = (work) =>
+      clients.connection(fixture.pool, async (tx, run) => {
+        await run(`${nameOf(user)} FOR UPDATE`)
+        await work(tx, run)
+      })
+    for (const value of ['first', 'repeated'])
+      await locked((tx, run) => stock.apply(tx, 'plain', () => run(rename(user, value))))
+    expect(await rowsOf(fixture.pool, nameOf(user))).toEqual([{ name: 'first' }])
+    await expect(locked((tx) => send(tx, 'plain'))).rejects.toThrow(/holdfast_outbox.*atomic/)
+    await expect(
+      clients.connection(fixture.pool, (tx) => stock.apply(tx, 'early', () => {})),
+    ).rejects.toThrow(/First write a row/)
+  })
+
+  it.runIf(isPostgres)('refuses a job in a shard that only has the tables of jobs', async () => {
+    const { mail } = await startNode('a')
+    await migrate(fixture.definition.databases.b)
+    const begin = ([user]) => fixture.shop.shard(user).transaction((tx) => mail.beginIn(tx, user))
+    await expect(begin(fixture.usersIn.b)).rejects.toThrow('would never run')
+    expect(await mail.wait((await begin(fixture.usersIn.a)).id)).toMatchObject({
+      status: 'completed',
+    })
+  })
+
+  it('runs flow.transaction once through an atomic pool, which creates its table and waits for its row', async () => {
+    const { atomic, real, usersIn, node } = await fixture.open()
+    const Dialect = isPostgres ? PostgresDialect : MysqlDialect
+    const database = ormDatabase(
+      new Kysely({ dialect: new Dialect({ pool: atomic.pool ?? atomic }) }),
+    )
+    const [user] = usersIn.b
+    let attempts = 0
+    const credit = workflow(node, 'credit', {}, (_, flow) =>
+      flow.transaction('credit', database, async (tx) => {
+        await sql.raw(`UPDATE users SET email = concat(email, '+') WHERE id = ${user}`).execute(tx)
+        if (++attempts === 1) throw new Error('the first attempt fails')
+      }),
+    )
+    await node.start()
+    expect(await credit.wait((await credit.begin(null)).id)).toMatchObject({ status: 'completed' })
+
+    // A later attempt waits for any other transaction that has written the table.
+    attempts = 0
+    const other = await (isPostgres ? real.a.connect() : real.a.getConnection())
+    await other.query('BEGIN')
+    await other.query(`DELETE FROM holdfast_workflow_step WHERE ${isPostgres}`)
+    const ending = credit.wait((await credit.begin(null)).id).finally(() => other.query('ROLLBACK'))
+    expect(await ending.finally(() => other.release())).toMatchObject({ status: 'completed' })
+    expect(await rowsOf(real.b, `SELECT email FROM users WHERE id = ${user}`)).toEqual([
+      { email: `u${user}@example.com++` },
+    ])
   })
 }
