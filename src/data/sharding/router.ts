@@ -35,6 +35,8 @@ export interface Router {
   /** The types of the table key, for each table with table shards. */
   readonly tableKinds: ReadonlyMap<string, readonly KeyKind[]>
   readonly owners: readonly string[]
+  /** The physical tables, if the map has this table as a sharded one. */
+  storedTables(table: string): readonly string[]
   /** These two change when a range is split, so ask again for each attempt. */
   bucketOf(key: CanonicalKey): number
   allBuckets(): readonly number[]
@@ -53,7 +55,7 @@ const hopsMax = 100
 export function createRouter(set: ShardSet, { map, version }: StoredMap): Router {
   const owners = [...map.owners]
   const { views, refresh, confirm } = createViewCache(set)
-  const { holds, namesOf, cachedViews } = createLookup(owners, views)
+  const { holds, namesOf, findRival, cachedViews } = createLookup(owners, views)
   let { splits } = map
   const liveBuckets = () => [...owners.keys()].filter((bucket) => !isRetired(splits, bucket))
   let [bucketOf, allBuckets] = [bucketFinder(set.placement, splits), liveBuckets()]
@@ -108,6 +110,9 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     set,
     kinds: map.kinds,
     owners,
+    storedTables: (name) =>
+      map.tableShards?.find(({ table }) => table === name)?.names ??
+      map.tables.flatMap(([table, keys]) => (table === name && keys.length > 0 ? table : [])),
     cachedViews,
     confirm,
     tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
@@ -123,12 +128,32 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
         )
         const located = cachedViews(buckets)
         if (located !== undefined) return located
-        missing = buckets.filter((bucket) => !holds(bucket))
+        missing = buckets.every(holds) ? buckets : buckets.filter((bucket) => !holds(bucket))
       }
-      throw new UnavailableError(`no database of "${set.name}" holds bucket ${missing[0]}`)
+      throw notLocatedError(set, owners, missing, findRival(missing))
     },
     reload: async (error) => error instanceof RangeSplitError || reloadOnce(),
   }
+}
+
+/** A database that holds a bucket which belongs to another. */
+interface Rival {
+  readonly name: string
+  readonly bucket: number
+}
+
+function notLocatedError(
+  set: ShardSet,
+  owners: readonly string[],
+  [first]: readonly number[],
+  rival: Rival | undefined,
+): Error {
+  if (rival === undefined)
+    return new UnavailableError(`no database of "${set.name}" holds bucket ${first}`)
+  const { name, bucket } = rival
+  return new UnavailableError(
+    `"${name}" and "${owners[bucket]}" both hold bucket ${bucket} of "${set.name}", as after a failover or restore that lost a move; in the outdated database, delete the rows that have moved, set the state of their buckets in holdfast_shard_bucket to 'left' and their peer to the other database, and increment holdfast_shard.version`,
+  )
 }
 
 function createLookup(owners: readonly string[], views: ReadonlyMap<string, ShardView>) {
@@ -138,17 +163,26 @@ function createLookup(owners: readonly string[], views: ReadonlyMap<string, Shar
     const names = buckets.map((bucket) => owners[bucket] ?? '')
     return names.length === 1 ? names : [...new Set(names)]
   }
+  /** A read of both databases would have the bucket's rows twice. Usually one of the views is only out of date. */
+  function findRival(buckets: readonly number[]): Rival | undefined {
+    for (const name of namesOf(buckets)) {
+      const held = views.get(name)?.buckets
+      const bucket = buckets.find((at) => owners[at] !== name && isHeld(held?.get(at)))
+      if (bucket !== undefined) return { name, bucket }
+    }
+    return undefined
+  }
   /** The list of all buckets is one array until the map changes, so reads of all shards need not walk it. */
   const answers = new WeakMap<readonly number[], readonly ShardView[]>()
   function cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined {
     const earlier = answers.get(buckets)
     if (earlier?.every((view) => views.get(view.shard.name) === view)) return earlier
-    if (!buckets.every(holds)) return undefined
+    if (!buckets.every(holds) || (buckets.length > 1 && findRival(buckets))) return undefined
     const found = namesOf(buckets).map((name) => views.get(name) as ShardView)
     if (buckets.length > 1) answers.set(buckets, found)
     return found
   }
-  return { holds, namesOf, cachedViews }
+  return { holds, namesOf, findRival, cachedViews }
 }
 
 function createViewCache(set: ShardSet) {

@@ -12,7 +12,7 @@ import { enrol, ensureShardTables, findHoldings, isHeld, readHoldings } from './
 import type { Placement } from './placement.ts'
 import type { Shard } from './shard.ts'
 import { type CanonicalKey, type KeyKind, keyText } from './shard-key.ts'
-import { findSplits, isRetired, type Splits } from './split-ranges.ts'
+import { bucketFinder, findSplits, isRetired, type Splits } from './split-ranges.ts'
 import { anyExists, checkTableShards } from './table-checks.ts'
 import { describeRule, type StoredTableShards } from './table-shards.ts'
 
@@ -149,6 +149,13 @@ async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | und
     if (!map.isEnrolled) await shard.write(enrol(shard, map.placement, bucketsAt(map.owners, name)))
     await readHoldings(shard)
   }
+  const added = [...set.tables].filter(([table]) => !map.tables.some(([name]) => name === table))
+  await requirePlacedRows(
+    { ...set, tables: new Map(added) },
+    ownerShards(set, map),
+    map,
+    'shard an empty table instead, and copy the rows to it through the pool or shard(key)',
+  )
   const kept = map.tableShards?.filter(({ table }) => !changed.includes(table)) ?? []
   const tableShards = [...kept, ...(await checkAllTableShards(set, ownerShards(set, map), changed))]
   // The name of a table that has been split is free again.
@@ -225,7 +232,8 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
   const map = { format: 1, placement, kinds, tables, tableShards, isEnrolled } as const
   if (!isEnrolled) {
     const owners = set.placement.assign([...set.shards.keys()], [])
-    await requirePlacedRows(set, kinds, owners)
+    const advice = 'start with this database alone, then reshard'
+    await requirePlacedRows(set, [...set.shards.values()], { kinds, owners }, advice)
     if (set.guard !== false) await requireDistinctCounters(set, ownerShards(set, { owners }))
     return { ...map, owners, hasFullGuard: true }
   }
@@ -264,24 +272,20 @@ async function requireDistinctCounters(set: ShardSet, shards: readonly Shard[]):
  */
 async function requirePlacedRows(
   set: ShardSet,
-  kinds: readonly KeyKind[],
-  owners: readonly string[],
+  shards: readonly Shard[],
+  { kinds, owners, splits }: Pick<ShardMap, 'kinds' | 'owners' | 'splits'>,
+  advice: string,
 ) {
+  const bucketOf = bucketFinder(set.placement, splits)
   const isPageEnough =
-    (set.placement.isHashed || set.shards.size === 1) && !kinds.includes('lowercase')
-  for (const shard of set.shards.values()) {
+    (set.placement.isHashed || shards.length === 1) && !kinds.includes('lowercase')
+  for (const shard of shards) {
     for (const table of set.tables) {
       let keys: readonly CanonicalKey[] = []
       do {
         keys = await readKeys(shard, table, kinds, keys.at(-1))
-        const stray = keys.find((key) => owners[set.placement.bucketOf(key)] !== shard.name)
-        if (stray !== undefined)
-          throw misplacedError(
-            shard,
-            table[0],
-            stray,
-            'start with this database alone, then reshard',
-          )
+        const stray = keys.find((key) => owners[bucketOf(key)] !== shard.name)
+        if (stray !== undefined) throw misplacedError(shard, table[0], stray, advice)
       } while (!isPageEnough && keys.length === keysPerPage)
     }
   }

@@ -135,10 +135,12 @@ function perTableRequests(
     columns.map(({ path }) => path.at(-1)?.name.toLowerCase() ?? ''),
   )
   const nodes = descendants(tree)
+  const isShared = (call: string) =>
+    userFunctions.has(call) || (call === 'nextval' && set.guard !== false)
   const isLocal = (node: (typeof nodes)[number]) =>
     node.kind === 'table'
       ? node === table || set.broadcast.includes(node.name.name)
-      : node.kind !== 'variable' && !(node.kind === 'call' && userFunctions.has(node.name))
+      : node.kind !== 'variable' && !(node.kind === 'call' && isShared(node.name))
   if (!shardKey || assigned.some((column) => keys.includes(column)) || !nodes.every(isLocal))
     return undefined
   const qualifiers = nodes.flatMap((node) =>

@@ -11,6 +11,7 @@ import type { PhysicalDdl } from './ddl/context.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
 import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
+import { checkExistingRows } from './existing-rows.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
 import { logicalName } from './names.ts'
 import { applyChange, reportProgress, unfinishedError, wasRejected } from './recovery.ts'
@@ -55,6 +56,7 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
     !sql.at('drop', 'index')
   )
     requireDefaultDatabase(set)
+  await checkExistingRows(draft, ddl, expanded)
   return expanded.map(({ on, ...step }) => ({
     ...step,
     only: on === 'default' ? home.name : undefined,

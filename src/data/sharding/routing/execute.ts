@@ -8,6 +8,8 @@ import { loadParser } from '../../sql/syntax/parser.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
+import { ownerShards } from '../shard-map.ts'
+import { anyExists } from '../table-checks.ts'
 import { matchesOf, requireNoRelevance } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
 import { checkDefinitions } from './definitions.ts'
@@ -99,6 +101,7 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
   const other =
     plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
   if (other === undefined) {
+    await requireNotSharded(call)
     await requireLocalEffects(call)
     return access.unsharded(
       asWritten(call),
@@ -112,6 +115,23 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     `The statement combines the ${other.kind} table ${other.table} with ${name ?? `a table in ${plan.functions[0]}()`}, which is in only one database`,
     `${separately}, or list that table in "tables" or "broadcast"`,
   )
+}
+
+/** The map keeps the name of a table that has been dropped, so the other databases decide. */
+async function requireNotSharded({ access: { router }, plan }: RoutedCall): Promise<void> {
+  const { set } = router
+  for (const { kind, table, reference } of plan.sources) {
+    const qualifier = reference.schema?.name
+    const isElsewhere = qualifier !== undefined && !plan.schema.catalog.schemas.has(qualifier)
+    const stored = kind === 'unsharded' && !isElsewhere ? router.storedTables(table) : []
+    if (stored.length === 0) continue
+    const others = ownerShards(set, router).filter(({ name }) => name !== set.defaultDatabase)
+    if (await anyExists(others, stored))
+      throw unsupportedSql(
+        `Another process shards ${table}, so the default database has only some of its rows`,
+        'Add it to "tables" in this process too',
+      )
+  }
 }
 
 function executeFenced(call: RoutedCall): Promise<SqlResult> {

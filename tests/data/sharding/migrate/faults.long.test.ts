@@ -124,8 +124,11 @@ function postgresCases(migrated) {
     const { shop } = await migrated()
     const foreignKey = `DO $$ BEGIN ALTER TABLE "items" ADD CONSTRAINT "fk" FOREIGN KEY ("order_id") REFERENCES "public"."orders"("id");
       EXCEPTION WHEN duplicate_object THEN null; END $$;`
+    await shop.each(async (tx, { tables }) => {
+      for (const table of tables('orders')) await tx.query(`ALTER TABLE ${table} ADD n serial`)
+    })
     await shop.migrate(`CREATE TYPE "public"."State" AS ENUM ('new', 'old');
-      ALTER TABLE "public"."orders" ADD COLUMN "state" "public"."State" NOT NULL DEFAULT 'new', ADD "n" serial, ADD owner text;
+      ALTER TABLE "public"."orders" ADD COLUMN "state" "public"."State" NOT NULL DEFAULT 'new', ADD owner text;
       BEGIN; CREATE TYPE "State_new" AS ENUM ('new'); ALTER TABLE "orders" ALTER COLUMN "state" DROP DEFAULT;
       ALTER TABLE "orders" ALTER COLUMN "state" TYPE "State_new" USING ("state"::text::"State_new"); DROP TYPE "State"; COMMIT;
       ALTER TABLE "items" DROP CONSTRAINT "items_order_id_fkey"; ${foreignKey} ${foreignKey}

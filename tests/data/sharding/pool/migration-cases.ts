@@ -1,4 +1,8 @@
+import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { shards } from '../../../../src/data/index.ts'
+import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
+import { holdfast } from '../../../../src/index.ts'
 import { trigger } from '../../resharding/schema-cases.ts'
 import { allOrders, emptyShop, schema } from '../migrate/empty-shop.ts'
 import { type PoolFixture, range, rowsOf } from './fixture.ts'
@@ -123,6 +127,90 @@ export function migrationCases(fixture: PoolFixture): void {
   })
 }
 
+export function existingRowCases(fixture: PoolFixture): void {
+  const isPostgres = fixture.engine === 'postgres'
+
+  it('refuses a unique index over equal values in two shards, and a column that each would number', async () => {
+    const { shop, pool, same, refused, usersIn } = await fixture.open()
+    const [[inA], [inB]] = [usersIn.a, usersIn.b]
+    const rename = (id, name) => same('UPDATE users SET name = ? WHERE id = ?', [name, id])
+    await rename(inA, 'twin')
+    await rename(inB, isPostgres ? 'twin' : 'TWIN')
+    const index = 'CREATE UNIQUE INDEX by_name ON users'
+    for (const text of [
+      `${index} (name DESC)`,
+      'ALTER TABLE users ADD extra int, ADD CONSTRAINT by_name UNIQUE (name)',
+      `${index} ${isPostgres ? "(lower(name)) WHERE users.email <> ''" : '(name(9))'}`,
+    ])
+      await refused(text, /duplicate of .*name.* in users of "a" and users of "b"/)
+    for (const type of isPostgres
+      ? ['serial', 'int GENERATED ALWAYS AS IDENTITY', "int DEFAULT nextval('numbers')"]
+      : ['int AUTO_INCREMENT UNIQUE'])
+      await refused(`ALTER TABLE users ADD COLUMN n ${type}`, /values of n would repeat/)
+    if (isPostgres) {
+      await expect(
+        shop.migrate("CREATE SEQUENCE numbers; UPDATE orders SET cents = nextval('numbers')"),
+      ).rejects.toThrow('would repeat')
+      await pool.query(`CREATE UNIQUE INDEX some_names ON users (name) WHERE id <> ${inB}`)
+    }
+    await pool.query('CREATE UNIQUE INDEX both_columns ON users (name, email)')
+    for (const id of [inA, inB]) await rename(id, null)
+    await pool.query(`${index} (name)`)
+    await pool.query('ALTER TABLE users ADD serial int')
+  })
+
+  it.runIf(isPostgres)('lets USING cast a key, but not compute it', async () => {
+    const { pool, refused } = await fixture.open()
+    const retype = 'ALTER TABLE order_items ALTER COLUMN user_id TYPE bigint USING'
+    for (const value of ['user_id::bigint + 1', 'abs(user_id)', 'quantity', '0'])
+      await refused(`${retype} ${value}`, /may only cast/)
+    for (const value of ['("user_id"::text::bigint)', 'CAST(user_id AS bigint)'])
+      await pool.query(`${retype} ${value}, ALTER quantity TYPE int USING quantity * 1`)
+  })
+
+  it('refuses to shard a table with misplaced rows later, and to read it without its key', async () => {
+    const { definition, node, folder, real } = await fixture.open({
+      schema: ['CREATE TABLE visits (user_id int PRIMARY KEY)'],
+    })
+    function deploy(tables) {
+      const otherwise = sqlite(join(folder, 'node.db'))
+      const next = holdfast({ namespace: node.namespace, otherwise, observe: [] })
+      onTestFinished(() => next.stop({ drainMs: 0 }))
+      const pool = shards(next, 'shop', { ...definition, tables }).pool()
+      return () => rowsOf(pool, 'SELECT user_id FROM visits')
+    }
+    const withVisits = { ...definition.tables, visits: 'user_id' }
+    await real.a.query(`INSERT INTO visits VALUES ${range(8).map((id) => `(${id})`)}`)
+    await expect(deploy(withVisits)()).rejects.toThrow(/visits in "a" has rows.*an empty table/)
+    await real.a.query('DELETE FROM visits')
+    expect(await deploy(withVisits)()).toEqual([])
+    const readUnlisted = deploy(definition.tables)
+    await expect(readUnlisted()).rejects.toThrow('Another process shards visits')
+    await real.b.query('DROP TABLE visits')
+    expect(await readUnlisted()).toEqual([])
+  })
+
+  it('fails a read of all shards while two of them hold one bucket', async () => {
+    const { pool, real } = await fixture.open()
+    const [{ scope, bucket }] = await rowsOf(real.b, 'SELECT * FROM holdfast_shard_bucket')
+    const change = (text: string) =>
+      real.a.query(text).then(() => real.a.query('UPDATE holdfast_shard SET version = version + 1'))
+    const count = () =>
+      rowsOf(pool, 'SELECT id FROM users').then(
+        ({ length }) => length,
+        ({ message }) => message,
+      )
+    await change(
+      `INSERT INTO holdfast_shard_bucket (scope, bucket, state) VALUES ('${scope}', ${bucket}, 'owned')`,
+    )
+    await expect.poll(count, { timeout: 60_000 }).toMatch(/"a" and "b" both hold bucket/)
+    await change(
+      `UPDATE holdfast_shard_bucket SET state = 'left', peer = 'b' WHERE bucket = ${bucket}`,
+    )
+    expect(await count()).toBe(8)
+  })
+}
+
 export function sequenceCases(fixture: PoolFixture): void {
   it('refuses to generate ids with a later counter until it has offsets', async () => {
     const isPostgres = fixture.engine === 'postgres'
@@ -194,7 +282,7 @@ export function sequenceCases(fixture: PoolFixture): void {
 
   it.runIf(fixture.engine === 'postgres')('keeps the offsets of sequences', async () => {
     const { shop, pool } = fixture
-    await pool.query('ALTER TABLE users ADD number serial UNIQUE')
+    await shop.each((tx) => tx.query('ALTER TABLE users ADD number serial UNIQUE'))
     onTestFinished(() => pool.query('ALTER TABLE users DROP number'))
     const alter = 'ALTER SEQUENCE users_number_seq'
     const offset = (clause) =>

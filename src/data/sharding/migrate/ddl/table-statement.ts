@@ -1,6 +1,6 @@
 /** Repeats a statement about one table for each of its physical tables. */
 import { unsupportedSql } from '../../../sql/refusal.ts'
-import { isName, type TokenCursor } from '../../../sql/syntax/tokens.ts'
+import { isName, type Token, type TokenCursor } from '../../../sql/syntax/tokens.ts'
 import type { Identifier, Span } from '../../../sql/syntax/tree.ts'
 import { physicalName } from '../names.ts'
 import {
@@ -197,7 +197,7 @@ export class TableStatement {
       (sql.takeAny('to', 'as') || !(sql.isPostgres || sql.at('column')))
     ) {
       for (const table of [this.#table, readTable(this.#context, sql)]) requireRenamable(table)
-    } else if (action !== 'alter') this.#requireKeyKept(action)
+    } else this.#requireKeyKept(action)
     return true
   }
 
@@ -209,16 +209,33 @@ export class TableStatement {
     skipIfExists(sql)
     const column = sql.next().value
     const keys = [...(logicalTables.get(name) ?? []), ...(tableShards.get(name)?.keys ?? [])]
-    if (
-      kind === 'sharded' &&
-      keys.includes(column) &&
-      !(action === 'change' && sql.peek().value === column)
-    )
+    if (kind !== 'sharded' || !keys.includes(column)) return
+    if (action === 'alter' && computesValues(sql, column))
+      throw unsupportedSql(
+        `The rows of ${name} are placed by ${column}, so USING may only cast it`,
+        'Copy the rows to a new table with the new key',
+      )
+    if (action !== 'alter' && !(action === 'change' && sql.peek().value === column))
       throw unsupportedSql(
         `The rows of ${name} are placed by ${column}, so it cannot be dropped or renamed`,
         'Copy the rows to a new table with the new key',
       )
   }
+}
+
+/** Whether the rest of an ALTER COLUMN has a USING that is more than casts of the column. It leaves the cursor where it is. */
+function computesValues(sql: TokenCursor, column: string): boolean {
+  const { position } = sql
+  while (!sql.isDone && !sql.atAny(',', 'using')) sql.skip()
+  const start = sql.take('using') ? sql.position : undefined
+  while (!sql.isDone && !sql.at(',')) sql.skip()
+  const expression = sql.tokens.slice(start ?? sql.position, sql.position)
+  sql.position = position
+  const [first, ...rest] = expression.filter(({ key }) => !['(', ')', 'cast'].includes(key))
+  if (first === undefined) return false
+  const isPartOfCast = ({ type, key }: Token) =>
+    ['word', 'reserved', 'quoted', 'number'].includes(type) || ['::', '.'].includes(key)
+  return first.value !== column || !rest.every(isPartOfCast)
 }
 
 export function requireRenamable({ kind, name }: NamedTable): void {
