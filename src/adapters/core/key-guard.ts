@@ -36,7 +36,7 @@ interface FirstCaller {
 /** The longest response that an idempotency stores. */
 export const storedLengthMax = 65_536
 
-/** @param request what every retry has in common, whoever sends it. */
+/** @param request the parts of the request that do not depend on the caller. */
 export function withKeyGuard(
   run: Run,
   idempotency: Idempotency,
