@@ -26,6 +26,7 @@ export interface ReplicaRead<Result> {
 
 export interface ReplicaReads {
   readonly primary: Database<unknown>
+  readonly replicas: readonly Database<unknown>[]
   /** The sessions that keep a connection of the primary until they close, even while nobody uses them. */
   readonly pinned: Set<object>
   /** A connection of the primary. If pinned sessions may have filled its pool, it can be an extra one. */
@@ -51,7 +52,7 @@ const refreshMs = 100
 export function createReplicaReads(
   node: HoldfastNode,
   pool: ReplicaPool<unknown>,
-  { name, primary, queries }: PoolSettings<unknown>,
+  { name, primary, replicas, queries }: PoolSettings<unknown>,
   { fallbacks, readPosition }: { fallbacks: InFlight; readPosition(): Promise<Position> },
 ): ReplicaReads {
   const { runtime, observer } = node
@@ -117,7 +118,7 @@ export function createReplicaReads(
     })
   }
 
-  return { primary, ...primaryConnections(node, primary), ...writes, read }
+  return { primary, replicas, ...primaryConnections(node, primary), ...writes, read }
 }
 
 function primaryConnections({ runtime }: HoldfastNode, primary: Database<unknown>) {

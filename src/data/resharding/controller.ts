@@ -30,6 +30,7 @@ export interface ReshardingState {
   /** The placement that the caller passed. */
   readonly placement?: string
   readonly pauseMaxMs: number
+  readonly ignoreUnknownStandbys?: true
   /** For each bucket, its index in `databases`. */
   readonly goal: readonly number[]
   /** Only a process that has all of these may be the mover. */
@@ -91,7 +92,7 @@ export async function controlResharding(
       () => ownership.save(nextAttempt(ownership.state)),
       signal,
     )
-    const { split, pauseMaxMs } = ownership.state
+    const { split, pauseMaxMs, ignoreUnknownStandbys } = ownership.state
     const isRollback = ownership.outcome !== undefined
     if (!isRollback) await broadcastTo(set, ownership, names)
     if (split && !isRollback && !map.splits?.placements.includes(split.placements.at(-1) ?? '')) {
@@ -110,6 +111,7 @@ export async function controlResharding(
       signal,
       kinds: map.kinds,
       pauseMaxMs,
+      ignoreUnknownStandbys,
       bucketOf: bucketFinder(set.placement, map.splits),
       appShard: (name) => getShard(set, name),
       groupSize: Math.max(1, groupSizeMax >> overruns),
@@ -202,11 +204,11 @@ async function claimMap(set: ShardSet, ownership: Owned, signal: AbortSignal): P
     untilAborted(settleMigrations(set, [...map.owners, ...goalOf(ownership.state)]), signal)
   if (map.resharding === ownership.key) return settle().then(() => map)
   if (map.resharding !== undefined) throw new ConfigurationError(`${map.resharding} is under way`)
-  const { goal, split } = ownership.state
+  const { goal, split, ignoreUnknownStandbys } = ownership.state
   if (goal.length - (split?.parents.length ?? 0) !== map.owners.length)
     throw new ConfigurationError('another resharding has split ranges since this one began')
   const position = await settle()
-  await preflight(set, map, goalOf(ownership.state), split, signal)
+  await preflight(set, map, goalOf(ownership.state), split, { signal, ignoreUnknownStandbys })
   const claimed = { ...map, resharding: ownership.key }
   await replaceMap(set, ownership, claimed, version)
   const isUnchanged = await settle().then(

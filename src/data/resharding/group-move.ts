@@ -13,9 +13,8 @@ import {
   type Move,
   unfreeze,
 } from '../sharding/ownership.ts'
-import type { Shard, Steps } from '../sharding/shard.ts'
+import type { Steps } from '../sharding/shard.ts'
 import type { CanonicalKey } from '../sharding/shard-key.ts'
-import type { ShardSet } from '../sharding/shard-map.ts'
 import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
 import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
@@ -24,20 +23,17 @@ import { cleanUp } from './rows/row-delete.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { verify } from './rows/verification.ts'
 import { columnList, type Side } from './schema/schema.ts'
-import { waitForStandbys } from './standbys.ts'
+import { type StandbyContext, waitForCopies, waitForStandbys } from './standbys.ts'
 
 /** Its shards are fenced. */
-export interface Mover extends ShardSet, Pick<Layout, 'kinds'> {
+export interface Mover extends StandbyContext, Pick<Layout, 'kinds'> {
   /** The target database of each bucket. If it is empty, each bucket stays where it is. */
   readonly goal: readonly string[]
   readonly isRollback: boolean
   readonly pauseMaxMs: number
   /** How many buckets pause and switch together. */
   readonly groupSize: number
-  readonly signal: AbortSignal
   bucketOf(key: CanonicalKey): number
-  /** The database through the application's own role. */
-  appShard(name: string): Shard
   onMoved(buckets: number): Promise<void>
 }
 
@@ -70,8 +66,10 @@ export async function repeatThrottled(
   }
 }
 
-export const deleteMovedRows = (mover: Mover, side: Side): Promise<void> =>
-  repeatThrottled(mover, () => write(side, (isEnforced) => cleanUp(side, mover, isEnforced)))
+export async function deleteMovedRows(mover: Mover, side: Side): Promise<void> {
+  await waitForCopies(mover, side.shard)
+  await repeatThrottled(mover, () => write(side, (isEnforced) => cleanUp(side, mover, isEnforced)))
+}
 
 /** @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle. */
 function createThrottle(

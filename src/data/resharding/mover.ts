@@ -34,6 +34,7 @@ import { setMoving, transition } from './mover-fence.ts'
 import { withAllRowsVisible } from './rows/copy.ts'
 import { dropChanges } from './rows/row-copy.ts'
 import { readSide, requireMovable, requireSameSchema, type Side } from './schema/schema.ts'
+import { waitForStandbys } from './standbys.ts'
 
 function splitIntoGroups({ groupSize }: Mover, move: Move): readonly Move[] {
   return Array.from({ length: Math.ceil(move.buckets.length / groupSize) }, (_, at) => ({
@@ -77,6 +78,8 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
     }
     if (!mover.isRollback) await requireNoStrays(mover, withAllRowsVisible(source))
   }
+  // After this, no failover of a source can undo a move.
+  if (!mover.isRollback) for (const shard of shards) await waitForStandbys(mover, shard)
   for (const shard of shards) await finish(mover, shard)
   return { owners: await readOwners(shards) }
 }

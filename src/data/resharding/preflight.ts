@@ -18,6 +18,7 @@ import { read, withAllRowsVisible } from './rows/copy.ts'
 import { findLooseKeys, requireSameKey } from './rows/references.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { readSide, requireMovable, type Side } from './schema/schema.ts'
+import { requireKnownStandbys, type StandbyContext } from './standbys.ts'
 
 /**
  * Also enrols each new database as a shard without buckets.
@@ -28,8 +29,9 @@ export async function preflight(
   map: ShardMap,
   goal: readonly string[],
   split: SplitPlan | undefined,
-  signal: AbortSignal,
+  options: Pick<StandbyContext, 'signal' | 'ignoreUnknownStandbys'>,
 ): Promise<void> {
+  const { signal } = options
   const shards = [...new Set([...map.owners, ...goal])].map((name) => getShard(set, name))
   const sides: Side[] = []
   for (const shard of shards) {
@@ -38,6 +40,8 @@ export async function preflight(
     sides.push(await readSide(await openMoverShard(set, shard.name), set.tables))
   }
   requireMovable(sides)
+  const appShard = (name: string) => getShard(set, name)
+  for (const { shard } of sides) await requireKnownStandbys({ ...set, ...options, appShard }, shard)
   await requireSameShapes(set, shards)
   await requireSuccessor(set, goal)
   for (const side of sides)

@@ -5,6 +5,7 @@
 
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
 import {
+  requireBoolean,
   requireInteger,
   requireList,
   requireObject,
@@ -41,6 +42,12 @@ export interface ReshardingInput {
    * @defaultValue 1_000
    */
   readonly pauseMaxMs?: number
+  /**
+   * Moves rows although a database has standbys that are disconnected, or whose progress the mover cannot see. A failover to one
+   * of these can lose moved rows. The mover still waits for the others.
+   * @defaultValue false
+   */
+  readonly ignoreUnknownStandbys?: boolean
 }
 
 export type Resharding = Durable<ReshardingInput, End>
@@ -49,6 +56,7 @@ const inputNames = optionNames<ReshardingInput>({
   databases: true,
   placement: true,
   pauseMaxMs: true,
+  ignoreUnknownStandbys: true,
 })
 
 /** A started process takes a resharding sooner than this. */
@@ -180,7 +188,8 @@ const describeTarget = ({ databases, placement }: ReshardingState): string =>
 
 async function initialState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {
   requireObject('input of the resharding', input)
-  const { pauseMaxMs = 1_000 } = input
+  const { pauseMaxMs = 1_000, ignoreUnknownStandbys = false } = input
+  requireBoolean('ignoreUnknownStandbys', ignoreUnknownStandbys)
   requireList('databases of the resharding', input.databases, 64)
   for (const name of input.databases)
     requireOneOf('a database of the resharding', name, [...set.shards.keys()])
@@ -211,6 +220,7 @@ async function initialState(set: ShardSet, input: ReshardingInput): Promise<Resh
     },
     ...(placement.placement !== set.placement.placement && { placement: placement.placement }),
     ...(split && { split }),
+    ...(ignoreUnknownStandbys && { ignoreUnknownStandbys }),
     bucketsToMove: goal.filter(moves).length,
     bucketsMoved: 0,
     attempts: 0,

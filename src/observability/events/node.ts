@@ -78,6 +78,9 @@ export const node: Section = {
   reshardingUnclaimed: warn(
     '{name}: no process has taken the resharding "{id}"; call node.start() in one that has all its databases and tables',
   ),
+  reshardingStandbysUnchecked: warn(
+    '{name}: the resharding cannot see whether "{database}" has standbys, and a failover to one can lose moved rows; grant PROCESS, or list them in a readWriteSplit',
+  ),
   reshardingEnded: info('{name}: the resharding has ended as {status}[: {reason}]'),
   shardMigrationProgressed: info(
     '{name}: a migration has run {done} of {total} statements in "{database}"[, on {table}]',

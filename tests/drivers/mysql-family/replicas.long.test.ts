@@ -3,25 +3,11 @@ import { createPool } from 'mysql2/promise'
 import { describe, it } from 'vitest'
 import { mariadb } from '../../../src/drivers/mariadb/index.ts'
 import { holdfast } from '../../../src/index.ts'
-import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
 import { expectSplitting } from '../../data/read-write-split/split-cases.ts'
+import { replicating } from './replicating.ts'
 
-const servers = {
-  mariadb: {
-    start: mariadbServer,
-    follow: (port: number) => `CHANGE MASTER TO master_host = '127.0.0.1', master_port = ${port},
-      master_user = 'root', master_use_gtid = slave_pos`,
-  },
-  mysql: {
-    start: mysqlServer,
-    follow: (
-      port: number,
-    ) => `CHANGE REPLICATION SOURCE TO source_host = '127.0.0.1', source_port = ${port},
-      source_user = 'root', source_auto_position = 1`,
-  },
-}
-
-for (const [engine, { start, follow }] of Object.entries(servers)) {
+for (const [engine, { start, follow }] of Object.entries(replicating)) {
   engineSuiteWith(describe, { controlled: true })(
     engine,
     `read-write splitting on ${engine}`,
