@@ -33,7 +33,6 @@ import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
-import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -55,6 +54,7 @@ import {
   type SentLater,
 } from './destination.ts'
 import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
+import { createRelayLeases, type RelayLeases } from './relay-lease.ts'
 import { type RemoteRoute, relayLoop } from './relay-loop.ts'
 import { remoteDestination } from './remote-destination.ts'
 import { startRemoteRelay } from './remote-relay.ts'
@@ -142,8 +142,6 @@ const outboxNames = optionNames<OutboxOptions>(
   { pollInterval: 'everyMs' },
 )
 const pageMax = 100
-/** How long after a relay's crash another process takes over. */
-const ttlMs = 10_000
 
 /**
  * Defines a transactional outbox: a message is written in your database transaction, and is sent if and only if you
@@ -184,6 +182,11 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   })
 }
 
+export interface OutboxPart extends Outbox, Part {
+  /** Creates the tables. From then on, `send` rejects a transaction of another database. */
+  open(): Promise<unknown>
+}
+
 type AnyDestination = Destination<never, never> | RemoteBranch<never>
 
 export function createOutbox(
@@ -191,8 +194,8 @@ export function createOutbox(
   name: string,
   { to: service, from: stream, database: batches, everyMs = 0 }: OutboxOptions,
   remote?: RemoteRoute,
-): Outbox & Part {
-  const { runtime, observer, encryption } = node
+): OutboxPart {
+  const { runtime, encryption } = node
   const lifecycle = createLifecycle(`outbox "${name}"`, { close })
   const sendSubject = `a message for outbox "${name}"`
   const path = `${node.namespace}/${name}`
@@ -201,7 +204,7 @@ export function createOutbox(
     batchStore ? Promise.resolve(batchStore) : node.port('database')
   const wakes = relayWakes(runtime.timers, openStore, path)
   let identity: DatabaseIdentity | undefined
-  let leases: LeaseHolder | undefined
+  let leases: RelayLeases | undefined
   let relaying: Promise<void> | undefined
 
   const open = openOnce(async (): Promise<DatabaseStore> => {
@@ -250,7 +253,7 @@ export function createOutbox(
     // Another relay resends unfinished messages under the same ids.
     if (relaying !== undefined) await settledWithin(runtime.timers, drainMs, relaying)
     remote?.destination.abort(reason)
-    await leases?.close(new ClosedError(reason.message))
+    await leases?.holder.close(new ClosedError(reason.message))
   }
 
   return {
@@ -332,17 +335,15 @@ export function createOutbox(
       if (count > 0) database.notify(path)
       return count
     },
+    open,
     role: 'worker',
     ...lifecycle.running,
     async start() {
       const database = await open()
       if (stream === undefined) await installCommitTrigger(node, database)
       await stream?.prepare(runtime, String(identity?.id), node.databaseSchema)
-      leases ??= leaseHolder(runtime, await node.port('leases'), {
-        ttlMs,
-        observer,
-        subject: `outbox "${name}"`,
-      })
+      const store = await node.port('leases')
+      leases ??= createRelayLeases(node, store, name, String(identity?.id))
       relaying ??= relayLoop({
         node,
         name,

@@ -1,12 +1,11 @@
 /**
- * The relay's main loop. Of the processes that define an outbox, the holder of a lease sends, and another takes over if it
+ * The relay's main loop. Of the processes that define an outbox on a database, the holder of a lease sends, and another takes over if it
  * crashes.
  */
 
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
@@ -14,6 +13,7 @@ import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
 import { batchMax, createRelay, type Relay } from './relay.ts'
+import type { RelayLeases } from './relay-lease.ts'
 import type { RemoteDestination } from './remote-destination.ts'
 import type { startRemoteRelay } from './remote-relay.ts'
 import { startStreamedRelay } from './streamed-relay.ts'
@@ -43,7 +43,7 @@ export interface RelayLoopOptions {
   readonly stream: CommitStream | undefined
   readonly remote: RemoteRoute | undefined
   readonly everyMs: number
-  readonly leases: LeaseHolder
+  readonly leases: RelayLeases
   readonly signal: AbortSignal
 }
 
@@ -59,35 +59,17 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const relay = createRelay(node, name, path, { run }, signal, remote?.target)
   const unlisten = database.listen(path, wakes.notify)
   await runWithLease(node.runtime, {
-    leases,
-    name: `outbox/${name}`,
+    leases: leases.holder,
+    name: leases.name,
     signal,
     label: 'outbox-relay',
-    async work(isHeld, resetBackoff, lease) {
-      const startMs = clock.monotonicMs()
-      relay.onTakeover()
-      const { deadLetter } = relay
-      const remoteRelay = remote?.startRelay({ ...options, ...remote, deadLetter, isHeld })
-      const streamed =
-        stream &&
-        startStreamedRelay({
-          node,
-          name,
-          path,
-          stream,
-          relay,
-          isHeld,
-          wake: wakes.notify,
-        })
+    async work(isElected, resetBackoff, lease) {
+      const shared = await leases.acquireShared(isElected, signal)
       try {
-        await relayWhile(isHeld, () => {
-          remoteRelay?.poll()
-          return streamed ? streamed.send() : relay.send(isHeld)
-        })
+        if (!isElected()) return
+        await relayAsHolder(() => isElected() && (shared?.isHeld() ?? true), resetBackoff)
       } finally {
-        if (clock.monotonicMs() - startMs > healthyMs) resetBackoff()
-        streamed?.stop()
-        await remoteRelay?.stop()
+        await shared?.release()
       }
       if (!relay.hasUnknownDestination()) return
       await lease.release()
@@ -96,6 +78,25 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     onError: (error, retryMs) => relayOutage.failed(error, { retryMs }),
   })
   unlisten()
+
+  async function relayAsHolder(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
+    const startMs = clock.monotonicMs()
+    relay.onTakeover()
+    const { deadLetter } = relay
+    const remoteRelay = remote?.startRelay({ ...options, ...remote, deadLetter, isHeld })
+    const streamed =
+      stream && startStreamedRelay({ node, name, path, stream, relay, isHeld, wake: wakes.notify })
+    try {
+      await relayWhile(isHeld, () => {
+        remoteRelay?.poll()
+        return streamed ? streamed.send() : relay.send(isHeld)
+      })
+    } finally {
+      if (clock.monotonicMs() - startMs > healthyMs) resetBackoff()
+      streamed?.stop()
+      await remoteRelay?.stop()
+    }
+  }
 
   async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
     for (let emptyPolls = 0; isHeld(); ) {

@@ -6,26 +6,10 @@ import { outbox } from '../../../src/messaging/outbox/outbox.ts'
 import { outboxTables } from '../../../src/messaging/outbox/outbox-table.ts'
 import { queue } from '../../../src/messaging/queue/queue.ts'
 import { topic } from '../../../src/messaging/topic/topic.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { sleep } from '../../../src/runtime/index.ts'
-import { type NodeFixture, withNode } from '../../../src/testing/with-node.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
 import { type UserDatabase, userDatabase } from '../../scenarios/user-database.sim.ts'
-
-type Body = (fixture: NodeFixture & { readonly database: UserDatabase }) => Promise<void>
-
-/** The node's database is the user's own. */
-const withDatabase = (body: Body) => async (): Promise<void> => {
-  const database = userDatabase()
-  const options = { database: sqlite(database as never) }
-  await withNode((fixture) => body({ ...fixture, database }), options)()
-}
-
-/** What comes out of the queue, in order. */
-function received(node: HoldfastNode, name = 'orders'): { readonly payloads: unknown[] } {
-  const payloads: unknown[] = []
-  queue(node, name).consume((payload) => void payloads.push(payload), { concurrency: 1 })
-  return { payloads }
-}
+import { received, withDatabase } from './fixture.ts'
 
 const rowsOf = (database: UserDatabase) => database.prepare('SELECT * FROM holdfast_outbox').all()
 

@@ -1,0 +1,49 @@
+import { describe, expect, it } from 'vitest'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { outbox } from '../../../src/messaging/outbox/outbox.ts'
+import { queue } from '../../../src/messaging/queue/queue.ts'
+import { sleep } from '../../../src/runtime/index.ts'
+import { userDatabase } from '../../scenarios/user-database.sim.ts'
+import { received, withDatabase } from './fixture.ts'
+
+describe('the election of a relay', () => {
+  it(
+    'OB-1: nodes with different databases each relay their own',
+    withDatabase(async ({ node, another, database }) => {
+      const second = userDatabase()
+      const other = another({ database: sqlite(second as never) })
+      const { payloads } = received(node)
+      for (const [sender, connection, payload] of [
+        [node, database, 'first'],
+        [other, second, 'second'],
+      ] as const) {
+        const [mail, orders] = [outbox(sender, 'mail'), queue(sender, 'orders')]
+        await sender.start()
+        await sleep(node.runtime.timers, 200)
+        connection.transact((tx) => mail.send(tx, orders, payload))
+      }
+      await sleep(node.runtime.timers, 200)
+      await other.stop()
+      expect(payloads).toEqual(['first', 'second'])
+    }),
+  )
+
+  it(
+    'OB-4: a relay waits for one of 0.4, and then excludes it',
+    withDatabase(async ({ node, database }) => {
+      const leases = await node.port('leases')
+      const request = { name: 'outbox/mail', ttlMs: 60_000, holder: 'machine/1' }
+      const { lease } = await leases.acquire({ ...request, attemptId: 'first' })
+      const mail = outbox(node, 'mail')
+      const { payloads } = received(node)
+      await node.start()
+      database.transact((tx) => mail.send(tx, queue(node, 'orders'), 1))
+      await sleep(node.runtime.timers, 30_000)
+      expect(payloads).toEqual([])
+      await leases.release(lease)
+      await sleep(node.runtime.timers, 1_000)
+      expect(payloads).toEqual([1])
+      expect((await leases.acquire({ ...request, attemptId: 'second' })).lease).toBeUndefined()
+    }),
+  )
+})
