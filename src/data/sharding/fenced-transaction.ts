@@ -5,7 +5,6 @@
 
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
-import { shardConnections } from '../../primitives/join/join.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { guardError } from './guard/errors.ts'
@@ -123,7 +122,6 @@ export async function fencedTransaction<Result>(
   function begin(tx: unknown): Result | Promise<Result> {
     hasBegun = true
     pause.report()
-    shardConnections.add(Object(tx))
     return work(tx)
   }
 

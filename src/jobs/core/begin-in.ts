@@ -7,7 +7,7 @@ import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
-import { join, shardConnections } from '../../primitives/join/join.ts'
+import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -48,18 +48,6 @@ interface Route {
 
 export const isSynchronous = (tx: Transaction): boolean => statementRunner(tx).sync
 
-/** A shard can have the tables of jobs without being their database. The job's name is stored only in that one. */
-function* requireDeclared({ options, subject }: JobClient): TransactionPart<void> {
-  const { rows } = yield {
-    text: 'SELECT 1 AS found FROM holdfast_job_name WHERE namespace = ? AND name = ?',
-    values: [options.node.namespace, options.name],
-  }
-  if (rows.length > 0) return
-  throw new ConfigurationError(
-    `beginIn() of ${subject} got a transaction of a shard that does not store its jobs, so the job would never run; use a transaction of pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase`,
-  )
-}
-
 export function createTransactionalProducer(client: JobClient): TransactionalProducer {
   const { node, name } = client.options
   const wakes = commitWakes(node.runtime.timers, () =>
@@ -92,7 +80,6 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       const added = join(
         tx,
         function* (): TransactionPart<BegunInTransaction> {
-          if (shardConnections.has(tx)) yield* requireDeclared(client)
           const begun = client.handleAddResult(job, yield* addIn(name, job, waitFor))
           client.expectCommit(begun.id)
           wakes.onWrite()

@@ -18,17 +18,10 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
-import { processWide } from '../../runtime/modules/process-wide.ts'
 import { locksOwnRows, withoutSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import type { AsyncRunner, StatementRunner } from './runner.ts'
 import { statementRunner } from './statement-runner.ts'
-
-/** The connections that `shard(key).transaction()` has lent. Which database they lead to depends on the key. */
-export const shardConnections: WeakSet<object> = processWide(
-  'join.shardConnections',
-  () => new WeakSet(),
-)
 
 /**
  * Runs a generator of statements in the transaction. It returns a promise only if the client is asynchronous.
@@ -102,9 +95,9 @@ function runStatement(
   })
 }
 
-/** SQLite has no code for a missing table, and some ORMs drop the server's. */
+/** SQLite has no code for a missing table, and some ORMs drop the server's. A missing routine has the same remedy. */
 const missingTable =
-  /relation "(?:[^"]+\.)?holdfast_\w+" does not exist|table '[^']*holdfast_\w+' doesn't exist|no such table: (?:main\.)?holdfast_\w+/i
+  /relation "(?:[^"]+\.)?holdfast_\w+" does not exist|table '[^']*holdfast_\w+' doesn't exist|no such table: (?:main\.)?holdfast_\w+|(?:function|procedure) \S*holdfast_\w+(?:\([^)]*\))? does not exist/i
 
 /** @returns the database's message, if it says in any language that one of Holdfast's tables is missing. */
 function findMissingTableMessage(error: unknown): string | undefined {

@@ -69,9 +69,15 @@ export interface TransactionalAdd {
   readonly digestsOf: TagDigests
   /** Letters and digits, unique to this call. */
   readonly token: string
+  /** Fails unless the value of `locationColumn` is that of the jobs' database. */
+  requireOwn(location: unknown): TransactionPart<void>
   /** Reads the committed job with that id, on another connection. */
   readCommitted(id: string): Promise<StoredJob | undefined>
 }
+
+/** See `OwnDatabase`. */
+export const locationColumn =
+  "convert(concat_ws(' ', @@hostname, @@port, database()) using utf8mb4) as location"
 
 /** Matches the ids that `random.id()` generates. Such an id is new, so checking for it is pointless. */
 const generatedId = /^[0-9a-f]{32}$/
@@ -141,7 +147,7 @@ const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
 /** No value is empty or needs escaping, so the session's `sql_mode` changes none. */
 function* callAddIn(
-  { scope, job, digestsOf, token }: TransactionalAdd,
+  { scope, job, digestsOf, token, requireOwn }: TransactionalAdd,
   checksSnapshot: boolean,
   holder: Holder | undefined,
 ): TransactionPart<string[]> {
@@ -154,13 +160,14 @@ function* callAddIn(
   }
   // Some clients return a text with a binary collation as bytes.
   const { rows } = yield {
-    text: `select convert(json_unquote(json_extract(${outcomes}, ?)) using utf8mb4) as outcome`,
+    text: `select convert(json_unquote(json_extract(${outcomes}, ?)) using utf8mb4) as outcome, ${locationColumn}`,
     values: [path],
   }
   const outcome = rows[0]?.outcome
-  if (outcome == null) return ['added']
-  yield { text: `set ${outcomesVariable} = json_remove(${outcomes}, ?)`, values: [path] }
-  return String(outcome).split(' ')
+  if (outcome != null)
+    yield { text: `set ${outcomesVariable} = json_remove(${outcomes}, ?)`, values: [path] }
+  yield* requireOwn(rows[0]?.location)
+  return String(outcome ?? 'added').split(' ')
 }
 
 /**

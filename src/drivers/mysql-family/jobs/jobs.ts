@@ -7,9 +7,11 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { toJobCounts, toJobName, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
@@ -17,7 +19,7 @@ import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { isReset } from '../sql.ts'
-import { addInTransaction, createBatchAdd } from './add.ts'
+import { addInTransaction, createBatchAdd, locationColumn } from './add.ts'
 import { mysqlJobAdmin } from './admin.ts'
 import { callProcedure } from './call-procedure.ts'
 import { countStatuses } from './counts.ts'
@@ -71,9 +73,15 @@ export function mysqlJobs(
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
   const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
+  const ownDatabase = createOwnDatabase(namespace)
+  const locate = openOnce(async () => {
+    const [row] = await connection.query<Row>(`select ${locationColumn}`, [])
+    ownDatabase.remember(row?.location)
+  })
 
   async function declare(name: string, kind: JobKind, paused: number | null): Promise<JobKind> {
     await ensureTables()
+    await locate()
     const values = [scope(name), namespace, name, kind, paused]
     const [[row]] = (await connection.call('holdfast_job_declare', values)) as [[{ kind: JobKind }]]
     kinds.set(name, row.kind)
@@ -171,6 +179,7 @@ export function mysqlJobs(
         job,
         digestsOf,
         token: runtime.random.id('job-mark'),
+        requireOwn: (location) => ownDatabase.require(location, name),
         readCommitted: async (id) => (await get(name, [id]))[0],
       }),
     notify: (name) => notify(name, 'ready'),

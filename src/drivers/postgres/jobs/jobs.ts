@@ -27,6 +27,7 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
+import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
@@ -52,6 +53,9 @@ import { APPEND, extendPauseSql, nowMs, pausedUntil, toJobScope, typedJobColumns
 
 type Row = Readonly<Record<string, unknown>>
 
+/** See `OwnDatabase`. */
+const LOCATION = `
+  concat(extract(epoch from pg_postmaster_start_time()), ' ', current_database(), current_schemas(false)) as location`
 const DECLARE = `
   with declared as (
     insert into holdfast_job_name as n (scope, namespace, name, kind)
@@ -59,7 +63,7 @@ const DECLARE = `
     order by scope collate "C"
     on conflict (scope) do update set kind = n.kind returning name, kind)
   select name, kind, (select nextval('holdfast_job_seq')) <= greatest(
-    (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind from declared`
+    (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind, ${LOCATION} from declared`
 const PAUSE = `
   with ended as (delete from holdfast_job_linger where scope = 'pause:' || $1::text and not $5::boolean)
   insert into holdfast_job_name (scope, namespace, name, kind, paused) values ($1::text, $2::text, $3::text, $4::text, $5::boolean)
@@ -73,7 +77,7 @@ const NAMES = `
 const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
 const ADD_NEW = 'select holdfast_job_add_new($1::text::json) as result'
 const ADD_IN = `
-  select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction`
+  select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction, ${LOCATION}`
 const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
 const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'own')}`
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
@@ -182,6 +186,7 @@ export function postgresJobs(
 
   const { clock } = context.runtime
   const beginScan = createScanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
+  const ownDatabase = createOwnDatabase(namespace)
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
@@ -192,6 +197,7 @@ export function postgresJobs(
     keyOf: (name) => name,
     send: splitOnRefusal(async (names) => {
       const rows = await query(DECLARE, [namespace, names.map(getScope), names, names.map(kindOf)])
+      ownDatabase.remember(rows[0]?.location)
       if (rows[0]?.is_behind === true) await advanceSequence()
       const stored = new Map(rows.map(({ name, kind }) => [name, kind as JobKind]))
       return names.map((name) => stored.get(name) as JobKind)
@@ -294,6 +300,7 @@ export function postgresJobs(
       const { rows } = yield notifier.sender.isBusy
         ? { text: ADD_IN, values: [jobsJson] }
         : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }
+      yield* ownDatabase.require(rows[0]?.location, name)
       if (rows[0]?.notified != null) notifier.sender.recordCall()
       else {
         const sending = notifier.sender.ensureAfter(String(rows[0]?.transaction), payload)

@@ -22,6 +22,7 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
+import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { withPause } from '../../shared/jobs/timed-pause.ts'
@@ -45,6 +46,8 @@ import { planWrite } from './write.ts'
 const DECLARE = `
   INSERT INTO holdfast_job_name (scope, namespace, name, kind) VALUES (?1, ?2, ?3, ?4)
   ON CONFLICT DO UPDATE SET kind = kind RETURNING kind`
+/** See `OwnDatabase`. */
+const LOCATION = "SELECT file FROM pragma_database_list WHERE name = 'main'"
 const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.
@@ -106,6 +109,11 @@ export function sqliteJobs(
     return true
   }
 
+  const ownDatabase = createOwnDatabase(namespace)
+  const locate = openOnce(async () => {
+    const { results } = await file.run({ statements: [{ sql: LOCATION }], mode: 'read' })
+    ownDatabase.remember(results[0]?.rows[0]?.file)
+  })
   const advanceCounts = createCountAdvancer({ read, write }, options.outages)
 
   // The file has a single write lock, so no item can have the outcome `locked`.
@@ -137,6 +145,7 @@ export function sqliteJobs(
     pollMs: 5_000,
     async declare(name, kind) {
       await ensureTables()
+      await locate()
       const parameters = [scope(name), namespace, name, kind]
       return (await write(planSingle(DECLARE, parameters), []))?.kind as JobKind
     },
@@ -156,7 +165,12 @@ export function sqliteJobs(
     },
     ...withSingleName(batch),
     database,
-    addIn: (name, job) => addInTransaction(scope(name), job, readClock().wallMs),
+    *addIn(name, job) {
+      const result = yield* addInTransaction(scope(name), job, readClock().wallMs)
+      const { rows } = yield { text: LOCATION, values: [] }
+      yield* ownDatabase.require(rows[0]?.file, name)
+      return result
+    },
     notify(name) {
       const batch = { statements: [{ sql: 'SELECT 1' }], hints: [topic(name, 'ready')] }
       file.run({ ...batch, durability: 'relaxed' }).catch(() => {}) // workers poll, too

@@ -2,13 +2,11 @@
  * Sends the jobs of `beginIn` through the outbox, if they are stored outside the database of the transaction.
  */
 
-import { createOutbox, type Outbox } from '../../../messaging/outbox/outbox.ts'
-import { outboxSchema } from '../../../messaging/outbox/outbox-table.ts'
+import { createOutbox, type OutboxPart } from '../../../messaging/outbox/outbox.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
-import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Transaction } from '../../../ports/transaction.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import type { JobClient } from '../internal-types.ts'
 import { newAliasId } from './aliases.ts'
 import { getDestination, getExtendedDestination, type RelayedJob } from './destination.ts'
@@ -24,19 +22,19 @@ export async function openOutboxSender(
   node: HoldfastNode,
   database: DatabaseStore,
 ): Promise<OutboxSender> {
-  await ensureSchema(node, database, outboxSchema)
+  await getOutbox(node).open()
   return {
     dialect: database.dialect,
     send: sendThroughOutbox,
     async startRelay() {
       getDestination(node)
       getExtendedDestination(node)
-      await (getOutbox(node) as Outbox & Part).start?.()
+      await getOutbox(node).start?.()
     },
   }
 }
 
-const getOutbox = (node: HoldfastNode): Outbox =>
+const getOutbox = (node: HoldfastNode): OutboxPart =>
   node.part('outbox', outboxName, {}, () => createOutbox(node, outboxName, {}))
 
 const hashKey = new Uint8Array(32)

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect as connectSocket, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
+import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { mysql } from 'holdfast/drivers/mysql'
@@ -25,7 +26,7 @@ import { scopeOf } from '../../../../src/drivers/shared/names.ts'
 import { latch, range } from '../helpers.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
-const drivers = { postgres, mariadb, mysql, redis }
+const drivers = { postgres, mariadb, mysql, redis, sqlite }
 const servers = {
   postgres: postgresServer,
   mariadb: mariadbServer,
@@ -60,9 +61,53 @@ function serverOf(engine: string): { url: string } {
   return found
 }
 
+test('beginIn refuses another SQLite file with the same tables', async () => {
+  const folder = mkdtempSync(`${tmpdir()}/holdfast-files-`)
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const [own, foreign] = ['own', 'foreign'].map((name) => {
+    const { node } = nodeOn('sqlite', `${folder}/${name}.db`)
+    return { node, mail: job(node, 'mail'), tx: new DatabaseSync(`${folder}/${name}.db`) }
+  })
+  await Promise.all([own.node.start(), foreign.node.start()])
+  for (const { tx } of [own, foreign]) tx.exec('BEGIN IMMEDIATE')
+  expect(() => own.mail.beginIn(foreign.tx, 1)).toThrow('would never run')
+  expect(own.mail.beginIn(own.tx, 1).isNew).toBe(true)
+  for (const { tx } of [own, foreign]) tx.close()
+})
+
 for (const engine of ['postgres', 'mariadb', 'mysql']) {
   engineSuite(engine, `isolation of jobs on ${engine}`, () => {
     const server = serverOf(engine)
+
+    test('beginIn refuses another database with the same tables, and accepts its own in any state', async () => {
+      const { node } = nodeOn(engine, server.url)
+      const mail = job(node, 'mail')
+      const own = await connect(engine, server.url)
+      await own.query('CREATE DATABASE elsewhere')
+      const url = Object.assign(new URL(server.url), { pathname: '/elsewhere' }).href
+      const foreign = await connect(engine, url)
+      async function beginIn(tx: pg.Client, target = mail) {
+        await tx.query('BEGIN')
+        return target.beginIn(tx, 1).finally(() => tx.query('COMMIT'))
+      }
+      await expect(beginIn(foreign)).rejects.toMatchObject({ code: 'configuration' })
+      await job(nodeOn(engine, url).node, 'mail').begin(1)
+      await expect(beginIn(foreign)).rejects.toThrow('would never run')
+
+      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
+      onTestFinished(() => rmSync(folder, { recursive: true }))
+      const [unstarted, other] = [server.url, url].map((each, at) => {
+        const options = { database: drivers[engine](each), otherwise: sqlite(`${folder}/${at}.db`) }
+        const relaying = holdfast({ namespace: 'relayed', observe: [], ...options })
+        onTestFinished(() => relaying.stop({ drainMs: 0 }))
+        return job(relaying, 'mail')
+      })
+      await beginIn(foreign, other)
+      await expect(beginIn(foreign, unstarted)).rejects.toThrow('belongs to another database')
+
+      await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
+      expect(await mail.find((await beginIn(own)).id)).toMatchObject({ status: 'waiting' })
+    })
 
     test('a job in the outbox holds up only the calls with its id', async () => {
       const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)

@@ -1,0 +1,40 @@
+/**
+ * Checks that a transaction of `addIn` belongs to the database of the jobs. Another database can have the same tables, for
+ * example a shard, and no worker would read a job there.
+ *
+ * A location is the driver's description of a server and a database. Comparing it reads no table, so it takes no lock and does
+ * not depend on the transaction's snapshot. An unknown location, as after a failover, is accepted if it has the job's name.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import type { TransactionPart } from '../../../ports/transaction.ts'
+
+export interface OwnDatabase {
+  /** Records the location of the store's own connection. */
+  remember(location: unknown): void
+  /** @throws {ConfigurationError} */
+  require(location: unknown, name: string): TransactionPart<void>
+}
+
+const locationsMax = 1_000
+
+export function createOwnDatabase(namespace: string): OwnDatabase {
+  const own = new Set<string>()
+  const verified = new Set<string>()
+  return {
+    remember: (location) => void own.add(String(location)),
+    *require(location, name) {
+      if (own.has(String(location)) || verified.has(String(location))) return
+      const { rows } = yield {
+        text: 'SELECT 1 AS found FROM holdfast_job_name WHERE namespace = ? AND name = ?',
+        values: [namespace, name],
+      }
+      if (rows.length === 0) {
+        throw new ConfigurationError(
+          `beginIn() of "${name}" got a transaction of a database that does not store its jobs, so the job would never run; give the node that database as its option database. On shards, use a transaction of pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase`,
+        )
+      }
+      if (verified.size >= locationsMax) verified.clear()
+      verified.add(String(location))
+    },
+  }
+}
