@@ -146,6 +146,8 @@ const config: ViteUserConfig = defineConfig({
           include: ['tests/**/*.long.test.ts'],
           exclude: elsewhere,
           ...inRealTime,
+          // Some need minutes of CPU time, and share the machine with another file.
+          testTimeout: 900_000,
         },
       },
     ],

@@ -15,6 +15,12 @@ if (!existsSync(join(cwd, 'node_modules'))) execFileSync('npm', ['ci', '--ignore
 const load = createRequire(join(cwd, 'package.json'))
 const suite = load('@keyv/test-suite')
 
+/** One case gives the same store to two instances, which would clear each other's entries. */
+function expectingRefusal(title, run) {
+  if (!title.includes('from other namespaces')) return it(title, run)
+  it(`refuses: ${title}`, (context) => expect(run(context)).rejects.toThrow('once for each'))
+}
+
 for (const [engine, { needs, start }] of Object.entries(engines)) {
   servers.engineSuiteWith(describe)(needs, `on ${engine}:`, () => {
     let [folder, server, connection] = []
@@ -31,7 +37,7 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
     const store = () => keyvStore(connection.node, 'keyv')
 
     suite.default(vitest, load('keyv').Keyv, store)
-    suite.keyvIteratorTests(vitest, load('keyv').Keyv, store)
+    suite.keyvIteratorTests({ ...vitest, it: expectingRefusal }, load('keyv').Keyv, store)
 
     it.each(['one', undefined])('refuses a second Keyv 6 beside the namespace %s', (namespace) => {
       const { Keyv } = load('keyv-6')
