@@ -83,9 +83,9 @@ const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'ow
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 /** The result is an object of pauses, or else the array of the exchange. */
 const EXCHANGE = `
-  select coalesce(holdfast_job_pauses($11::text::text[]), holdfast_job_exchange_batch_v2(
+  select holdfast_job_exchange_batch_v2(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json,
-    $9::text::jsonb, $10::bigint)) as result`
+    $9::text::jsonb, $10::bigint, $11::text::text[]) as result`
 const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`
 const JOURNAL =
   'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'

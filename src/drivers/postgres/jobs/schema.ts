@@ -7,7 +7,6 @@ import { statements as baseline } from './migrations/001-baseline.sql'
 import { statements as sharedBatches } from './migrations/002-shared-batches.sql'
 import { statements as searchPaths } from './migrations/003-search-paths.sql'
 import { statements as byteLimits } from './migrations/004-byte-limits.sql'
-import { statements as timedPauses } from './migrations/005-timed-pauses.sql'
 
 export const postgresJobSchema: SqlSchema = {
   name: 'jobs',
@@ -16,6 +15,5 @@ export const postgresJobSchema: SqlSchema = {
     { name: 'shared-batches', altersTable: 'holdfast_job', postgres: sharedBatches },
     { name: 'search-paths', altersTable: 'holdfast_job, holdfast_job_tag', postgres: searchPaths },
     { name: 'byte-limits', postgres: byteLimits },
-    { name: 'timed-pauses', postgres: timedPauses },
   ],
 }

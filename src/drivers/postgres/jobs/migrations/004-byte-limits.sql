@@ -236,9 +236,11 @@ begin
   return array_to_json(v_results);
 end $each$;
 
+-- | If a scope of `p_pauses` is in a timed pause, nothing changes, and the result is an object with the time left of each such
+-- | scope. An element of `p_pauses` is `pause:` and the scope.
 create or replace function holdfast_job_exchange_batch_v2(
   p_writes json, p_count int, p_routes text, p_waits boolean, p_maintained text[], p_takes json, p_gated boolean, p_surveys json,
-  p_scans jsonb, p_bytes bigint)
+  p_scans jsonb, p_bytes bigint, p_pauses text[])
 returns text language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off set plan_cache_mode = force_generic_plan set lock_timeout = '4s' as $exchange$
 declare
   v_now bigint;
@@ -252,6 +254,13 @@ declare
 begin
   if p_routes <> 'probe' or p_maintained is not null or p_takes is not null then lock table holdfast_job in row exclusive mode; end if;
   v_now := floor(extract(epoch from clock_timestamp()) * 1000)::bigint;
+  if p_pauses is not null then
+    perform from holdfast_job_linger where scope = any(p_pauses) and expires > v_now;
+    if found then
+      return (select coalesce(json_object_agg(substr(scope, 7), expires - v_now), '{}')::text
+        from holdfast_job_linger where scope = any(p_pauses) and expires > v_now);
+    end if;
+  end if;
   if strpos(p_routes, 'revive') > 0 then v_written := holdfast_job_write_each(p_writes, p_waits, v_now);
   elsif p_writes is not null then v_written := holdfast_job_write_batch(p_writes, p_count, p_routes, p_waits, v_now); end if;
   if p_scans is not null then v_positions := holdfast_job_locate_all(p_scans, null); end if;

@@ -21,7 +21,14 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
   let server: Awaited<ReturnType<typeof postgresServer>>
   let client: Client
   beforeAll(async () => {
-    server = await postgresServer({ settings: { track_functions: 'pl' } })
+    server = await postgresServer({
+      settings: {
+        track_functions: 'pl',
+        shared_preload_libraries: 'pg_stat_statements',
+        'pg_stat_statements.track': 'all',
+        'pg_stat_statements.track_planning': 'on',
+      },
+    })
   })
   afterAll(() => server.stop())
   beforeEach(async () => {
@@ -41,8 +48,8 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
   async function exchange(exchange) {
     const call = buildExchangeCall(scopeOf, [{ name: 'scan', exchange }], false, () => undefined)
     const { rows } = await client.query(
-      'select holdfast_job_exchange_batch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, 16000000) as result',
-      [...call.values],
+      'select holdfast_job_exchange_batch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, 16000000, $10) as result',
+      [...call.values, [`pause:${scopeOf('scan')}`]],
     )
     return call.parseResults(rows[0].result)[0]
   }
@@ -63,6 +70,15 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
     await add({ group: 'tenant' })
     expect((await exchange({ writes: [], take })).taken).toMatchObject([{ id: 'a' }])
     expect(await countCalls('holdfast_job_lease')).toBe(1)
+  })
+
+  it('plans the statements of a fetch once', async () => {
+    await client.query('create extension pg_stat_statements; select pg_stat_statements_reset()')
+    for (let count = 0; count < 20; count++) await exchange({ writes: [], take })
+    const { rows } = await client.query(
+      'select max(calls)::int as calls, max(plans)::int as plans from pg_stat_statements where not toplevel',
+    )
+    expect(rows).toEqual([{ calls: 20, plans: 1 }])
   })
 
   it('ends a job without opening the journal, and only under its lease', async () => {
