@@ -1,4 +1,5 @@
 /** `client.mjs BUILD WORKLOAD URL` runs slices of one workload with the Holdfast in the folder BUILD, and reports what each has cost. */
+import { readFileSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -30,19 +31,25 @@ Socket.prototype.push = function countedPush(...values) {
   return push.apply(this, values)
 }
 
+function mainThreadUs() {
+  // This call makes the kernel update the thread's account.
+  process.cpuUsage()
+  return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10) / 1_000
+}
+
 let lastId = 0
 async function runSlice() {
   const collections = new GCProfiler()
   collections.start()
-  const [heapBefore, cpuBefore] = [getHeapStatistics().used_heap_size, process.cpuUsage()]
+  const [heapBefore, cpuBefore] = [getHeapStatistics().used_heap_size, mainThreadUs()]
   roundTrips = 0
   for (let wave = 0; wave < waves; wave += 1)
     await Promise.all(Array.from({ length: callers }, () => call(++lastId)))
-  const { user, system } = process.cpuUsage(cpuBefore)
+  const clientUs = mainThreadUs() - cpuBefore
   let bytes = getHeapStatistics().used_heap_size - heapBefore
   for (const { beforeGC, afterGC } of collections.stop().statistics)
     bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
-  return { operations: callers * waves, clientUs: user + system, bytes, roundTrips }
+  return { operations: callers * waves, clientUs, bytes, roundTrips }
 }
 
 process.on('message', async () => process.send(await runSlice()))

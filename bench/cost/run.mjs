@@ -29,8 +29,8 @@ const { beside, only, rounds, slices } = parseArgs({
 const builds = [project, beside in releases ? builtRelease(releases[beside]) : resolve(beside)]
 const warmUpSlices = 60
 const timeRatioMin = 0.9
-// Helper threads would compile and collect during the other build's turn.
-const execArgv = ['--single-threaded']
+// Only the main thread is measured. It collects all garbage, but leaves the optimizing compiler, whose bursts are no cost of an operation, to others.
+const execArgv = ['--single-threaded-gc']
 
 // Children inherit both. In the batch class, a process that wakes does not interrupt the one that runs.
 execFileSync('taskset', ['-cp', String(availableParallelism() - 1), String(process.pid)])
