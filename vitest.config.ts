@@ -141,6 +141,7 @@ const config: ViteUserConfig = defineConfig({
       },
       {
         extends: true,
+        plugins: [builtModules()],
         test: {
           name: 'long',
           include: ['tests/**/*.long.test.ts'],
