@@ -212,11 +212,13 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
   })
 
   it('IK-2: a key belongs to its request and its owner', async () => {
-    await post('once', key)
+    const eve = { ...key, authorization: 'Bearer eve' }
+    await post('once', eve, { of: 'eve' })
     const reused = problem(422, 'id-reused')
-    expect(await post('once', key, { other: 1 })).toMatchObject(reused)
-    expect(await post('once?other', key)).toMatchObject(reused)
-    expect((await post('once', { ...key, authorization: 'Bearer eve' })).json.run).toBe(2)
+    expect(await post('once', eve, { other: 1 })).toMatchObject(reused)
+    expect(await post('once?other', eve, { of: 'eve' })).toMatchObject(reused)
+    const joe = { ...key, authorization: 'Bearer joe' }
+    expect((await post('once', joe, { of: 'eve' })).json.run).toBe(2)
     const runs = []
     for (const user of ['ann', 'bob', 'ann']) {
       runs.push((await post('once', { ...key, ...(await login(user)) })).json.run)
@@ -235,7 +237,8 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     const jwt = (sub: string) => ({ authorization: `Bearer e30.${btoa(`{"sub":"${sub}"}`)}.c2ln` })
     const runs = []
     for (const caller of [other, jwt('ann1-'), jwt('bob2-'), other, jwt('ann1-')]) {
-      runs.push((await post('once', { ...key, ...caller })).json.run)
+      const body = { isGuest: caller === other }
+      runs.push((await post('once', { ...key, ...caller }, body)).json.run)
     }
     expect(runs).toEqual([2, 3, 4, 2, 3])
     expect(new Set(calls.map(({ requestId }) => requestId)).size).toBe(4)

@@ -18,7 +18,7 @@ const jwt = (sub: string, iat: number) =>
 const from = (address: string) => ({ 'x-forwarded-for': address })
 
 /** @returns sends a payment, and gives its number, or else the status. */
-async function payments(kind: string) {
+async function payments(kind: string, bodyOf = (_caller: Headers) => '{}') {
   let count = 0
   const shop = await front([], {}, (node) => {
     const charges = idempotency(node, 'calls', { ttlMs: 600_000 })
@@ -49,7 +49,7 @@ async function payments(kind: string) {
     const results: unknown[] = []
     for (const caller of callers) {
       const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...caller }
-      const { status, body } = await sendRequest(url, '{}', { headers })
+      const { status, body } = await sendRequest(url, bodyOf(caller), { headers })
       results.push(status === 200 ? Number(body) : status)
     }
     return results
@@ -68,15 +68,23 @@ describe.each(['Express', 'Hono', 'endpoint'])('%s', (kind) => {
         { cookie: `access_token=${jwt(name, 1)}` },
       ])
       const moved = callers.map((caller) => ({ ...caller, ...from('198.51.100.9') }))
-      expect(await pay(key, ...callers)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
-      expect(await pay(key, ...moved)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
-      const cookie = '_hjSession_1=2; csrf_token=3; connect.sid=ann; theme=light'
-      expect(await pay(key, { cookie })).toEqual([3])
+      // To the middleware, the same request with another session cookie may be a retry.
+      const expected = kind === 'endpoint' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 422, 3, 4, 5, 422, 6]
+      expect(await pay(key, ...callers)).toEqual(expected)
+      expect(await pay(key, ...moved)).toEqual(expected)
+      const cookies = [
+        'connect.sid=ann',
+        '_hjSession_1=2; csrf_token=3; connect.sid=ann; theme=light',
+      ]
+      const [first, retry] = await pay('order-2', ...cookies.map((cookie) => ({ cookie })))
+      expect(retry).toBe(first)
     },
   )
 
   it('IK-2: without a credential, cookies or the address separate keys that are not random', async () => {
-    const pay = await payments(kind)
+    const pay = await payments(kind, ({ cookie, ...address }) =>
+      JSON.stringify({ of: cookie?.split(';')[0] ?? address }),
+    )
     const callers = [
       from('198.51.100.1'),
       from('198.51.100.2'),
@@ -108,5 +116,8 @@ it.each(['Express', 'Hono'])(
     expect(await pay(uuid, { cookie: 'u=ann' }, { cookie: 'u=bob' })).toEqual([4, 422])
     const opaque = ['old', 'old', 'new'].map((token) => ({ authorization: `Bearer ${token}` }))
     expect(await pay(`d-${uuid}`, ...opaque)).toEqual([5, 5, 422])
+    expect(await pay('e', from('198.51.100.1'), from('203.0.113.1'))).toEqual([6, 422])
+    const keyed = { 'x-api-key': 'app' }
+    expect(await pay('f', { ...keyed, 'x-user': '7' }, keyed)).toEqual([7, 422])
   },
 )

@@ -82,28 +82,43 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
   )
 
   it.each([
-    ['none', 'guest', 201],
-    ['none', 'ann', 201],
-    ['guest', 'guest', 422],
-    ['guest', 'ann', 422],
-    ['guest', 'none', 422],
-    ['ann', 'none', 422],
-    ['ann', 'ended', 422],
-    ['ann', 'ann', 201],
+    ['none', 'guest', 201, 422],
+    ['none', 'ann', 201, 422],
+    ['guest', 'guest', 422, 422],
+    ['guest', 'ann', 422, 422],
+    ['guest', 'none', 422, 422],
+    ['ann', 'none', 422, 422],
+    ['ann', 'ended', 422, 422],
+    ['ann', 'ann', 201, 201],
   ])(
-    'IK-2: a random key does not run again when the session changes from %s to %s',
-    async (before, after, status) => {
-      const key = randomUUID()
+    'IK-2: no key runs again when the session changes from %s to %s',
+    async (before, after, ...expected) => {
+      const statuses = []
       let runs = 0
-      const first = before === 'none' ? '' : await login(before)
       handler = async () => ({ run: ++runs })
-      await post('once', first, key)
-      if (after === 'ended') await logins.delete(first.split('=')[1] as string)
-      const second = { none: '', ended: first }[after] ?? (await login(after))
-      expect((await post('once', second, key)).status).toBe(status)
-      expect(runs).toBe(1)
+      for (const key of [randomUUID(), `${before}-${after}`]) {
+        const first = before === 'none' ? '' : await login(before)
+        await post('once', first, key)
+        if (after === 'ended') await logins.delete(first.split('=')[1] as string)
+        const second = { none: '', ended: first }[after] ?? (await login(after))
+        statuses.push((await post('once', second, key)).status)
+      }
+      expect(statuses).toEqual(expected)
+      expect(runs).toBe(2)
     },
   )
+
+  it('IK-2: a key that is not random runs after a 401 and a login, and then stays with that session', async () => {
+    handler = async ({ session }) => session.require()
+    expect((await post('once', '', 'pay')).status).toBe(401)
+    const guest = await login('guest')
+    handler = () => Promise.reject(new Error('the bank is down'))
+    expect((await post('once', guest, 'pay')).status).toBe(500)
+    handler = async () => ({})
+    const refused = await post('once', await login('guest'), 'pay')
+    expect(refused.json).toMatchObject({ status: 422, code: 'id-reused', outcome: 'unknown' })
+    expect(await post('once', guest, 'pay')).toMatchObject({ status: 201, isReplay: false })
+  })
 
   it('IK-2: a random key that has failed runs again after a login, with the same requestId', async () => {
     const key = randomUUID()
@@ -119,12 +134,14 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(ids[1]).toBe(ids[0])
   })
 
-  it('IK-2: two users can have the same random key', async () => {
-    const key = `join-${randomUUID()}`
-    handler = async ({ session }) => session.require()
-    for (const user of ['ann', 'bob', 'ann'])
-      expect((await post('once', await login(user), key)).json).toMatchObject({ user })
-  })
+  it.each(['join', `join-${randomUUID()}`])(
+    'IK-2: two users can have the same key %#',
+    async (key) => {
+      handler = async ({ session }) => session.require()
+      for (const user of ['ann', 'bob', 'ann'])
+        expect((await post('once', await login(user), key)).json).toMatchObject({ user })
+    },
+  )
 
   it.each([
     ['a login', 'guest', (data: Login) => ({ user: 'ann', cart: [...data.cart, randomUUID()] })],

@@ -15,7 +15,6 @@ import {
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import { randomUuid } from '../../services/http/caller.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
   hasId,
@@ -41,7 +40,7 @@ import {
   storedLengthMax,
   withKeyGuard,
 } from './key-guard.ts'
-import { type CallerKind, digest, isReused, storedId, unownedScope } from './key-scope.ts'
+import { digest, isReused, type KeyScope, keyUser, storedId, unownedScope } from './key-scope.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface IdempotentOptions<Request> {
@@ -118,15 +117,18 @@ export function idempotentStep<Request>(
     }
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
-    const { id, run, kind } = await locate(exchange, key, body)
+    const { id, run, user, isAnonymous } = await locate(exchange, key, body)
     // A client that authenticates with a header has no session that another request could change.
     const hasCookieLogin = state.session !== undefined || !exchange.header('authorization')
     const request = [exchange.method, exchange.target, digest(body)]
+    const handled: Handled = {}
+    const isUnauthorized = (): boolean => [401, 403].includes(handled.reply?.status ?? 0)
+    const guardedRequest = { key, request, user, isAnonymous, isUnauthorized }
     const guarded =
-      getOwner === undefined && hasCookieLogin && randomUuid.test(key)
-        ? withKeyGuard(run, idempotency as Idempotency, { key, request, kind })
+      getOwner === undefined && hasCookieLogin
+        ? withKeyGuard(run, idempotency as Idempotency, guardedRequest)
         : run
-    const reply = await runOnce(exchange, guarded, id, holdMaxMs)
+    const reply = await runOnce(exchange, guarded, id, holdMaxMs, handled)
     if (getOwner === undefined && state.isCaptured && state.hasNewSessionId && isFinal(reply)) {
       // The handler has created a session, as a sign-up does, and a repeat will come with its cookie.
       try {
@@ -145,7 +147,7 @@ export function idempotentStep<Request>(
     exchange: Exchange<Request>,
     key: string,
     body: Uint8Array,
-  ): Promise<{ id: string; run: Run; kind: CallerKind }> {
+  ): Promise<Omit<KeyScope, 'proof'> & { readonly run: Run }> {
     const owner =
       getOwner === undefined ? await sessionOwner(exchange, key) : getOwner(exchange.request)
     if (getOwner !== undefined) requireText('owner of the request', owner as string, 1_000)
@@ -156,8 +158,8 @@ export function idempotentStep<Request>(
     const request = [exchange.method, exchange.target, caller, digest(body)]
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
-    const kind = scope?.kind ?? 'user'
-    return { id, kind, run: id === sharedId ? run : withLegacyId(run, sharedId) }
+    const { user, isAnonymous } = scope ?? { user: keyUser({ owner }), isAnonymous: false }
+    return { id, user, isAnonymous, run: id === sharedId ? run : withLegacyId(run, sharedId) }
   }
 
   return async (exchange) => {
@@ -169,32 +171,38 @@ export function idempotentStep<Request>(
 const isFinal = (reply: Reply): boolean =>
   reply === tooLarge || (reply.status < 500 && !transientStatuses.has(reply.status))
 
+/** The handler's response, once it has run. */
+interface Handled {
+  reply?: Reply
+}
+
 async function runOnce(
   exchange: Exchange,
   run: Run,
   id: string,
   holdMaxMs: number,
+  handled: Handled,
 ): Promise<Reply> {
-  let handlerReply: Reply | undefined
   async function work({ signal, attempt, requestId = id }: Attempt): Promise<StoredReply> {
     exchange.state.isRetry = attempt > 1
     exchange.state.requestId = requestId
     if (exchange.state.hasResponded) throw new OutcomeUnknownError('the deadline has passed')
     // An attempt that lost its key may get it back. The handler does not run again for that.
-    handlerReply ??= await captureReply(exchange, signal, holdMaxMs)
-    if (isFinal(handlerReply)) return toStoredReply(handlerReply)
-    throw new OutcomeUnknownError(`the handler answered ${handlerReply.status}`)
+    handled.reply ??= await captureReply(exchange, signal, holdMaxMs)
+    if (isFinal(handled.reply)) return toStoredReply(handled.reply)
+    throw new OutcomeUnknownError(`the handler answered ${handled.reply.status}`)
   }
   try {
     const result = await run(id, work)
     if (result.status === 'in-progress') return inProgress
-    if (result.status === 'executed' && handlerReply !== undefined) return handlerReply
+    if (result.status === 'other-caller') return otherCaller
+    if (result.status === 'executed' && handled.reply !== undefined) return handled.reply
     const { status, headers, body } = result.response
     const marked = { ...headers, 'idempotent-replayed': 'true' }
     return { status, headers: marked, body: Buffer.from(body, 'base64') }
   } catch (error) {
     // Once the handler has run, the store's `not-applied` would misdescribe the request.
-    if (handlerReply !== undefined) return handlerReply
+    if (handled.reply !== undefined) return handled.reply
     if (!isReused(error)) throw error
     return invalidReply(
       422,
@@ -223,7 +231,7 @@ function withLegacyId(run: Run, sharedId: string): Run {
         if (!isReused(error)) throw error
       })
       if (shared === undefined) return work(outer)
-      if (shared.status !== 'in-progress') return shared.response
+      if ('response' in shared) return shared.response
       isRunning = true
       throw new OutcomeUnknownError('the request is in progress in another process')
     })
@@ -236,6 +244,14 @@ function withLegacyId(run: Run, sharedId: string): Run {
 
 const busy = problem(409, 'in-progress', 'unknown', 'A request with this key is still in progress.')
 const inProgress = jsonReply({ ...busy, headers: { ...busy.headers, 'retry-after': '1' } })
+const otherCaller = jsonReply(
+  problem(
+    422,
+    'id-reused',
+    'unknown',
+    'This request was already sent with this Idempotency-Key, in another session. Use a random UUID as the key of each new request.',
+  ),
+)
 const tooLarge = jsonReply(
   problem(
     500,

@@ -1,6 +1,6 @@
 /**
- * The scope of an idempotency key whose request has no owner. It must stay the same for every retry, because a retry in
- * another scope runs again.
+ * The scope of an idempotency key whose request has no owner. It should stay the same for every retry, because a retry in
+ * another scope does not get the stored response.
  */
 import { createHash } from 'node:crypto'
 import { isHoldfastError } from '../../errors.ts'
@@ -9,12 +9,17 @@ import { parseIpAddress } from '../../services/http/client-address.ts'
 import type { Peer } from './client-address.ts'
 import type { Exchange } from './exchange.ts'
 
-/** `anonymous`: the request has no credential, so its response is not private. */
-export type CallerKind = 'user' | 'guest' | 'anonymous'
+/** A user that the request names. Part of a stored format. Only users from the same source can be told apart. */
+export interface KeyUser {
+  readonly source: string
+  readonly digest: string
+}
 
 export interface KeyScope {
   readonly id: string
-  readonly kind: CallerKind
+  readonly user: KeyUser | undefined
+  /** The request has no credential. */
+  readonly isAnonymous: boolean
   /** What a retry must have in common with the first request, besides `Authorization`. */
   readonly proof: string | undefined
 }
@@ -36,9 +41,22 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
   // The proof includes the scope, because the request also claims the id that release 0.2 gives to all callers.
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
-  const hasCredential = guest || caller.proof || header('authorization')
-  const kind = scopes.claimed || scopes.user ? 'user' : hasCredential ? 'guest' : 'anonymous'
-  return { id: storedId(undefined, key, ...scope), kind, proof }
+  return {
+    id: storedId(undefined, key, ...scope),
+    user: keyUser({
+      claimed: scopes.claimed,
+      user: scopes.user,
+      credential: scopes.caller && caller.user,
+    }),
+    isAnonymous: !(guest || caller.proof || header('authorization') || scopes.user),
+    proof,
+  }
+}
+
+/** @param names the user's name by its source. The first that is known counts. */
+export function keyUser(names: Record<string, string | undefined>): KeyUser | undefined {
+  const [source, name] = Object.entries(names).find(([, value]) => value !== undefined) ?? []
+  return source === undefined ? undefined : { source, digest: storedId(name) }
 }
 
 /** Passport, NestJS guards and most authentication plugins leave such an object. */

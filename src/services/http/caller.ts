@@ -7,6 +7,8 @@ import { networkOf } from './client-address.ts'
 export interface Caller {
   /** Separates its keys from those of others. `undefined` if the key does that by itself. */
   readonly scope: string | undefined
+  /** Its header credentials, or the subject of its JWT cookie. Unlike a session, these stay with one user. */
+  readonly user: string | undefined
   /** Its API key and cookies. A stored response is only for requests that have the same. */
   readonly proof: string | undefined
 }
@@ -45,7 +47,9 @@ export function identifyCaller(
     if (randomUuid.test(key)) return undefined
     return cookies.length > 0 ? cookies : networkOf(address)
   }
-  return { scope: JSON.stringify(scope()), proof }
+  const subjects = logins.flatMap(([, value]) => subjectOf(value) ?? [])
+  const text = JSON.stringify(scope())
+  return { scope: text, user: hasHeader ? text : subjects[0], proof }
 }
 
 /** The user that an `Authorization` header names: the user name of `Basic`, or the issuer and subject of a JWT. */
