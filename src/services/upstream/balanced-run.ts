@@ -7,10 +7,8 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { escapedError, innerOutcomeOf, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, isRefusal } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
-import { isLoopback } from '../../runtime/tls/credentials.ts'
 import { headerReader } from '../health/preference.ts'
 import {
-  grpcStatusNames,
   type ResponseResult,
   resultOfGrpcStatus,
   resultOfHttpStatus,
@@ -31,8 +29,7 @@ interface ClientError {
   readonly syscall?: string
   readonly port?: number
   readonly hostname?: string
-  readonly details?: string
-  readonly metadata?: { getMap?(): object }
+  readonly metadata?: unknown
   readonly response?: { readonly status?: number; readonly statusCode?: number }
   readonly cause?: ClientError
   readonly errors?: readonly ClientError[]
@@ -43,16 +40,6 @@ const broken: Meaning = { kind: 'broken', result: 'failed', isError: true }
 const undelivered: Meaning = { ...broken, kind: 'undelivered' }
 /** A healthy HTTP/2 server refuses streams whenever it renews a connection (RFC 9113, section 8.7). */
 const refusedStream: Meaning = { ...undelivered }
-const noChannel: Meaning = { ...undelivered }
-/**
- * Addresses for which grpc-js had no channel. They are probed before the next call, because a probe after a call cannot tell a
- * server that was down from one that has closed since. The set belongs to the process, as grpc-js's connections do: a client that
- * finds a shared one failed reports "Last error: null".
- */
-const suspected = new Set<string>()
-const suspectedMax = 1_000
-const connectFailure = /connect E[A-Z]+ (\S+):(\d+)/
-const probeMs = 1_000
 /**
  * grpc-js and Connect can report a server that dies as `CANCELLED`, and servers on gRPC's C core answer so while they stop. Only
  * the text differs from a cancellation by the caller.
@@ -94,24 +81,13 @@ export function balancedRun<Result>(
         signal: controller.signal,
       })
         .then(async (given): Promise<AttemptEnd<Result>> => {
-          if (suspected.has(address)) {
-            const { error } = await probe(context, address, given.signal)
-            if (error !== undefined) return { ...undelivered, error, cause: errorMessage(error) }
-            suspected.delete(address)
-          }
           given.signal.throwIfAborted()
           return endOfValue(throwIfRefusal(await work(given)))
         })
         .finally(unwatch)
-        .then(ended, async (thrown: unknown) => {
+        .then(ended, (thrown: unknown) => {
           const error = isApplicationError(thrown) ? thrown : escapedError(thrown)
-          let shown = meaningOf(error, address)
-          if (shown === noChannel) {
-            if (suspected.size >= suspectedMax) suspected.clear()
-            suspected.add(address)
-            if (!(await namesEndpoint(context, error as ClientError, address, controller.signal)))
-              shown = broken
-          }
+          const shown = meaningOf(error, address)
           // The request that could not connect may have been the second one.
           const meaning = mayBeRedirected && shown.kind === 'undelivered' ? broken : shown
           if (meaning === refusedStream) choice.finish('cancelled', 0)
@@ -138,7 +114,10 @@ function endOfValue<Result>(value: Result): AttemptEnd<Result> {
   return { ...answered, ...resultOfHttpStatus(status), value }
 }
 
-/** An error that shows no answer is a failure of the endpoint. Never throws. */
+/**
+ * An error that shows no answer is a failure of the endpoint. No gRPC status proves that a call was not sent, whatever its
+ * text, because a server can relay the error of its own client. Never throws.
+ */
 function meaningOf(thrown: unknown, address: string): Meaning {
   try {
     if (isHoldfastError(thrown)) return meaningOfOwn(thrown)
@@ -153,7 +132,6 @@ function meaningOf(thrown: unknown, address: string): Meaning {
     if (code === 'ERR_HTTP2_STREAM_ERROR' && message?.endsWith('NGHTTP2_REFUSED_STREAM'))
       return refusedStream
     if (isConnectFailure(error, address)) return undelivered
-    if (hasNoChannel(error, address)) return noChannel
     if (typeof error.code !== 'number' || error.metadata === undefined) return broken
     // Connect reports a reset connection as `aborted`, with Node's error as the cause.
     if (typeof error.cause?.code === 'string') return broken
@@ -180,59 +158,8 @@ function isConnectFailure(error: ClientError | undefined, address: string, depth
   return causes.every((cause) => isConnectFailure(cause, address, depth + 1))
 }
 
-/** grpc-js has no code for a call that never left. A server can relay such a text, see `namesEndpoint`. */
-function hasNoChannel({ code, details = '', metadata }: ClientError, address: string): boolean {
-  if (grpcStatusNames[Number(code)] !== 'UNAVAILABLE' || metadata?.getMap === undefined)
-    return false
-  if (Object.keys(metadata.getMap()).length > 0) return false
-  if (details === `Name resolution failed for target dns:${address}`) return true
-  if (!details.startsWith('No connection established')) return false
-  const [, host, port] = connectFailure.exec(details) ?? []
-  return port === undefined || isAt(address, host, Number(port))
-}
-
-/**
- * After a server has sent its headers, an error that it relays from its own dependency looks like one of our channel. So the text
- * is believed only if it names this very endpoint, or an address that its host name leads to. Never rejects.
- */
-async function namesEndpoint(
-  context: CallContext,
-  { details = '' }: ClientError,
-  address: string,
-  signal: AbortSignal,
-): Promise<boolean> {
-  if (details.endsWith(`dns:${address}`)) return true
-  const [, host, port] = connectFailure.exec(details) ?? []
-  if (port === undefined) return false
-  const named = `${host}:${port}`
-  if (named === withoutBrackets(address)) return true
-  if (isLoopback(named) && isLoopback(address)) return true
-  return (await probe(context, address, signal)).resolved.includes(named)
-}
-
-/** Opens a connection and closes it. Never rejects. @returns the addresses that it reached or tried, and its failure. */
-async function probe(
-  { runtime }: CallContext,
-  address: string,
-  signal: AbortSignal,
-): Promise<{ readonly resolved: readonly string[]; readonly error?: unknown }> {
-  try {
-    const stream = await runtime.network.connect(address, { timeoutMs: probeMs, signal })
-    stream.destroy()
-    return { resolved: [withoutBrackets(stream.remote)] }
-  } catch (error) {
-    const { cause } = error as ClientError
-    const tried = cause?.errors ?? (cause ? [cause] : [])
-    return { resolved: tried.map((one) => `${one.address}:${one.port}`), error }
-  }
-}
-
-function withoutBrackets(address: string): string {
-  return address.replace(/[[\]]/g, '')
-}
-
 /** Errors name the resolved address, so of an endpoint with a host name only the port can be compared. */
 function isAt(address: string, host: string | undefined, port: number | undefined): boolean {
   if (!/^(?:\[|[\d.]+:)/.test(address)) return address.endsWith(`:${port}`)
-  return withoutBrackets(address) === `${host}:${port}`
+  return address.replace(/[[\]]/g, '') === `${host}:${port}`
 }

@@ -51,7 +51,7 @@ export interface Upstream extends Running {
    * again if it could not connect.
    *
    * Errors of axios, grpc-js and Connect are judged by their status, and rethrown unchanged. If no endpoint could be reached,
-   * it throws `unavailable`.
+   * it throws `unavailable`. An error of grpc-js never proves that nothing was sent: throw `UnavailableError` to say so.
    */
   readonly run: <Result>(
     work: (attempt: UpstreamAttempt) => Result | PromiseLike<Result>,

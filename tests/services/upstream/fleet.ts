@@ -1,6 +1,7 @@
 /** Servers in their own processes, under load from an upstream. */
 import * as grpc from '@grpc/grpc-js'
 import { onTestFinished } from 'vitest'
+import { UnavailableError } from '../../../src/errors/application-errors.ts'
 import type { UpstreamOptions } from '../../../src/services/index.ts'
 import { until } from '../gateway/fixture.ts'
 import { serverProcess, upstreamTo } from './fixture.ts'
@@ -36,11 +37,18 @@ export async function fleet(
     return users.run(
       ({ address, signal }) =>
         new Promise((resolve, reject) => {
-          const sent = clients
-            .get(address)
-            .makeUnaryRequest('/Users/Get', Buffer.from, String, id, (error, port) =>
-              error ? reject(error) : resolve(port),
-            )
+          const client = clients.get(address)
+          const sent = client.makeUnaryRequest(
+            '/Users/Get',
+            Buffer.from,
+            String,
+            id,
+            (error, port) => {
+              if (!error) return resolve(port)
+              const hadNoConnection = sent.getPeer() === client.getChannel().getTarget()
+              reject(hadNoConnection ? new UnavailableError(error.message) : error)
+            },
+          )
           signal.addEventListener('abort', () => sent.cancel())
         }),
       { idempotent },

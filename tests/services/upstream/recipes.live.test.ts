@@ -1,7 +1,6 @@
 /** Runs the recipes of the guide, as they are printed, against real servers. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { promisify } from 'node:util'
 import { create, createFileRegistry } from '@bufbuild/protobuf'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { Code, ConnectError, createClient } from '@connectrpc/connect'
@@ -9,6 +8,7 @@ import { connectNodeAdapter, createConnectTransport } from '@connectrpc/connect-
 import * as grpc from '@grpc/grpc-js'
 import axios from 'axios'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { UnavailableError } from '../../../src/errors/application-errors.ts'
 import { read } from '../../docs/samples.ts'
 import { backend } from '../gateway/fixture.ts'
 import { grpcServer as rawGrpcServer } from '../gateway/grpc-fixture.ts'
@@ -46,6 +46,7 @@ function recipe(heading: string, users: object) {
     createConnectTransport,
     credentials: grpc.credentials,
     Metadata: grpc.Metadata,
+    UnavailableError,
   }
   return new Function(...Object.keys(scope), `${code}; return getUser`)(...Object.values(scope))
 }
@@ -135,72 +136,39 @@ it('the global fetch in run: repeats a refused POST, but not one whose redirect 
   expect(arrived).toEqual(['closing', 'other'])
 })
 
-it('grpc-js: a call is not repeated if its server relays "No connection established"', async () => {
+it.each([
+  'No connection established. Last error: null',
+  'No connection established. Last error: Error: connect ECONNREFUSED ADDRESS',
+  'Name resolution failed for target dns:ADDRESS',
+])('grpc-js: a call is not repeated if its server relays "%s"', async (text) => {
   let arrivals = 0
-  const relaying = await rawGrpcServer({
-    '/Users/Get'(call, done) {
+  const relaying: string = await rawGrpcServer({
+    '/Users/Get'(_, done) {
       arrivals += 1
-      call.sendMetadata(new grpc.Metadata())
-      done({
-        code: grpc.status.UNAVAILABLE,
-        details: 'No connection established. Last error: null',
-      })
+      done({ code: grpc.status.UNAVAILABLE, details: text.replace('ADDRESS', relaying) })
     },
   })
   const { users } = upstreamTo([relaying])
+  const client = new UsersClient(relaying, grpc.credentials.createInsecure())
+  onTestFinished(() => client.close())
+  // Without its response headers, the error cannot be told from one of the channel.
+  const get = () =>
+    new Promise((_, reject) =>
+      client.get({}, (error) => reject(Object.assign(error, { metadata: new grpc.Metadata() }))),
+    )
+  await expect(users.run(get)).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
   const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
   await expect(getUser('7')).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
-  expect(arrivals).toBe(1)
+  expect(arrivals).toBe(2)
 })
 
-it('grpc-js: an error without an address proves nothing, so the next call connects first', async () => {
-  const unnamed = { code: 14, details: 'No connection established', metadata: new grpc.Metadata() }
-  const { users } = upstreamTo([await refusing()])
-  const work = vi.fn(() => Promise.reject(unnamed))
-  await expect(users.run(work)).rejects.toBe(unnamed)
-  await expect(users.run(work)).rejects.toMatchObject({ outcome: 'not-applied' })
-  expect(work).toHaveBeenCalledOnce()
-})
-
-const unary = (address: string) =>
-  new Promise((resolve, reject) => {
-    const client = new UsersClient(address, grpc.credentials.createInsecure())
-    onTestFinished(() => client.close())
-    client.get({ id: '7' }, (error, user) => (error ? reject(error) : resolve(user)))
-  })
-
-it('grpc-js: a call that a host name refuses goes to another endpoint', async () => {
+it('grpc-js: a call that is not idempotent goes to another endpoint if it has no connection', async () => {
   const down = (await refusing()).replace('127.0.0.1', 'localhost')
   const { users } = upstreamTo([down, await grpcServer(() => 0)], {
     prefer: ({ address }) => address === down,
   })
-  expect(await users.run(({ address }) => unary(address))).toEqual({ id: '7' })
-})
-
-it('grpc-js: an error that a closing server relays repeats no call, even without the recipe', async () => {
-  let arrivals = 0
-  const addresses = []
-  for (const server of [new grpc.Server(), new grpc.Server()]) {
-    function relay(call, done): void {
-      arrivals += 1
-      call.sendMetadata(new grpc.Metadata())
-      server.tryShutdown(() => {})
-      done({
-        code: grpc.status.UNAVAILABLE,
-        details: 'No connection established. Last error: null',
-      })
-    }
-    server.register('/Users/Get', relay, encode, JSON.parse, 'unary')
-    onTestFinished(() => server.forceShutdown())
-    const insecure = grpc.ServerCredentials.createInsecure()
-    addresses.push(
-      `127.0.0.1:${await promisify(server.bindAsync).call(server, '127.0.0.1:0', insecure)}`,
-    )
-  }
-  const { users } = upstreamTo(addresses)
-  const call = users.run(({ address }) => unary(address))
-  await expect(call).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE })
-  expect(arrivals).toBe(1)
+  const getUser = recipe('grpc-js', { run: (work) => users.run(work) })
+  expect(await getUser('7')).toEqual({ id: '7' })
 })
 
 it('grpc-js: the channel to a server that is down keeps reconnecting', async () => {
