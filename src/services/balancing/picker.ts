@@ -63,6 +63,8 @@ export interface Choice {
     cancelled?(): void
     /** Before `finish`: it has failed only in that a hedged attempt has answered first. */
     overtaken?(): void
+    /** Before `finish`: the endpoint could not be reached, or said that it is unavailable. */
+    unavailable?(): void
     /** It is due for a hedged attempt, but no other endpoint can take one. */
     unhedged?(): void
     /** The caller left while it waited for the rest of a response that should have an end. */

@@ -357,6 +357,8 @@ class ProxiedRequest implements Deadline {
     const { choice, isRepeat, forwarded, beganMs } = attempt
     const isIgnored = judged === ignored || (isRepeat && forwarded.isSent && result === 'failed')
     if (!isIgnored && result === 'cancelled') choice.release?.cancelled?.()
+    if (judged.isUnavailable || (result === 'failed' && !forwarded.isSent))
+      choice.release?.unavailable?.()
     if (isIgnored) choice.finish('cancelled', 0)
     else choice.finish(result, endedMs - beganMs, isError, cause)
     if (isError && this.#status !== 0) this.#shared.markFailed(this.#exchange)

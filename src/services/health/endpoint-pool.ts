@@ -33,8 +33,11 @@ export type EndpointPoolOptions = HealthyPickerOptions &
 const shownMax = 100
 
 export function endpointPool(balancer: Balancer, options: EndpointPoolOptions): EndpointPool {
-  const picker = releasePicker(options, options.registeredAs ?? options.service, (isCanary) =>
-    healthyPicker(balancer.picker(options.runtime), { ...options, isCanary }),
+  const picker = releasePicker(
+    options,
+    options.registeredAs ?? options.service,
+    (isCanary) => healthyPicker(balancer.picker(options.runtime), { ...options, isCanary }),
+    { hasChecks: options.checks !== undefined },
   )
   function viewOf({ id, instance, address }: Endpoint): EndpointView {
     const state = picker.stateOf(id) ?? 'draining'

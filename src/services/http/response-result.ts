@@ -11,6 +11,8 @@ export interface ResponseResult {
   readonly isError: boolean
   /** Of a failure, for the console, or of a refusal. */
   readonly cause?: string
+  /** HTTP 503 or gRPC `UNAVAILABLE`, which is also how a server responds while it starts. */
+  readonly isUnavailable?: boolean
 }
 
 const answered: ResponseResult = { result: 'succeeded', isError: false }
@@ -51,6 +53,7 @@ export function resultOfHttpStatus(status: number): ResponseResult {
   if (status < 400) return refused
   if (status === 429) return overloaded
   if (status === 501) return unimplemented
+  if (status === 503) return { ...failedBy('HTTP 503'), isUnavailable: true }
   // 421: the address now belongs to another service.
   return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : rejected
 }
@@ -62,9 +65,10 @@ export function resultOfGrpcStatus(status: number): ResponseResult {
     case 'UNKNOWN':
     case 'DEADLINE_EXCEEDED':
     case 'INTERNAL':
-    case 'UNAVAILABLE':
     case 'DATA_LOSS':
       return failedBy(`gRPC ${name}`)
+    case 'UNAVAILABLE':
+      return { ...failedBy(`gRPC ${name}`), isUnavailable: true }
     case 'UNIMPLEMENTED':
       return unimplemented
     case 'OK':

@@ -8,6 +8,7 @@ import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
 import type { HealthyPicker } from '../health/healthy-picker.ts'
 import { countCall, emptySamples, type Sample } from './call-samples.ts'
+import { canaryStartup } from './canary-startup.ts'
 import { type CallerNode, followSplit } from './split-follower.ts'
 import type { Split } from './traffic-split.ts'
 
@@ -26,8 +27,11 @@ export function releasePicker(
   node: CallerNode,
   service: string,
   createPicker: (isCanary: boolean) => HealthyPicker,
+  { hasChecks = false }: { readonly hasChecks?: boolean } = {},
 ): ReleasePicker {
-  const { random, tasks, timers } = node.runtime
+  const { clock, random, tasks, timers } = node.runtime
+  const startup = canaryStartup(clock)
+  let canaryCount = 0
   const sides = { present: createPicker(false), next: createPicker(true) }
   let listed: readonly Endpoint[] = []
   /** Until the record is read: the release that was alone before, if one was. */
@@ -70,6 +74,8 @@ export function releasePicker(
     const next = (canary && releases.get(canary.release)) ?? []
     const present = split.present === undefined ? undefined : releases.get(split.present)
     sides.next.update(next)
+    canaryCount = next.length
+    if (!hasChecks) startup.update(next)
     // Without a process of the present release, any other is better than no answer.
     sides.present.update(
       present ?? listed.filter((endpoint) => releaseOf(endpoint) !== canary?.release),
@@ -78,7 +84,7 @@ export function releasePicker(
 
   /** A user who is in at 1 % is in at 10 %, in every process. */
   function sideOf(key: string | undefined): keyof typeof sides {
-    if (!sides.next.hasStarted()) return 'present'
+    if (!sides.next.hasStarted() || startup.paused().length >= canaryCount) return 'present'
     const place = key === undefined ? random.fraction('rollout') : hash(key).high / 2 ** 32
     return place * 100 < (split.canary?.percent ?? 0) ? 'next' : 'present'
   }
@@ -89,9 +95,14 @@ export function releasePicker(
     key?: string,
     prefers?: EndpointFilter,
   ) {
-    const choice = sides[side].pick(tried, key, undefined, prefers)
-    return choice && withMeasurement(choice, samples[side], side === 'next')
+    const paused = side === 'next' ? startup.paused() : []
+    const avoided = paused.length === 0 ? tried : new Set([...paused, ...(tried ?? [])])
+    const choice = sides[side].pick(avoided, key, undefined, prefers)
+    return choice && measured(choice, side)
   }
+
+  const measured = (choice: Choice, side: keyof typeof sides): Choice =>
+    startup.watch(withMeasurement(choice, samples[side], side === 'next'))
 
   return {
     name: sides.present.name,
@@ -119,10 +130,13 @@ export function releasePicker(
       if (state !== 'healthy' && state !== 'warming') return undefined
       const finish: Choice['finish'] = (result, _tookMs, _isError, cause) =>
         sides[side].report(endpoint.id, result, cause)
-      return withMeasurement({ endpoint, finish }, samples[side], side === 'next')
+      return measured({ endpoint, finish }, side)
     },
     stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
-    reasonOf: (id) => sides.present.reasonOf(id) ?? sides.next.reasonOf(id),
+    reasonOf: (id) =>
+      startup.isStarting(id)
+        ? 'is unavailable, and may still be starting'
+        : (sides.present.reasonOf(id) ?? sides.next.reasonOf(id)),
     listed: () => listed,
     close() {
       isClosed = true

@@ -36,7 +36,7 @@ const reasons: Readonly<Record<string, string>> = {
   'no-process': 'no process of this release is registered',
   'no-baseline': 'no process of the current release is registered, so there is nothing to compare',
   'too-few-calls':
-    'one of the releases has had fewer than callsMin calls, or has not passed a health check',
+    'one of the releases has had fewer than callsMin calls, or its processes are not ready',
   inconclusive: 'the measurements neither pass nor fail the health rule',
 }
 

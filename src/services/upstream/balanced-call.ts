@@ -247,6 +247,8 @@ class BalancedCall<Result> {
     if (!this.#running.includes(attempt)) return
     this.#running = this.#running.filter((other) => other !== attempt)
     const { kind, result, isError, cause } = end
+    if (end.isUnavailable || (result === 'failed' && kind === 'undelivered'))
+      attempt.choice.release?.unavailable?.()
     if (attempt.isRepeat && result === 'failed' && kind !== 'undelivered')
       attempt.choice.finish('cancelled', 0)
     else if (kind !== 'streaming')

@@ -70,6 +70,19 @@ it.each([
   expect(await endAfter(call)).toBe(end)
 })
 
+it('without health checks, a canary that responds with 503 while it starts is committed', async () => {
+  let calls = 0
+  const starting = await backend((_, response) => response.writeHead(++calls > 2 ? 200 : 503).end())
+  const present = await backend((_, response) => response.end())
+  const { address, endAfter } = await releasing([present, starting], {})
+  const call = () => sendRequest(`http://${address}/`)
+  await until(() => call().then(() => calls > 0))
+  // A burst must not reach it either.
+  await Promise.all(Array.from({ length: 20 }, call))
+  expect(calls).toBeLessThan(20)
+  expect(await endAfter(call)).toBe('committed')
+})
+
 /** Each stream gets one message, and then ends or stays open. */
 async function streamServer(ends: boolean): Promise<string> {
   const server = new grpc.Server()

@@ -1,5 +1,6 @@
 /** What a rollout and a balancer make of slow and rejected calls of an upstream. */
 import { expect, it } from 'vitest'
+import { UnavailableError } from '../../../src/errors/application-errors.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { registration, rollout, upstream } from '../../../src/services/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
@@ -58,6 +59,51 @@ it.each<[string, Server, Server, string, string[]?]>([
       await sleep(node.runtime.timers, 200)
     }
     expect((await canary.find('b'))?.end?.status).toBe(status)
+    for (const host of hosts) await host.stop()
+  })(),
+)
+
+const unavailable = Object.assign(new Error('starting'), { response: { status: 503 } })
+
+it.each([
+  ['responds with 503 for a minute', unavailable, 60_000, 'committed'],
+  ['cannot be reached for a minute', new UnavailableError('refused'), 60_000, 'committed'],
+  ['never gets ready', unavailable, Number.POSITIVE_INFINITY, 'rolled-back'],
+])('without health checks, a canary with a process that %s', (_, error, readyMs, status) =>
+  withNode(async ({ node, another }) => {
+    const { clock, timers, identity } = node.runtime
+    const hosts = ['a1', 'b1', 'b2'].map((process) => {
+      const runtime = { ...node.runtime, identity: { ...identity, process } }
+      const host = another({ release: process[0], runtime })
+      registration(host, 'users', { address: `${process}:80` })
+      return host
+    })
+    const canary = rollout(node, 'users', {
+      service: 'users',
+      percents: [50, 100],
+      everyMs: 20_000,
+      callsMin: 40,
+      healthy: ({ errorShare }) => errorShare < 0.1,
+    })
+    const users = upstream(node, 'users', { timeoutMs: 900 })
+    for (const one of [...hosts, node]) await one.start()
+    await canary.begin({ release: 'b' }, { id: 'b' })
+    await sleep(timers, 1_000)
+    const beganMs = clock.monotonicMs()
+    const elapsedMs = () => clock.monotonicMs() - beganMs
+    let trials = 0
+    function serve({ address }: { address: string }): void {
+      if (elapsedMs() >= { a1: 0, b1: readyMs, b2: 1.2 * readyMs }[address.slice(0, 2)]) return
+      if (elapsedMs() < 300_000) trials += 1
+      throw error
+    }
+    for (let user = 0; user < 2_000 && !(await canary.find('b'))?.end; user++) {
+      await users.run(serve, { key: `user-${user}` }).catch(() => {})
+      await sleep(timers, 200)
+    }
+    expect((await canary.find('b'))?.end?.status).toBe(status)
+    expect(elapsedMs()).toBeGreaterThan(Math.min(readyMs, 300_000))
+    expect(trials).toBeLessThan(60)
     for (const host of hosts) await host.stop()
   })(),
 )
