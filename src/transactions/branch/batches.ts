@@ -7,8 +7,8 @@ import { requireList } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
 import { effectMarker } from '../idempotency/idempotent-effect.ts'
-import { withTable } from '../participant/database-participant.ts'
-import { createParticipant } from '../participant/node-participant.ts'
+import { databaseParticipant, withTable } from '../participant/database-participant.ts'
+import type { Applied } from '../participant/participant.ts'
 import type { BatchBranchOptions, BranchExecutor } from './types.ts'
 
 /** Stands for a handler that cannot run. It fails the request only if there is something to confirm or undo. */
@@ -17,6 +17,15 @@ const unmet = [{ sql: 'SELECT 1', expect: 0 }]
 export const isBatchDatabase = (
   database: { dialect?: unknown; run?: unknown } | undefined,
 ): boolean => typeof database?.dialect === 'string' && typeof database.run === 'function'
+
+function throwIfRefused(id: string, applied: Applied): void {
+  if (applied.status === 'applied') return
+  if (applied.status === 'undone') throw refuse(`"${id}" was undone`)
+  const { refusedAt } = applied
+  if (refusedAt === undefined) throw refuse(`"${id}" was refused at an earlier attempt`)
+  const reason = `statement ${refusedAt} did not affect the number of rows that its \`expect\` names`
+  throw refuse(`"${id}" was refused: ${reason}`, { refusedAt })
+}
 
 export function batchExecutor(
   node: HoldfastNode,
@@ -30,24 +39,21 @@ export function batchExecutor(
       `branch "${name}" has ifNotApplied, which needs sqlite(connection)`,
     )
   }
-  const once = createParticipant(node, name, { retainMs, appliedRetainMs })
+  const scope = `${node.namespace}/${name}`
+  const wallMs = (): number => node.runtime.clock.wallMs()
+  const once = databaseParticipant(scope, { retainMs, appliedRetainMs, wallMs })
 
   /** A handler runs before its marker is read, so a repeat can fail on the effect of the first request. */
-  async function requireApplied(
-    id: string,
-    error: unknown,
-    isRemembered: boolean,
-  ): Promise<'applied'> {
-    const marker = effectMarker(database, { scope: `${node.namespace}/${name}`, id })
+  async function requireApplied(id: string, error: unknown, isRemembered: boolean): Promise<void> {
+    const marker = effectMarker(database, { scope, id })
     const state = isRemembered
       ? await once.apply(database, id, unmet)
       : (await withTable(database, () => marker.read()))?.state
     if (state !== 'applied' && state !== 'confirmed') throw error
-    return 'applied'
   }
 
   return {
-    start: async () => once.start?.(),
+    start: async () => void (await node.nameClaims?.claim('participant', name)),
     async execute({ call: { protocol, operation }, context, input }) {
       const { id } = context
       const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
@@ -58,11 +64,10 @@ export function batchExecutor(
         return list as readonly SqlStatement[]
       }
       if (operation === 'try' || operation === 'action') {
-        const status = await statements().then(
-          (list) => once.apply(database, id, list),
+        await statements().then(
+          async (list) => throwIfRefused(id, await once.applyBatch(database, id, list)),
           (error) => requireApplied(id, error, isRefusal(error) && protocol !== 'msg'),
         )
-        if (status !== 'applied') throw refuse(`"${id}" was ${status}`)
         if (protocol === 'msg') await once.confirm(database, id, [])
       } else {
         const finish = operation === 'confirm' ? once.confirm : once.undo

@@ -7,7 +7,7 @@ import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
 import { effectMarker, effectOnceTables } from '../idempotency/idempotent-effect.ts'
 import { heldMs, type Retention } from './marker-table.ts'
-import { outOfOrderError, participant } from './participant.ts'
+import { type Applied as BatchResult, outOfOrderError, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'
 
@@ -24,6 +24,9 @@ export interface DatabaseParticipant {
   confirm(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<void>
 }
 
+/** As `apply`, and also says which statement has refused. */
+type ApplyBatch = (...call: Parameters<DatabaseParticipant['apply']>) => Promise<BatchResult>
+
 /** Each write purges up to two old markers. */
 const oldest = `(scope, id) IN (SELECT scope, id FROM holdfast_effects
   WHERE scope = ?1 AND at_ms > ?2 AND at_ms < ?3 ORDER BY at_ms LIMIT 2)`
@@ -34,7 +37,7 @@ export function databaseParticipant(
   scope: string,
   { retainMs, appliedRetainMs, wallMs }: Retention & { wallMs(): number },
   onRepeat?: (id: string) => void,
-): DatabaseParticipant {
+): DatabaseParticipant & { applyBatch: ApplyBatch } {
   const nowMs = (): number => Math.round(wallMs())
   function withPurge(statements: readonly SqlStatement[]): readonly SqlStatement[] {
     const parameters = [scope, 0, nowMs() - retainMs]
@@ -47,13 +50,15 @@ export function databaseParticipant(
       ...held.map((range) => ({ sql: purge, parameters: range })),
     ]
   }
+  const applyBatch: ApplyBatch = async (database, id, statements) => {
+    const inner = participant(database, { scope, nowMs })
+    const applied = await withTable(database, () => inner.apply(id, withPurge(statements)))
+    if (applied.status === 'applied' && !applied.first) onRepeat?.(id)
+    return applied
+  }
   return {
-    async apply(database, id, statements) {
-      const inner = participant(database, { scope, nowMs })
-      const applied = await withTable(database, () => inner.apply(id, withPurge(statements)))
-      if (applied.status === 'applied' && !applied.first) onRepeat?.(id)
-      return applied.status
-    },
+    applyBatch,
+    apply: async (...call) => (await applyBatch(...call)).status,
     async confirm(database, id, statements) {
       const marker = effectMarker(database, { scope, id, atMs: nowMs() })
       const batch = { statements: [marker.change('applied', 'confirmed'), ...statements] }

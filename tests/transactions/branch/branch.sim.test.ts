@@ -160,7 +160,10 @@ it(
     for (const _ of [1, 2]) await send('compensate', 'a', 3)
     await send('compensate', 'b', 'x')
     expect(await send('action', 'b', 1)).toMatchObject(refused)
-    expect(await send('action', 'c', 4)).toMatchObject(refused)
+    expect(await send('action', 'c', 4)).toMatchObject({
+      ...refused,
+      reason: expect.stringContaining('statement 0 did not affect'),
+    })
     expect(await send('action', 'd', 3)).toEqual(done)
 
     const nothing = branch(node, 'nothing', { database, run: () => [] })
