@@ -62,7 +62,7 @@ export interface BranchNotes {
   note(key: string, value: string): Promise<string>
   /** Returns the committed value without waiting for locks. Recovery needs it after a deploy or a restore of the log. */
   read?(key: string): Promise<string | undefined>
-  /** Returns a random id that stays with the database. It is read once. */
+  /** Returns an id of the database. A copy has another, if its server can tell it from the original. */
   identify?(): Promise<string>
   /** Deletes records that were written before this wall time, except the one named `identity`. */
   forget(beforeMs: number): Promise<void>

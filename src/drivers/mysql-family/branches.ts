@@ -43,6 +43,14 @@ export function mysqlBranches(
     async check(query) {
       format = await checkServerAndGetFormat(query)
     },
+    async locate(query) {
+      // MariaDB has no `server_uuid`.
+      const rows = await query(
+        `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_id', 'server_uuid')`,
+      )
+      const ids = new Map(rows.map((row) => [row.Variable_name, row.Value]))
+      return `${ids.get('server_uuid') ?? ids.get('server_id')}/${format}`
+    },
     async begin(query, id) {
       // No other session can end a branch while its connection is open. The named lock identifies that connection.
       await query('DO GET_LOCK(?, 0)', id.key)

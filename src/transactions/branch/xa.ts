@@ -27,7 +27,7 @@ import { createJoins, registerBranch } from './joins.ts'
 import type { AnyOptions, BranchExecutor, ReceivedCall } from './types.ts'
 
 const done = { status: 'done', result: undefined } as const
-/** MariaDB frees a prepared branch only by closing its connection, so the connection waits this long for the decision. */
+/** MySQL and MariaDB free a prepared branch only by closing its connection, so the connection waits this long for the decision. */
 const holdMs = 250
 /** For the server to close a connection. */
 const closeMs = 50

@@ -22,7 +22,7 @@ import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
 
-/** Ids are compared exactly, so they are bytes in MariaDB. `forget_at` is a wall clock. */
+/** Ids are compared exactly, so they are bytes in MySQL and MariaDB. `forget_at` is a wall clock. */
 export const responseTables: PartTables = {
   postgres: postgresBaseline,
   mysql: mysqlBaseline,
@@ -99,7 +99,7 @@ export function* readResponse(
   { id, request, encryption }: ResponseRow,
   mysqlLock = 'LOCK IN SHARE MODE',
 ): TransactionPart<StoredResponse | undefined> {
-  // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
+  // A locking read, or InnoDB answers from a snapshot in which the other has not committed yet.
   // A failed insert holds a shared lock already; upgrading it deadlocks with other waiters for the row.
   const lock = dialect === 'mysql' ? ` ${mysqlLock}` : ''
   const { rows } = yield {

@@ -33,7 +33,7 @@ import { runOptionNames } from '../steps/transaction-options.ts'
 import { retryConflicts } from './conflict-retry.ts'
 
 export interface TransactionRunnerOptions<Tx> {
-  /** `postgres(pool)` of pg, `mariadb(pool)`, `sqlite(connection)` or `ormDatabase(orm)`. */
+  /** `postgres(pool)` of pg, `mysql(pool)`, `mariadb(pool)`, `sqlite(connection)` or `ormDatabase(orm)`. */
   readonly database: Database<Tx>
   /**
    * The SQL isolation level.
@@ -100,7 +100,7 @@ export function transaction<Tx>(
   const { database, isolation = 'serializable', attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {
     throw new InvalidArgumentError(
-      `database ${suffix} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+      `database ${suffix} is ${shownValue(database)}; expected postgres(pool), mysql(pool), mariadb(pool) or sqlite(connection)`,
     )
   }
   requireOneOf(`isolation ${suffix}`, isolation, isolations)
@@ -183,7 +183,7 @@ function createTransactionRunner<Tx>(
   return { ...createLifecycle(`transaction "${name}"`).running, run }
 }
 
-/** Serialization failure, deadlock and lock timeout: of Postgres, MariaDB, SQLite and Prisma. */
+/** Serialization failure, deadlock and lock timeout: of Postgres, MySQL, MariaDB, SQLite and Prisma. */
 const conflictCodes = /^(40001|40P01|55P03|1020|1213|1205|SQLITE_BUSY.*|P2034)$/
 
 /** Query builders and ORMs wrap the error of the client. */

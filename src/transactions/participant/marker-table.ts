@@ -23,7 +23,7 @@ export interface MarkerKey {
   readonly id: string
 }
 
-/** Ids are compared exactly, so they are bytes in MariaDB. */
+/** Ids are compared exactly, so they are bytes in MySQL and MariaDB. */
 export const participantTables: PartTables = {
   postgres: postgresBaseline,
   sqlite: sqliteBaseline,
@@ -94,7 +94,7 @@ export function* updateMarker(
 
 /**
  * Deletes old markers, but keeps the applied ones that 0.2 wrote. Those of 0.1 have the time 0, and stay. It selects the rows
- * first, because a range delete would take gap locks in MariaDB.
+ * first, because a range delete would take gap locks in InnoDB.
  */
 export function* purgeMarkers(
   scope: string,

@@ -133,7 +133,7 @@ export interface ParticipantOptions {
   readonly appliedRetainMs?: number
   /**
    * The database in which `node.start()` creates the table `holdfast_effects`. Without it, run `npx holdfast migrate` for
-   * Postgres and MariaDB.
+   * Postgres, MySQL and MariaDB.
    */
   readonly database?: Driver<'database'>
 }

@@ -53,12 +53,6 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[positionOf(index)] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open.get(index) ?? {}
-    const step = round.step(index)
-    if (!open.has(index) && (await hasMoved(step, store, idOf(index).key))) {
-      throw new ConfigurationError(
-        `step "${step.name}" ran in another database than it has now, and may be prepared there. Start a process with that database, or skip the step once it is parked`,
-      )
-    }
     if (branch?.hasEnded?.()) round.markEndedByStep(index)
     // If this fails, `store.finish` below tries on another connection, and its failure is reported.
     if (
@@ -70,6 +64,12 @@ export function branchParticipants(resources: Resources, round: Round): Particip
     )
       return outcome
     branch?.abandon()
+    const step = round.step(index)
+    if (mayBePrepared && (await hasMoved(step, store, idOf(index).key))) {
+      throw new ConfigurationError(
+        `step "${step.name}" ran in another database than it has now, and may be prepared there. Start a process with that database, or skip the step once it is parked`,
+      )
+    }
     if (mayBePrepared) return store.finish(idOf(index), outcome)
     // It can never commit. This only frees its locks sooner, if the server still waits in one of its statements.
     if (branch !== undefined) await store.finish(idOf(index), outcome).catch(() => {})

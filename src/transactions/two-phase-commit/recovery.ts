@@ -7,7 +7,7 @@ import type { BranchId, BranchOutcome, BranchStore } from '../../ports/database-
 import type { Decisions } from '../../primitives/decision/types.ts'
 import type { RecoveryHost } from '../coordinator/protocol.ts'
 import { commitKey, commitPrefix, type StoredCommit } from '../coordinator/state.ts'
-import { parseBranch, type Resources } from './resources.ts'
+import { databaseIdOf, parseBranch, type Resources } from './resources.ts'
 
 /** Longer than a process is paused. It counts from the beginning of the oldest transaction that is still prepared. */
 const recordsRetainMs = 30 * 86_400_000
@@ -95,6 +95,8 @@ export function createRecoveryScan(
       const status = await store.finish(branch.id, decided)
       observer.event('branchRecovered', { name, branch: formatBranch(branch.id), status })
     })
+    if (index < resources.databaseIds.length)
+      resources.databaseIds[index] = await databaseIdOf(store)
   }
 
   const allSeen = () => seen.flatMap((branches) => [...branches.values()])

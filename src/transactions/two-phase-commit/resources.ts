@@ -23,7 +23,7 @@ import type { Answer, StepContext } from '../steps/step.ts'
 import type { TransactionOptions } from '../steps/transaction-options.ts'
 
 export interface AtomicStep<Input, Results, Result, Tx> {
-  /** `postgres(pool)` of pg, or `mariadb(pool)`. The last step of a two-phase commit may have `sqlite(connection)`. */
+  /** `postgres(pool)` of pg, `mysql(pool)` or `mariadb(pool)`. The last step of a two-phase commit may have `sqlite(connection)`. */
   readonly database: BranchDatabase<Tx>
   /**
    * Runs at most once, in the open transaction `tx`: do not commit it, and do not keep it. On SQLite it is synchronous.
@@ -48,8 +48,8 @@ export class Resources {
   readonly name: string
   readonly preparing: Resource<BranchStore<unknown>>[] = []
   last: Resource<LastResource<unknown>> | undefined
-  /** Of `preparing`, after `check`. */
-  databaseIds: readonly (string | undefined)[] = []
+  /** Of `preparing`, after `check`. Each recovery scan reads them again. */
+  databaseIds: (string | undefined)[] = []
   readonly #prefix: string
   readonly #callMs: number
 
@@ -74,7 +74,7 @@ export class Resources {
     requireHandler(`run of ${subject}`, run)
     if (typeof database?.branches !== 'function') {
       throw invalidStep(
-        `has the database ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+        `has the database ${shownValue(database)}; expected postgres(pool), mysql(pool), mariadb(pool) or sqlite(connection)`,
       )
     }
     if (isShardView(database))
@@ -92,7 +92,7 @@ export class Resources {
     if (store.prepares) this.preparing.push({ database, run, store })
     else if (!allowsLast)
       throw invalidStep(
-        'has a database without prepared transactions; expected Postgres or MariaDB',
+        'has a database without prepared transactions; expected Postgres, MySQL or MariaDB',
       )
     else if (run.constructor.name === 'AsyncFunction')
       throw invalidStep('is async; expected synchronous work on SQLite')
@@ -107,6 +107,7 @@ export class Resources {
   async check(): Promise<void> {
     await this.node.nameClaims?.claim('atomic commit', this.name)
     await Promise.all(this.stores().map((store) => store.check()))
+    if (this.databaseIds.length === this.preparing.length) return
     this.databaseIds = await Promise.all(this.preparing.map(({ store }) => databaseIdOf(store)))
   }
 
@@ -120,9 +121,11 @@ export class Resources {
   }
 }
 
-/** Shortened, because each record stores it. */
-export const databaseIdOf = async (store: BranchNotes): Promise<string | undefined> =>
-  (await store.identify?.())?.slice(-12)
+/** A short digest, because each record stores it. */
+export async function databaseIdOf(store: BranchNotes): Promise<string | undefined> {
+  const id = await store.identify?.()
+  return id && bytesToHex(sha256(utf8ToBytes(id))).slice(0, 12)
+}
 
 export const branchPrefix = (namespace: string, name: string, version: number): string =>
   `hf-${bytesToHex(sha256(utf8ToBytes(`${namespace}/${name}@${version}`))).slice(0, 16)}-`

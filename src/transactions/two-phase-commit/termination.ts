@@ -54,7 +54,7 @@ export async function hasMoved(
   key: string,
 ): Promise<boolean> {
   if (databaseId === undefined || databaseId === (await databaseIdOf(store))) return false
-  // The id changes if the marker table is emptied.
+  // The id changes if the marker table is emptied, and at a failover of MySQL or MariaDB.
   return (
     !store.prepares ||
     (!(await store.prepared()).some((id) => id.key === key) &&

@@ -13,6 +13,7 @@ import {
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
+  pgbouncer,
   postgresServer,
 } from '../../../src/testing/engines/index.ts'
 import { until } from '../../../src/testing/engines/until.ts'
@@ -92,6 +93,18 @@ for (const [engine, start] of [
       expect(await store.note(id.key, 'new')).toBe('committed')
       await store.forget(Date.now() + 1_000)
       expect(await store.note(id.key, 'new')).toBe('new')
+    })
+
+    it('a copy of a database has another id, so it cannot acknowledge a rollback', async () => {
+      const { node, store } = await fixture(server)
+      const id = await store.identify?.()
+      const port = await node.port('database')
+      await port.run({ text: 'CREATE DATABASE copied', values: [] })
+      const storeAt = (url: string) => poolOf(url).database.branches(node.runtime)
+      const copy = storeAt(Object.assign(new URL(server.url), { pathname: '/copied' }).href)
+      await copy.note('identity', await store.note('identity', ''))
+      expect(await copy.identify?.()).not.toBe(id)
+      expect(await storeAt(server.url).identify?.()).toBe(id)
     })
 
     it('a branch is finished although statements that wait for its row fill the pool', async () => {
@@ -237,6 +250,26 @@ async function expectRefused(server: EngineServer, url: string, why: string): Pr
   })
   await node.stop()
 }
+
+engineSuite('pgbouncer', 'behind a pooler that is smaller than the pools', () => {
+  it('transactions of two processes on one row all commit', async () => {
+    await using server = await postgresServer()
+    await using pooler = await pgbouncer(server, { poolSize: 3 })
+    const { add, balance, node } = await fixture(server)
+    const others = await Promise.all([fixture(pooler), fixture(pooler)])
+    const runs = others.flatMap(({ node, database }) => {
+      const pay = twoPhaseCommit(node, 'pay', { version: 1 }).step('a', {
+        database,
+        run: (_, { tx }) => add(tx),
+      })
+      return Array.from({ length: 8 }, () => node.start().then(() => pay.run({})))
+    })
+    const ends = await Promise.all(runs)
+    expect(ends.filter(({ status }) => status !== 'committed')).toEqual([])
+    expect(await balance()).toBe(16)
+    for (const one of [...others, { node }]) await one.node.stop()
+  })
+})
 
 engineSuite('postgres', 'without prepared transactions', () => {
   it('TP-8: the node does not start', async () => {

@@ -31,6 +31,7 @@ export function postgresBranches(
   const roles = new WeakMap<RunSql, string>()
   /** Without a `schema`, the marker table is found by the search path, which a step may change. */
   let restorePath = ''
+  let locationSql = ''
   return sqlBranches(runtime, {
     dialect: 'postgres',
     migrate,
@@ -47,8 +48,20 @@ export function postgresBranches(
     error: toPostgresError,
     async check(query) {
       await check(query)
+      const [row] = await query(
+        `SELECT has_function_privilege('pg_control_system()', 'EXECUTE') AS readable`,
+      )
+      const server = row?.readable ? '(SELECT system_identifier FROM pg_control_system())' : `''`
+      locationSql = `SELECT ${server} || '/' || oid AS location FROM pg_database WHERE datname = current_database()`
       if (schema === undefined) restorePath = await restorePathStatement(query)
     },
+    async detectPooler({ tx, ask }) {
+      // A pooler invents the process id that it announces at the login.
+      const [row] = await ask('SELECT pg_backend_pid() AS pid')
+      const { processID } = tx as { readonly processID?: number }
+      return typeof processID === 'number' && Number(row?.pid) !== processID
+    },
+    locate: async (query) => String((await query(locationSql))[0]?.location),
     async begin(query, { key }) {
       const [row] = await query(`BEGIN; SET LOCAL application_name = '${key}'; SHOW role`)
       roles.set(query, String(row?.role).replaceAll('"', '""'))

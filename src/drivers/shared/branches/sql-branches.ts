@@ -1,5 +1,5 @@
 /**
- * Prepared transactions over a pool of connections: what Postgres and MariaDB have in common.
+ * Prepared transactions over a pool of connections: what Postgres, MySQL and MariaDB have in common.
  */
 
 import {
@@ -18,6 +18,7 @@ import { awaitResponse } from '../response-timeout.ts'
 import { revocable } from '../transactions/revocable.ts'
 import { createBranchMarkers, insertMarker, type RunSql } from './branch-markers.ts'
 import { acquirePoolPermit } from './pool-permits.ts'
+import { poolerAdmission } from './pooler-admission.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
@@ -32,6 +33,10 @@ export interface BranchEngine<Tx> {
   copyPool(): Promise<(() => Promise<DatabaseSession<Tx>>) | undefined>
   error(cause: unknown): HoldfastError
   check(query: RunSql): Promise<void>
+  /** Whether clients may share the server's connections. */
+  detectPooler?(session: DatabaseSession<Tx>): Promise<boolean>
+  /** What a copy of the database does not inherit, as far as the server can tell. */
+  locate(query: RunSql): Promise<string>
   /** Also labels the connection, so that `evict` can find it. */
   begin(query: RunSql, id: BranchId): Promise<unknown>
   prepare(query: RunSql, id: BranchId, lastStatement: string): Promise<unknown>
@@ -69,20 +74,41 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   const { dialect, migrate, schema } = engine
   const database = { dialect, migrate, schema, session: urgent.connect }
   const markers = createBranchMarkers(database, query, runtime, () => engine.check(query))
+  const identity = openOnce(() => markers.note('identity', runtime.random.id('branch-database')))
+  const admit = poolerAdmission(runtime)
+  let isBehindPooler: boolean | undefined
+
+  async function probe(): Promise<{ readonly response: Promise<unknown> }> {
+    const { ask, release } = await connect(runtime, urgent)
+    return { response: ask('SELECT 1').finally(() => release(true)) }
+  }
+
   return {
     ...markers,
     prepares: true,
-    identify: openOnce(() => markers.note('identity', runtime.random.id('branch-database'))),
+    // The location is read each time, because an address can come to lead to another server.
+    identify: async () => `${await identity()}/${await engine.locate(query)}`,
     async begin(id, isUrgent) {
       requireId(id)
       await markers.check()
       const permit = await acquirePoolPermit(runtime, engine, isUrgent)
       const source = permit.isOutsidePool ? outside : engine
-      const connection = await connect(runtime, source, permit.release)
-      await engine.begin(connection.ask, id).catch((error: unknown) => {
+      let leave: (() => void) | undefined
+      const connection = await connect(runtime, source, () => {
+        permit.release()
+        leave?.()
+      })
+      const begin = () => engine.begin(connection.ask, id)
+      const rollback = () => engine.rollback(connection.ask, id)
+      try {
+        isBehindPooler ??= await engine.detectPooler?.(connection)
+        // The open branches may be waiting for an urgent one, so it may take the spare connection.
+        if (isUrgent || !isBehindPooler) await begin()
+        else leave = await admit({ begin, rollback, probe })
+      } catch (error) {
         connection.release(false)
         throw error
-      })
+      }
       return createBranch(runtime, engine, connection, id)
     },
     async finish(id, outcome) {
