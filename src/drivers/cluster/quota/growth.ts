@@ -12,6 +12,8 @@ import { overheadBytes, textBytes } from './sizes.ts'
 export interface GrowthRule {
   /** Whether the command adds to the records, which include counters and rate limits. */
   readonly addsRecords: boolean
+  /** Whether it revokes access, and so must also work at the quota. */
+  isRevocation?(...values: never[]): boolean
   /** It may throw if the arguments are malformed. */
   bytes(space: Keyspace, nowMs: number, ...values: never[]): number
 }
@@ -45,6 +47,8 @@ export const growthRules: Readonly<Record<string, GrowthRule>> = {
   },
   'records.add': {
     addsRecords: true,
+    // `deleteAll` of sessions increments a counter in such a space.
+    isRevocation: (space: unknown) => String(space).startsWith('session-epoch:'),
     bytes: ({ records }, _, space: string, key: string, { id }: Addition) =>
       records.addGrowth(space, key, id),
   },

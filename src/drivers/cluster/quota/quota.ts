@@ -49,6 +49,8 @@ const sweptSpacesMax = 100
 
 export function createQuota(options: QuotaOptions): Quota {
   const { runtime, observer, host, machine, stateBytesMax, capacityBytes } = options
+  /** How far revocations may take the records above the quota. The minimum is for the overhead of their space. */
+  const revocationBytes = Math.max(16_384, stateBytesMax / 20)
   const inFlight = { records: 0, other: 0 }
   let late: readonly LateReservation[] = []
   let warnedMs = Number.NEGATIVE_INFINITY
@@ -65,11 +67,13 @@ export function createQuota(options: QuotaOptions): Quota {
     late = late.filter((entry) => !isSettled(entry))
   }
 
-  function fits({ bytes, addsRecords }: Reservation): boolean {
+  function fits({ bytes, addsRecords }: Reservation, isRevocation = false): boolean {
     if (late.length > 0) releaseLate()
     const usage = machine.usage()
     const other = usage.other + inFlight.other + bytes
     if (usage.records + inFlight.records + other <= stateBytesMax) return true
+    if (isRevocation)
+      return usage.records + inFlight.records + bytes <= stateBytesMax + revocationBytes
     return !addsRecords && other <= stateBytesMax * reservedShare
   }
 
@@ -112,7 +116,8 @@ export function createQuota(options: QuotaOptions): Quota {
       const bytes = rule === undefined ? 0 : growthOf(machine, rule, command, stamp.nowMs)
       if (rule === undefined || !(bytes > 0)) return propose()
       const reservation = { bytes, addsRecords: rule.addsRecords }
-      if (fits(reservation)) return reserve(reservation, propose)
+      const isRevocation = rule.isRevocation?.(...(command.with as never[]))
+      if (fits(reservation, isRevocation)) return reserve(reservation, propose)
       const isRepeat = number != null && machine.state.sessions.hasResult(number)
       return isRepeat ? propose() : refuse(call, stamp)
     },

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { createSessionRecords } from '../../../../src/data/sessions/session-records.ts'
 import { clientRuntime } from '../../../../src/drivers/cluster/client-network.ts'
 import { createLink } from '../../../../src/drivers/cluster/connection/client-connection.ts'
 import { heapBudget } from '../../../../src/drivers/cluster/quota/heap-budget.ts'
@@ -77,6 +78,17 @@ describe('the quota of the state', () => {
       expect(await records.put(longer), 'a conflict is still a conflict').toBeUndefined()
       await records.put({ space: 's', key: 'large-0', expected: replaced, expiresInMs: 0 })
       expect(await records.put(record('after', 5_000))).toBeDefined()
+    }))
+
+  it('lets sessions log an owner out everywhere, within a reserve', () =>
+    withQuota(async ({ stores, runtime, stateBytes }) => {
+      const node = { runtime, port: async () => stores.records } as never
+      const sessions = createSessionRecords(node, 'logins', undefined, { idleMs: 1, ageMaxMs: 1 })
+      await fillWithRecords(stores)
+      await sessions.raiseEpoch('ann')
+      expect(await sessions.ownership('ann')).toEqual({ owner: 'ann', epoch: '1' })
+      await fill((n) => sessions.raiseEpoch(`user-${n}`))
+      expect(stateBytes()).toBeLessThan(1.1 * quotaBytes)
     }))
 
   it('counts the writes that are in flight', () =>
