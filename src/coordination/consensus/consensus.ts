@@ -85,7 +85,7 @@ export function consensus<Value>(
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
     const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
-    const { submit, read, part } = createGroup(node, {
+    const { submit, read, heapBytes, part } = createGroup(node, {
       kind: 'consensus',
       name,
       subject,
@@ -96,7 +96,6 @@ export function consensus<Value>(
       apply: decide,
       isVerified: false,
     })
-    let heapLimit: Promise<number> | undefined
     return {
       ...part,
       async propose(key, value, waitOptions) {
@@ -105,12 +104,10 @@ export function consensus<Value>(
         checkSignalOption(node, `propose() of ${subject}`, waitOptions)
         const signal = waitOptions?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
-        heapLimit ??= node.runtime.heapLimitBytes?.()
-        const heapBytes = (await heapLimit) ?? Number.POSITIVE_INFINITY
         const find = (consistency: 'eventual' | 'linearizable') =>
           read(consistency, signal, ({ state, snapshotBytes }) => ({
             value: (state as Decisions).chosen[proposal[0]],
-            fits: fitsHeap(state as Decisions, proposal, heapBytes),
+            fits: fitsHeap(state as Decisions, proposal, heapBytes()),
             // The rest is for the keys that are chosen until the next snapshot.
             isFull: snapshotBytes > 0.75 * snapshotBytesMax[protocol.protocol],
           }))

@@ -37,6 +37,10 @@ export interface GroupCalls {
       readonly isRepeatable: boolean
     },
   ): Promise<unknown>
+  /** The local replica while the member runs. */
+  replica(): Replica | undefined
+  /** The heap limit, once the member has opened. */
+  heapBytes(): number
   /** @param select must copy what it returns, and may be called again. */
   read<Seen>(
     consistency: 'linearizable' | 'eventual',
@@ -89,6 +93,8 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
       const effect = isRepeatable ? 'repeatable' : 'once'
       return unwrapResult(subject, JSON.parse(await commands({ item, sizeBytes, effect, signal })))
     },
+    replica: () => lifecycle.running()?.replica,
+    heapBytes: () => lifecycle.heapBytes,
     async read<Seen>(
       consistency: keyof typeof readers,
       signal: AbortSignal | undefined,
@@ -158,6 +164,7 @@ function unwrapResult(subject: string, result: CommandResult): unknown {
 /** The life cycle of the member: opened once, or again after a failure to open; drained and closed once. */
 class MemberLifecycle {
   readonly stopController = sharedAbortController()
+  heapBytes = Number.POSITIVE_INFINITY
   private readonly node: HoldfastNode
   private readonly definition: Definition
   private readonly queues: Pick<PendingCalls<never, never>, 'settled' | 'rejectAll'>[] = []
@@ -202,6 +209,7 @@ class MemberLifecycle {
   private async begin(): Promise<Member> {
     const { openMember } = await loadMember()
     const { name, protocol } = this.definition
+    this.heapBytes = (await this.node.runtime.heapLimitBytes?.()) ?? this.heapBytes
     this.member = await openMember(this.node, this.definition)
     void this.member.stopped.then((reason) => {
       if (reason instanceof ClosedError) {

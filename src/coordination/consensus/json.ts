@@ -34,10 +34,21 @@ export function isContainer(subject: string, value: unknown): value is object {
   if (value === null || type === 'string' || type === 'boolean' || Number.isFinite(value))
     return false
   if (Array.isArray(value)) return true
-  const kind =
-    type === 'object' ? (Object.getPrototypeOf(value)?.constructor?.name ?? 'Object') : undefined
-  if (kind === 'Object') return true
+  if (type !== 'object')
+    throw new InvalidArgumentError(`${subject} holds ${shownValue(value)}; expected JSON`)
+  const prototype = Object.getPrototypeOf(value)
+  if (prototype === null || isRootPrototype(prototype)) return true
+  const kind = Object.hasOwn(prototype, 'constructor') ? prototype.constructor?.name : undefined
   throw new InvalidArgumentError(
-    `${subject} holds ${kind ? `a ${kind}` : shownValue(value)}; expected JSON`,
+    kind
+      ? `${subject} holds a ${kind}; expected JSON`
+      : `${subject} holds an object with a prototype of its own, as after an assignment to the key "__proto__"; expected JSON. Give such keys a prefix`,
   )
+}
+
+/** `Object.prototype` of any realm, or an empty object that takes its place. */
+function isRootPrototype(prototype: object): boolean {
+  if (prototype === Object.prototype) return true
+  if (Object.getPrototypeOf(prototype) !== null) return false
+  return prototype.constructor?.name === 'Object' || Reflect.ownKeys(prototype).length === 0
 }

@@ -9,6 +9,7 @@
 
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'
 import {
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireNode,
@@ -27,16 +28,25 @@ import { createGroup, type Group } from './group.ts'
 import { exactJson } from './json.ts'
 import type { Definition, Replica } from './member/replica.ts'
 import { type Protocol, validateProtocol } from './protocol.ts'
+import { stateQuota } from './quota.ts'
 import { readState } from './read-only.ts'
 
 const names = optionNames<StateMachineOptions<unknown, unknown, unknown>>(
-  { protocol: true, version: true, initial: true, apply: true, idsMax: true, restore: true },
+  {
+    protocol: true,
+    version: true,
+    initial: true,
+    apply: true,
+    idsMax: true,
+    restore: true,
+    stateBytesMax: true,
+  },
   { reducer: 'apply', initialState: 'initial' },
 )
 
 const runNames = optionNames<
   NonNullable<Parameters<StateMachine<unknown, unknown, unknown>['run']>[1]>
->({ id: true, signal: true }, { idempotencyKey: 'id' })
+>({ id: true, ignoreQuota: true, signal: true }, { idempotencyKey: 'id' })
 
 const readNames = optionNames<
   NonNullable<Parameters<StateMachine<unknown, unknown, unknown>['read']>[1]>
@@ -77,18 +87,28 @@ export interface StateMachineOptions<State, Command, Result> {
    * @defaultValue 100_000
    */
   readonly idsMax?: number
+  /**
+   * The quota of the state as JSON. Above it this member refuses commands without `ignoreQuota`. A large state is measured
+   * less often, so it can exceed the quota somewhat. 1_024 to 500_000_000.
+   * @defaultValue a tenth of the heap limit, and at most 256 MiB on Raft and 96 MiB on Paxos
+   */
+  readonly stateBytesMax?: number
 }
 
 export interface StateMachine<State, Command, Result> extends Group {
   /**
    * Commits a command and returns its result.
    * @param options `id` is an idempotency key of 1 to 200 characters. A repeat, through any member, gets the first
-   * result.
+   * result. `ignoreQuota` is for commands that do not grow the state.
    * @throws {Refusal} `apply` refused the command.
+   * @throws {LimitExceededError} the state is above `stateBytesMax`.
    * @throws {OutcomeUnknownError} run it again with the same id, unless it has `details.applied`. With `details.failed`,
    * `apply` threw, and a repeat gives the same error.
    */
-  run(command: Command, options?: { readonly id?: string } & Waiting): Promise<Result>
+  run(
+    command: Command,
+    options?: { readonly id?: string; readonly ignoreQuota?: boolean } & Waiting,
+  ): Promise<Result>
   /**
    * Reads the state, linearizably by default.
    * @param select selects from the state. If it tries to mutate the state, or throws, it is called again with a copy.
@@ -130,7 +150,7 @@ export function stateMachine<State, Command, Result>(
   requireText('name of the state machine', name, 60)
   const subject = `the state machine "${name}"`
   requireObject(`options of ${subject}`, options)
-  const { apply, version = 1, idsMax = 100_000 } = options
+  const { apply, version = 1, idsMax = 100_000, stateBytesMax } = options
   const protocol = validateProtocol(subject, options.protocol)
   const initial = exactJson(`initial of ${subject}`, options.initial)
   requireFunction(`apply of ${subject}`, apply)
@@ -141,6 +161,8 @@ export function stateMachine<State, Command, Result>(
   }
   requireInteger(`version of ${subject}`, version, 1, 1_000_000)
   requireInteger(`idsMax of ${subject}`, idsMax, 1, 1_000_000)
+  if (stateBytesMax !== undefined)
+    requireInteger(`stateBytesMax of ${subject}`, stateBytesMax, 1_024, 500_000_000)
   checkOptionNames(node, subject, options, names)
   reportDeferredOptions(node, options.protocol)
   const definition = {
@@ -159,15 +181,18 @@ export function stateMachine<State, Command, Result>(
     isVerified: true,
   }
   return node.part('state machine', name, options, () =>
-    createStateMachine<State, Command, Result>(node, definition),
+    createStateMachine<State, Command, Result>(node, definition, stateBytesMax),
   )
 }
 
 function createStateMachine<State, Command, Result>(
   node: HoldfastNode,
   definition: Definition,
+  stateBytesMax: number | undefined,
 ): StateMachine<State, Command, Result> & Part {
-  const { submit, read, part } = createGroup(node, definition)
+  const group = createGroup(node, definition)
+  const { submit, read, part } = group
+  const quota = stateQuota(definition, group, stateBytesMax)
   const subjects = {
     run: `run() of ${definition.subject}`,
     read: `read() of ${definition.subject}`,
@@ -191,9 +216,16 @@ function createStateMachine<State, Command, Result>(
     async run(command, options) {
       requireOptions('options of run', options)
       checkCallOptions(node, subjects.run, options, runNames)
-      const { id, signal } = options ?? {}
+      const { id, ignoreQuota = false, signal } = options ?? {}
       if (id !== undefined) requireText('id', id, 200)
-      return (await submit(command, { id, signal, isRepeatable: id !== undefined })) as Result
+      requireBoolean('ignoreQuota', ignoreQuota)
+      let sent: unknown = command
+      if (!ignoreQuota && quota.mayBeExceeded()) {
+        // The caller may change its command during the check.
+        sent = JSON.parse(exactJson(`a command of ${definition.subject}`, command))
+        await quota.require(id, signal)
+      }
+      return (await submit(sent, { id, signal, isRepeatable: id !== undefined })) as Result
     },
     async read(select, options) {
       requireFunction('select', select)

@@ -20,8 +20,8 @@ it(
         },
       })
       async function resize(length: number): Promise<void> {
-        await text.run(length)
-        for (let count = 0; count < 10; count++) await text.run(-1)
+        await text.run(length, { ignoreQuota: true })
+        for (let count = 0; count < 10; count++) await text.run(-1, { ignoreQuota: true })
       }
       await resize(52_000_000)
       expect(events).toContain('consensusStateNotJson')

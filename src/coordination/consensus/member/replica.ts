@@ -101,6 +101,9 @@ export class Replica {
   awaited: { readonly tag: string; answers?: readonly string[] } | undefined
   /** The size of the latest snapshot, whether or not it could be stored. */
   snapshotBytes = 0
+  /** The size of the state as JSON, when it was last digested, stored or measured. */
+  stateBytes = 0
+  private measuredAt = -1
   /** Why the state must not be used any more. */
   failure: Error | undefined
   readonly digests: Digests
@@ -220,9 +223,22 @@ export class Replica {
     return { format: 1, version, applied, state, marks, ...checksum, ids: this.answers.toStored() }
   }
 
+  /** @returns the current `stateBytes`. */
+  measureState(): number {
+    if (this.measuredAt !== this.applied) this.comparableState()
+    return this.stateBytes
+  }
+
+  hasRun(id: string): boolean {
+    return this.answers.has(id)
+  }
+
   private stateText(): string {
     const subject = `the state of ${this.definition.subject}`
-    return guardStringify(subject, () => storeState(subject, this.state))
+    const text = guardStringify(subject, () => storeState(subject, this.state))
+    // A measurement of this position stays, because this text also has the marks.
+    if (this.measuredAt !== this.applied) this.stateBytes = Buffer.byteLength(text)
+    return text
   }
 
   /**
@@ -230,8 +246,11 @@ export class Replica {
    * that has replayed the log, and two on one that has restored a snapshot. The next snapshot reports a state that is no JSON.
    */
   private comparableState(): string | undefined {
+    this.measuredAt = this.applied
     try {
-      return JSON.stringify(this.state)
+      const text = JSON.stringify(this.state)
+      this.stateBytes = Buffer.byteLength(text)
+      return text
     } catch {
       return undefined
     }

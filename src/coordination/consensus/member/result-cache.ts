@@ -46,6 +46,10 @@ export class ResultCache {
     return result
   }
 
+  has(id: string): boolean {
+    return this.records.has(id)
+  }
+
   trim(idsMax: number): void {
     while (this.longSize > longSizeMax) this.evictLongResult()
     while (this.records.size > idsMax) {
