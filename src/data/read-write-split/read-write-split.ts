@@ -35,6 +35,7 @@ import { createReadRouter } from './reads.ts'
 import { type PoolSettings, probeTimeoutMs, ReplicaPool } from './replica-pool.ts'
 import { createReplicaReads, type ReplicaReads, replicaReadsOf } from './replica-reads.ts'
 import { SplitSession } from './split-session.ts'
+import { createViews } from './views.ts'
 
 export interface ReadWriteSplitOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
@@ -152,7 +153,8 @@ function createSplitPool<Tx>(
   { readYourWrites = true, max }: SplitPoolOptions = {},
 ): SqlPool<Tx> {
   requireBoolean('readYourWrites', readYourWrites)
-  const openSession = () => new SplitSession(reads, readYourWrites)
+  const views = createViews(node.runtime.clock)
+  const openSession = () => new SplitSession(reads, views, readYourWrites)
   return createPool({ node, databases: [primary, ...replicas], max, openSession })
 }
 

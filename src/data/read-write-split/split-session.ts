@@ -21,6 +21,7 @@ import { loadParser } from '../sql/syntax/parser.ts'
 import type { Parse, ParsedStatement } from '../sql/syntax/tree.ts'
 import type { ReplicaReads } from './replica-reads.ts'
 import { kindOf, kindOfCommand, type StatementKind } from './statement-kind.ts'
+import type { Views } from './views.ts'
 
 interface Held extends DatabaseSession<unknown> {
   restore?: () => Promise<unknown>
@@ -36,6 +37,7 @@ export class SplitSession implements PoolSession {
   readonly #reads: ReplicaReads
   readonly #engine: 'postgres' | 'mysql'
   readonly #allowsStale: boolean
+  readonly #views: Views
   readonly #closed = new AbortController()
   #parse: Parse | undefined
   #settings: Settings = noSettings
@@ -43,7 +45,8 @@ export class SplitSession implements PoolSession {
   /** The result of SHOW WARNINGS, if the last statement was a write on MySQL that succeeded. */
   #warnings: SqlResult | 'none' | undefined
 
-  constructor(reads: ReplicaReads, readYourWrites: boolean) {
+  constructor(reads: ReplicaReads, views: Views, readYourWrites: boolean) {
+    this.#views = views
     this.#reads = reads
     this.#engine = reads.primary.dialect === 'postgres' ? 'postgres' : 'mysql'
     this.#allowsStale = !readYourWrites
@@ -68,7 +71,7 @@ export class SplitSession implements PoolSession {
       throw unsupportedSql('This pool delivers no notifications', "Use the primary's own pool")
     if (this.#held === undefined && statements !== undefined) {
       if (kinds.every((kind) => kind === 'read' || kind === 'call'))
-        return this.#read(request, kinds.includes('call') || kinds.length > 1)
+        return this.#read(request, String(kinds) === 'read' ? statements[0] : undefined)
       if (kinds[0]?.startsWith('follow-up')) {
         throw unsupportedSql(
           'The statement depends on the connection of an earlier one',
@@ -90,10 +93,14 @@ export class SplitSession implements PoolSession {
     return sqlClients[this.#engine].send(connection, request)
   }
 
-  #read(request: SqlRequest, mayWrite: boolean): Promise<SqlResult> {
+  /** @param plain its only statement, if that calls no function which may write. */
+  #read(request: SqlRequest, plain: ParsedStatement | undefined): Promise<SqlResult> {
+    const mayWrite = async (connection: unknown): Promise<boolean> =>
+      !plain || (this.#engine === 'mysql' && this.#views.mayBeIn(plain, connection))
     const send = async (connection: unknown): Promise<SqlResult> => {
       // A replica of MySQL accepts the writes of a privileged user.
-      if (!mayWrite || this.#engine === 'postgres') return this.#send(connection, request)
+      if (this.#engine === 'postgres' || !(await mayWrite(connection)))
+        return this.#send(connection, request)
       await this.#send(connection, { text: 'START TRANSACTION READ ONLY', values: [] })
       const result = await this.#send(connection, request)
       await this.#send(connection, { text: 'COMMIT', values: [] })
@@ -108,13 +115,15 @@ export class SplitSession implements PoolSession {
         ),
       }),
       onPrimary: () =>
-        this.#onPrimary((held) =>
-          mayWrite ? this.#write(held, request, []) : this.#readOnPrimary(held, request),
+        this.#onPrimary(async (held) =>
+          (await mayWrite(held.tx))
+            ? this.#write(held, request, [])
+            : this.#readOnPrimary(held, request),
         ),
     })
   }
 
-  /** A view or an operator can hide a write, which later reads must see. */
+  /** On Postgres, a view or an operator can hide a write, which later reads must see. */
   async #readOnPrimary(held: Held, request: SqlRequest): Promise<SqlResult> {
     if (this.#engine === 'mysql') return this.#send(held.tx, request)
     try {

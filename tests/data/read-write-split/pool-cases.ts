@@ -87,13 +87,14 @@ export async function expectPoolSplitting(pair) {
     // The cursor ends with its transaction, so the next reads use the replica again.
     for (const text of ['BEGIN', 'DECLARE c CURSOR FOR SELECT 1', 'FETCH c', 'CLOSE c', 'COMMIT'])
       await client.query(text)
-    await pool.query('CREATE VIEW added AS SELECT add_note(); DELETE FROM notes')
-    await eventually(() => look(pool)).toEqual([onReplica, '0'])
-    await pair.replay(false)
-    await pool.query('SELECT * FROM added')
-    expect(await look(pool)).toEqual([onPrimary, '1'])
-    await pair.replay(true)
   }
+  await pool.query('CREATE VIEW added AS SELECT add_note() AS one')
+  await pool.query('DELETE FROM notes')
+  await eventually(() => look(pool)).toEqual([onReplica, '0'])
+  await pair.replay(false)
+  await pool.query('SELECT * FROM added')
+  expect(await look(pool)).toEqual([onPrimary, '1'])
+  await pair.replay(true)
   if (pair.primary.dialect === 'mysql') {
     await pool.query('DELETE FROM notes')
     await eventually(() => look(pool)).toEqual([onReplica, '0'])
