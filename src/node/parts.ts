@@ -171,7 +171,9 @@ export function createPartRegistry(
     },
     running() {
       const active = [...entries].filter(([, entry]) => roleOf(entry) !== 'tool')
-      const waiting = active.filter(([, { start }]) => start.attempt === undefined).length
+      const waiting = active.filter(
+        ([, { start, part }]) => start.attempt === undefined && !part.isStartOptional,
+      ).length
       return { names: active.map(([key]) => key), waiting }
     },
     async stop(drainMs, nowMs, isDefault) {

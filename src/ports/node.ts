@@ -41,6 +41,8 @@ export interface Part extends Running {
   readonly role?: 'source' | 'worker' | 'tool'
   /** It has grace periods of its own, so a `node.stop()` without `drainMs` sets it no deadline. */
   readonly hasOwnDrainMs?: boolean
+  /** The node does not warn that this part has not been started. */
+  readonly isStartOptional?: boolean
 }
 
 /** A source that an operator can pause. Work in flight is finished. */

@@ -23,7 +23,7 @@ import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, requirePlacement, type ShardPlacement } from '../sharding/placement.ts'
-import { getShard, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
+import { getShard, migratingNodes, type ShardMap, type ShardSet } from '../sharding/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../sharding/split-ranges.ts'
 import { controlResharding, moverAbilities, type ReshardingState, toEnd } from './controller.ts'
 
@@ -180,7 +180,15 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
   }
 
   const start = async (): Promise<void> => (await openRunner()).start()
-  return { verbs, role: 'worker', start, ...lifecycle.running }
+  return {
+    verbs,
+    role: 'worker',
+    get isStartOptional() {
+      return migratingNodes.has(node)
+    },
+    start,
+    ...lifecycle.running,
+  }
 }
 
 const describeTarget = ({ databases, placement }: ReshardingState): string =>

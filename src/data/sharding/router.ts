@@ -15,6 +15,7 @@ import {
   readLeaseMs,
   selectHead,
 } from './ownership.ts'
+import { type StoredTables, watchTables } from './routing/stored-tables.ts'
 import type { Shard } from './shard.ts'
 import type { CanonicalKey, KeyKind } from './shard-key.ts'
 import { getShard, openMap, type ShardSet, type StoredMap } from './shard-map.ts'
@@ -29,14 +30,12 @@ export interface ShardView extends Holdings {
 /** Returns the shard, or a stand-in that reads the newest rows on a connection which the caller holds. */
 type Via = (shard: Shard) => Shard
 
-export interface Router {
+export interface Router extends StoredTables {
   readonly set: ShardSet
   readonly kinds: readonly KeyKind[]
   /** The types of the table key, for each table with table shards. */
   readonly tableKinds: ReadonlyMap<string, readonly KeyKind[]>
   readonly owners: readonly string[]
-  /** The physical tables, if the map has this table as a sharded one. */
-  storedTables(table: string): readonly string[]
   /** These two change when a range is split, so ask again for each attempt. */
   bucketOf(key: CanonicalKey): number
   allBuckets(): readonly number[]
@@ -110,9 +109,7 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     set,
     kinds: map.kinds,
     owners,
-    storedTables: (name) =>
-      map.tableShards?.find(({ table }) => table === name)?.names ??
-      map.tables.flatMap(([table, keys]) => (table === name && keys.length > 0 ? table : [])),
+    ...watchTables(set, map),
     cachedViews,
     confirm,
     tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),

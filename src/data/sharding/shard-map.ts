@@ -5,12 +5,13 @@
 
 import { ConfigurationError, FormatTooNewError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from './catalog.ts'
 import type { Definition } from './definition.ts'
 import { describeRivals, readUniqueness, rivalCounters } from './guard/uniqueness.ts'
 import { enrol, ensureShardTables, findHoldings, isHeld, readHoldings } from './ownership.ts'
 import type { Placement } from './placement.ts'
-import type { Shard } from './shard.ts'
+import type { Shard, Steps } from './shard.ts'
 import { type CanonicalKey, type KeyKind, keyText } from './shard-key.ts'
 import { bucketFinder, findSplits, isRetired, type Splits } from './split-ranges.ts'
 import { anyExists, checkTableShards } from './table-checks.ts'
@@ -39,6 +40,8 @@ export interface ShardMap {
   readonly kinds: readonly KeyKind[]
   /** All physical tables that any process has named. A broadcast table has no key columns. */
   readonly tables: readonly (readonly [string, readonly string[]])[]
+  /** Tables that a process is adding. Those that lack them already refuse them. */
+  readonly pendingTables?: readonly string[] | undefined
   readonly tableShards?: readonly StoredTableShards[]
   readonly owners: readonly string[]
   /** Whether every database has been given its first buckets. */
@@ -53,6 +56,12 @@ export interface StoredMap {
   readonly map: ShardMap
   readonly version: bigint
 }
+
+/** For tables that are not sharded, a process trusts the map for this long. One that adds a table waits longer. */
+export const mapLeaseMs = 1_000
+
+/** These have run a migration, which a script does without starting its node. */
+export const migratingNodes: WeakSet<HoldfastNode> = new WeakSet()
 
 const space = 'shards'
 const noKey = 'none (a broadcast table)'
@@ -94,7 +103,7 @@ export async function openMap(set: ShardSet): Promise<StoredMap> {
   try {
     for (let attempt = 0; attempt < 20; attempt++) {
       const stored = await findMap(set)
-      const next = stored ? await completeMap(set, stored.map) : await createMap(set)
+      const next = stored ? await completeMap(set, stored) : await createMap(set)
       if (next !== undefined) await writeMap(set, next, stored?.version ?? 'absent')
       else if (stored !== undefined) return stored
     }
@@ -135,7 +144,8 @@ export function requireSameDefinition(set: ShardSet, map: ShardMap): Promise<str
 }
 
 /** Returns `undefined` if the map is already complete. */
-async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
+async function completeMap(set: ShardSet, stored: StoredMap): Promise<ShardMap | undefined> {
+  const { map } = stored
   const tables = [...new Map([...map.tables, ...set.tables])]
   const changed = await requireSameDefinition(set, map)
   if (map.isEnrolled && tables.length === map.tables.length && changed.length === 0)
@@ -150,17 +160,57 @@ async function completeMap(set: ShardSet, map: ShardMap): Promise<ShardMap | und
     await readHoldings(shard)
   }
   const added = [...set.tables].filter(([table]) => !map.tables.some(([name]) => name === table))
-  await requirePlacedRows(
-    { ...set, tables: new Map(added) },
-    ownerShards(set, map),
-    map,
-    'shard an empty table instead, and copy the rows to it through the pool or shard(key)',
-  )
   const kept = map.tableShards?.filter(({ table }) => !changed.includes(table)) ?? []
   const tableShards = [...kept, ...(await checkAllTableShards(set, ownerShards(set, map), changed))]
+  const announced = await checkAddedTables({ ...set, tables: new Map(added) }, stored)
+  if (announced !== undefined) return announced
   // The name of a table that has been split is free again.
   const physical = tables.filter(([table]) => set.tables.has(table) || !changed.includes(table))
-  return { ...map, tables: physical, tableShards, isEnrolled: true }
+  const pendingTables = pendingElsewhere(set, map)
+  return { ...map, tables: physical, pendingTables, tableShards, isEnrolled: true }
+}
+
+function pendingElsewhere({ tables }: ShardSet, map: ShardMap): string[] | undefined {
+  const others = map.pendingTables?.filter((table) => !tables.has(table))
+  return others?.length ? others : undefined
+}
+
+/**
+ * The pool of a running process may write these tables in the default database. So they are first announced in the map, and their
+ * rows are checked again when no process can have missed that.
+ * @returns the map with the announcement, if it lacks that. @throws {ConfigurationError}
+ */
+async function checkAddedTables(
+  added: ShardSet,
+  { map, version }: StoredMap,
+): Promise<ShardMap | undefined> {
+  const names = [...added.tables.keys()]
+  const home = added.shards.size > 1 ? added.shards.get(added.defaultDatabase ?? '') : undefined
+  const isAnnounced = names.every((table) => map.pendingTables?.includes(table))
+  const others = pendingElsewhere(added, map)
+  if (home && isAnnounced && names.length > 0) {
+    await sleep(added.node.runtime.timers, mapLeaseMs * 1.2)
+    if (map.owners.includes(home.name)) await home.write(waitForWriters(home, names))
+  }
+  const advice =
+    'shard an empty table instead, and copy the rows to it through the pool or shard(key)'
+  try {
+    await requirePlacedRows(added, ownerShards(added, map), map, advice)
+  } catch (error) {
+    if (error instanceof ConfigurationError && isAnnounced)
+      await writeMap(added, { ...map, pendingTables: others }, version)
+    throw error
+  }
+  return home && !isAnnounced ? { ...map, pendingTables: [...(others ?? []), ...names] } : undefined
+}
+
+/** Waits for the open transactions that have written these tables. MySQL would lock a table only outside a transaction. */
+function* waitForWriters({ dialect, sql }: Shard, tables: readonly string[]): Steps<void> {
+  for (const table of tables.map(dialect.quote)) {
+    if (dialect.name === 'postgres') yield sql(`LOCK TABLE ${table} IN SHARE MODE`)
+    if (dialect.name === 'mysql')
+      yield sql(`SELECT 1 FROM ${table} LIMIT ${keysPerPage} LOCK IN SHARE MODE`)
+  }
 }
 
 export const ownerShards = (set: ShardSet, { owners }: Pick<ShardMap, 'owners'>): Shard[] =>

@@ -8,6 +8,24 @@ import { withNode } from '../../../src/testing/with-node.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'
 
 it(
+  'only a node that has run no migration is reminded to start',
+  withNode(async ({ node, another }) => {
+    const warned: string[] = []
+    for (const name of ['script', 'server']) {
+      const event = (kind: string) => void (kind === 'nodeNotStarted' && warned.push(name))
+      const users = shards(another({ observe: [{ event }] }), name, {
+        databases: { a: sqlite(userDatabase('CREATE TABLE users (id INT PRIMARY KEY)')) },
+        placement: byHash({ buckets: 2 }),
+        tables: { users: 'id' },
+      })
+      if (name === 'script') await users.each(() => {})
+    }
+    await sleep(node.runtime.timers, 60_000)
+    expect(warned).toEqual(['server'])
+  }),
+)
+
+it(
   'OR-1: run() warns while no started process has taken the resharding, and ends when one has',
   withNode(async ({ node, another }) => {
     const database = () => sqlite(userDatabase('CREATE TABLE users (id INT PRIMARY KEY)'))

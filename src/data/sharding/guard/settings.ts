@@ -21,6 +21,11 @@ export const listSeparator: string = keySeparator.repeat(2)
 /** An assignment for `SET` on MySQL, where variables outlast the transaction. The driver's own transactions end with it. */
 export const clearGuardOnMysql = '@holdfast_guard_keys = NULL'
 
+export const clearGuardSql = ({ name }: Dialect): string =>
+  name === 'mysql'
+    ? `SET ${clearGuardOnMysql}`
+    : "SELECT set_config('holdfast.guard_keys', '', true)"
+
 /** SQLite has no variables, so the connection keeps them in a temporary table. */
 export const createSqliteVariables =
   'CREATE TEMP TABLE IF NOT EXISTS holdfast_guard (name TEXT, value TEXT, PRIMARY KEY (name, value)) WITHOUT ROWID'

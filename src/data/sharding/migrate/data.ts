@@ -56,7 +56,9 @@ async function readRouter(draft: Draft): Promise<Router> {
     owners,
     isEnrolled: true,
   } as const
-  return createRouter(set, { map: { ...map, ...(splits && { splits }) }, version: 0n })
+  const router = createRouter(set, { map: { ...map, ...(splits && { splits }) }, version: 0n })
+  // The records may need a connection that the migration holds.
+  return { ...router, refreshTables: () => undefined }
 }
 
 function createAccess(draft: Draft, router: Router): ShardAccess {

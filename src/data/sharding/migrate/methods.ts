@@ -21,7 +21,7 @@ import { ensureShardTables } from '../ownership.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import type { Router } from '../router.ts'
 import { runSteps, type Shard, type Steps } from '../shard.ts'
-import { findMap, getShard, type ShardSet } from '../shard-map.ts'
+import { findMap, getShard, migratingNodes, type ShardSet } from '../shard-map.ts'
 import { sortedShards, typedError } from './connections.ts'
 import { migrate } from './migrate.ts'
 import type { ShardMigrationOptions, ShardMigrations } from './types.ts'
@@ -107,6 +107,7 @@ export function migrationMethods<Tx>(
       if (database !== undefined) requireOneOf('database', database, [...set.shards.keys()])
       requireBoolean('discardUnfinished', discardUnfinished)
       requireOpen()
+      migratingNodes.add(set.node)
       if (sortedShards(set)[0]?.dialect.name === 'sqlite')
         throw new CapabilityMissingError(
           'migrate() needs Postgres, MySQL or MariaDB; on SQLite, run the DDL with each()',
@@ -120,6 +121,7 @@ export function migrationMethods<Tx>(
       requireOptions('options', options)
       checkSignalOption(set.node, subject, options)
       requireOpen()
+      migratingNodes.add(set.node)
       return inEachDatabase(
         set,
         (tx, { name }) => work(tx as Tx, { name, tables }),

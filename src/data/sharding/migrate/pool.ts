@@ -7,12 +7,14 @@ import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
+import { clearGuardSql } from '../guard/settings.ts'
 import { inTransaction, requireWritable, sendUnsharded } from '../pool/access/access.ts'
 import type { PoolContext } from '../pool/context.ts'
 import { databaseError, unknownCommitError } from '../pool/errors.ts'
 import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
+import { migratingNodes } from '../shard-map.ts'
 import {
   connectedShard,
   lockAll,
@@ -52,6 +54,8 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
     const lock = (tx: unknown) =>
       lockAll(set, [connectedShard(shard, async (work) => work(tx))], true)
     local.beforeRelease(await local.use(lock))
+    // A runner has written its own tables, and the migration may change any key.
+    if (local.hasGuard) await local.defer(clearGuardSql(shard.dialect))
   }
   const locals = [...transaction.locals.values()]
   const state = await readJournal(set, locals.map(connected))
@@ -158,6 +162,7 @@ export async function applyDdl(session: SessionState, text: string): Promise<voi
   const { context, signal, settings } = session
   const [ddl] = (await loadLexer(context.engine)).tokenize(text) as [TokenizedStatement]
   context.hasRunDdl = true
+  migratingNodes.add(context.set.node)
   await completeCommit(context)
   try {
     if (await isUnsharded(session, ddl)) await sendUnsharded(session, { text, values: [] }, true)

@@ -13,7 +13,7 @@ import type { PoolSession } from '../../sql/pool/types.ts'
 import { loadParser } from '../../sql/syntax/parser.ts'
 import type { Router } from '../router.ts'
 import { urgentSessions } from '../shard.ts'
-import { getShard, type ShardSet } from '../shard-map.ts'
+import { getShard, migratingNodes, type ShardSet } from '../shard-map.ts'
 import { createRecoveryPart } from './commit/branches.ts'
 import { branchStoreOf, type PoolContext } from './context.ts'
 
@@ -78,6 +78,7 @@ export function createShardPool<Tx>(
   const { acrossShards = 'refuse', max, forMigrations = false } = options
   requireBoolean('forMigrations', forMigrations)
   requireOneOf('acrossShards', acrossShards, ['refuse', 'atomic'])
+  if (forMigrations) migratingNodes.add(node)
   const shards = [...set.shards.values()]
   const databases = shards.map(({ database }) => database)
   const pool = createPool<Tx>({ node, databases, max, openSession: () => openSession(context) })

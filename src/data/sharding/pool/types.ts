@@ -65,8 +65,11 @@ export interface ShardAccess {
   writeOne(key: CanonicalKey, request: SqlRequest): Promise<SqlResult>
   /** Writes to broadcast tables, or locks their rows. */
   readonly broadcast: Send
-  /** Runs in the database of the tables that are not sharded. */
-  unsharded(request: SqlRequest, isWrite: boolean): Promise<SqlResult>
+  /**
+   * Runs in the database of the tables that are not sharded.
+   * @param isGuarded whether the guard refuses its changes to tables that another process has sharded.
+   */
+  unsharded(request: SqlRequest, isWrite: boolean, isGuarded?: boolean): Promise<SqlResult>
   /** Runs a query that names no table. */
   readonly tableless: Send
 }

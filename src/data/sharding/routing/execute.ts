@@ -6,9 +6,9 @@ import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { quotingModeRefusal, unsupportedSql } from '../../sql/refusal.ts'
 import { loadParser } from '../../sql/syntax/parser.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
+import { guardError } from '../guard/errors.ts'
 import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
-import { ownerShards } from '../shard-map.ts'
 import { anyExists } from '../table-checks.ts'
 import { matchesOf, requireNoRelevance } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
@@ -101,12 +101,15 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
   const other =
     plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
   if (other === undefined) {
-    await requireNotSharded(call)
+    const wasSharded = await requireNotSharded(call)
     await requireLocalEffects(call)
-    return access.unsharded(
-      asWritten(call),
-      isWrite || plan.targets.size > 0 || plan.locking.length > 0,
-    )
+    const writes = isWrite || plan.targets.size > 0
+    return access
+      .unsharded(asWritten(call), writes || plan.locking.length > 0, writes && !wasSharded)
+      .catch((error: unknown) => {
+        const refused = guardError(error)
+        throw refused === error ? error : unlistedRefusal(Object(refused).details.table)
+      })
   }
   const name = unsharded && statement.text.slice(unsharded.reference.start, unsharded.reference.end)
   // A misspelled table gets the database's own error.
@@ -117,21 +120,30 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
   )
 }
 
-/** The map keeps the name of a table that has been dropped, so the other databases decide. */
-async function requireNotSharded({ access: { router }, plan }: RoutedCall): Promise<void> {
+const unlistedRefusal = (table: string): Error =>
+  unsupportedSql(
+    `Another process shards or broadcasts ${table}, so it is not only in the default database`,
+    'Add it to "tables" or "broadcast" in this process too',
+  )
+
+/**
+ * The map keeps the name of a table that has been dropped, so the other databases decide.
+ * @returns whether a table has been sharded before. Its guard may still be there.
+ */
+async function requireNotSharded({ access: { router }, plan }: RoutedCall): Promise<boolean> {
   const { set } = router
+  const others = [...set.shards.values()].filter(({ name }) => name !== set.defaultDatabase)
+  if (others.length > 0) await router.refreshTables()
+  let wasSharded = false
   for (const { kind, table, reference } of plan.sources) {
     const qualifier = reference.schema?.name
     const isElsewhere = qualifier !== undefined && !plan.schema.catalog.schemas.has(qualifier)
     const stored = kind === 'unsharded' && !isElsewhere ? router.storedTables(table) : []
     if (stored.length === 0) continue
-    const others = ownerShards(set, router).filter(({ name }) => name !== set.defaultDatabase)
-    if (await anyExists(others, stored))
-      throw unsupportedSql(
-        `Another process shards ${table}, so the default database has only some of its rows`,
-        'Add it to "tables" in this process too',
-      )
+    if (await anyExists(others, stored)) throw unlistedRefusal(table)
+    wasSharded = true
   }
+  return wasSharded
 }
 
 function executeFenced(call: RoutedCall): Promise<SqlResult> {

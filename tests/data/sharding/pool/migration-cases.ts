@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { shards } from '../../../../src/data/index.ts'
 import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../../src/index.ts'
@@ -185,9 +185,57 @@ export function existingRowCases(fixture: PoolFixture): void {
     await real.a.query('DELETE FROM visits')
     expect(await deploy(withVisits)()).toEqual([])
     const readUnlisted = deploy(definition.tables)
-    await expect(readUnlisted()).rejects.toThrow('Another process shards visits')
+    await expect(readUnlisted()).rejects.toThrow('Another process shards or broadcasts visits')
     await real.b.query('DROP TABLE visits')
     expect(await readUnlisted()).toEqual([])
+  })
+
+  describe('a table that another process adds', () => {
+    async function running(options = {}) {
+      const opened = await fixture.open({
+        schema: ['CREATE TABLE visits (user_id int PRIMARY KEY)'],
+        shards: options,
+      })
+      const { definition, node, folder, pool } = opened
+      expect(await rowsOf(pool, 'SELECT * FROM visits')).toEqual([])
+      function deploy(change = { tables: { ...definition.tables, visits: 'user_id' } }) {
+        const otherwise = sqlite(join(folder, 'node.db'))
+        const next = holdfast({ namespace: node.namespace, otherwise, observe: [] })
+        onTestFinished(() => next.stop({ drainMs: 0 }))
+        shards(next, 'shop', { ...definition, ...change })
+        return next.start()
+      }
+      return { ...opened, deploy, insert: `INSERT INTO visits VALUES (${opened.usersIn.b[0]})` }
+    }
+    const refusal = /Another process shards or broadcasts visits/
+
+    it('is refused by a running process, also without the guard', async () => {
+      const { deploy, insert, refused } = await running({ guard: false })
+      await deploy()
+      for (const text of ['SELECT * FROM visits', insert]) await refused(text, refusal)
+    })
+
+    it('is guarded from the writes of a running process', async () => {
+      const { deploy, insert, refused, definition, same } = await running()
+      // The map does not refuse a broadcast table, because any copy can be read.
+      await deploy({ broadcast: [...definition.broadcast, 'visits'] })
+      await refused(insert, refusal)
+      await same("INSERT INTO notes VALUES (1, 'not sharded')")
+    })
+
+    it('is not added if an open transaction commits a misplaced row', async () => {
+      const { deploy, insert, pool, withConnection } = await running()
+      await withConnection(pool, async (connection) => {
+        for (const text of ['BEGIN', insert]) await connection.query(text)
+        const failure = deploy().catch((error) => error)
+        const read = () => pool.query('SELECT * FROM visits').catch(({ message }) => message)
+        await expect.poll(read).toMatch(refusal)
+        await connection.query('COMMIT')
+        expect((await failure)?.message).toMatch(/visits in "a" has rows/)
+      })
+      const count = () => rowsOf(pool, 'SELECT * FROM visits').catch(() => [])
+      await expect.poll(count).toHaveLength(1)
+    })
   })
 
   it('fails a read of all shards while two of them hold one bucket', async () => {

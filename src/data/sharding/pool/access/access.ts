@@ -6,6 +6,7 @@ import { ClosedError } from '../../../../errors.ts'
 import { queryWithSettings, withSettings } from '../../../sql/pool/settings.ts'
 import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
+import { guardSettings } from '../../guard/settings.ts'
 import { readShards } from '../../reads/read-shards.ts'
 import type { Router } from '../../router.ts'
 import type { Shard } from '../../shard.ts'
@@ -80,6 +81,7 @@ export function sendUnsharded(
   session: SessionState,
   request: SqlRequest,
   isWrite: boolean,
+  isGuarded = false,
 ): Promise<SqlResult> {
   const { context } = session
   if (!isWrite && holdsNothing(session))
@@ -90,9 +92,22 @@ export function sendUnsharded(
     const local = await transaction.localOf(context.home)
     if (isWrite || (await transaction.isolation()) === 'serializable')
       await transaction.bind([unshardedTables])
+    if (isGuarded) await guardAllKeys(transaction, local)
     if (isWrite) await transaction.addWriter(local)
     return local.send(request)
   })
+}
+
+/** Gives the guard a key that no row has, unless the transaction has set its keys there. A later fence replaces it. */
+async function guardAllKeys(
+  { context: { set }, progress }: PoolTransaction,
+  local: LocalTransaction,
+): Promise<void> {
+  const settings = guardSettings(set, local.shard.dialect, [['']], true)
+  if (settings.length === 0 || set.shards.size < 2) return
+  if (local.hasGuard && progress.writers.has(local)) return
+  local.hasGuard = true
+  await local.defer(`SELECT ${settings}`)
 }
 
 /** A health check such as `SELECT 1` passes while any database answers. */
@@ -142,9 +157,9 @@ export class StatementAccess implements ShardAccess {
   readonly readUnique: ReadShards = (scope, work) => this.#reader('unique')(scope, work)
   readonly tableless: Send = (request) => sendTableless(this.session, request)
 
-  readonly unsharded: ShardAccess['unsharded'] = async (request, isWrite) => {
+  readonly unsharded: ShardAccess['unsharded'] = async (request, isWrite, isGuarded) => {
     this.#requireLastWriter([this.session.context.home])
-    return sendUnsharded(this.session, request, isWrite)
+    return sendUnsharded(this.session, request, isWrite, isGuarded)
   }
 
   readonly broadcast: Send = (request) =>
