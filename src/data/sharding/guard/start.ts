@@ -14,7 +14,12 @@ import { openMap, type ShardSet, type StoredMap } from '../shard-map.ts'
 import { adoptBinaryCollations } from './collations.ts'
 import { rememberCounters } from './counters.ts'
 import { installGuardIn, isGuardFull, warnUnguarded } from './install.ts'
-import { describeLocalUniqueness, readUniqueness } from './uniqueness.ts'
+import {
+  describeLocalUniqueness,
+  localIndexes,
+  readUniqueness,
+  type Uniqueness,
+} from './uniqueness.ts'
 
 /** The longest that a silent database delays the start. */
 const probeMs = 10_000
@@ -48,6 +53,8 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
     }),
   )
   const answers = new Map(inspected.flat())
+  // Shards of earlier releases only get the warning.
+  if (map.hasFullGuard && set.guard !== false) requireNoPeriodKeys(set, [...answers.values()])
   rememberCounters(set, answers)
   for (const problem of describeLocalUniqueness(set, [...answers.values()]))
     node.observer.event('shardUniquenessLimited', { name, problem })
@@ -64,6 +71,15 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   if (inspected.some(({ length }) => length === 0)) return stored
   await warnIfUnfinished(set)
   return adoptBinaryCollations(set, stored)
+}
+
+/** The pool looks for conflicts in other shards only on Postgres. @throws {ConfigurationError} */
+function requireNoPeriodKeys(set: ShardSet, all: readonly Uniqueness[]): void {
+  const key = localIndexes(set, all).find(({ isExclusion }) => isExclusion)
+  if (key === undefined || [...set.shards.values()][0]?.dialect.name !== 'mysql') return
+  throw new ConfigurationError(
+    `the key ${key.subject} would accept overlaps in different shards; add ${key.missing} to it, or do not shard the table. With guard: false this is a warning`,
+  )
 }
 
 function installLater(set: ShardSet, shard: Shard, error: unknown, signal: AbortSignal): void {

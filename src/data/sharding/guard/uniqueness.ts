@@ -15,6 +15,8 @@ export interface UniqueIndex {
   readonly isPrimary: boolean
   /** Whether it has neither an expression nor a condition. */
   readonly isPlain: boolean
+  /** An exclusion constraint, or a key WITHOUT OVERLAPS. A part that is not compared for equality names its operator. */
+  readonly isExclusion: boolean
 }
 
 /** What generates the values of a column that is unique by itself. */
@@ -40,8 +42,10 @@ const unlimited = 2n ** 64n
 
 const indexParts = {
   postgres: (names: string) => `SELECT name, indexrelid::text AS id, indisprimary::int AS main,
-      coalesce(attname::text, pg_get_indexdef(indexrelid, at::int, true)) AS part, (indpred IS NULL AND indexprs IS NULL)::int AS plain
-    FROM unnest(ARRAY[${names}]) name JOIN pg_index ON indrelid = to_regclass(quote_ident(name)) AND indisunique
+      concat(coalesce(attname::text, pg_get_indexdef(indexrelid, at::int, true)), (SELECT ' WITH ' || oprname FROM pg_constraint
+        JOIN pg_operator o ON o.oid = conexclop[at] WHERE conrelid = indrelid AND conindid = indexrelid AND oprname <> '=')) AS part,
+      (indpred IS NULL AND indexprs IS NULL AND NOT indisexclusion)::int AS plain, indisexclusion::int AS exclusion
+    FROM unnest(ARRAY[${names}]) name JOIN pg_index ON indrelid = to_regclass(quote_ident(name)) AND (indisunique OR indisexclusion)
     JOIN unnest(indkey::int2[]) WITH ORDINALITY listed (number, at) ON at <= indnkeyatts
     LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = number ORDER BY at`,
   mysql: (
@@ -149,16 +153,33 @@ function* sqliteCounters(shard: Shard, names: string): Steps<Counter[]> {
 
 const counterReaders = { postgres: postgresCounters, mysql: mysqlCounters, sqlite: sqliteCounters }
 
+/** The catalog of MariaDB shows a key WITHOUT OVERLAPS as a plain one that ends in the two columns of the period. */
+function* markPeriodKeys(shard: Shard, indexes: readonly UniqueIndex[]): Steps<UniqueIndex[]> {
+  const { quote } = shard.dialect
+  const marked: UniqueIndex[] = []
+  for (const index of indexes) {
+    const leading = index.columns.slice(0, -2)
+    const [shown] = leading[0] ? yield* query(`SHOW CREATE TABLE ${quote(index.table)}`) : []
+    const keys = textOf(shown?.['Create Table']).matchAll(/\((.*),`([^`]+)` WITHOUT OVERLAPS\)/g)
+    const period = [...keys].find(([, columns]) => columns === String(leading.map(quote)))?.[2]
+    const columns = [...leading, `${period} WITHOUT OVERLAPS`]
+    marked.push(period ? { ...index, columns, isPlain: false, isExclusion: true } : index)
+  }
+  return marked
+}
+
 export function* readUniqueness(shard: Shard, tables: Tables): Steps<Uniqueness> {
   const names = quoteNames(tables.keys())
   if (shard.dialect.name === 'postgres') yield* query('SET LOCAL jit = off')
   const rows = yield* query(indexParts[shard.dialect.name](names))
-  const indexes = groupBy(rows, ({ name, id }) => `${textOf(name)}.${textOf(id)}`).map((parts) => ({
+  const listed = groupBy(rows, ({ name, id }) => `${textOf(name)}.${textOf(id)}`).map((parts) => ({
     table: textOf(parts[0]?.name),
     columns: parts.map(({ part }) => textOf(part ?? 'an expression')),
     isPrimary: Number(parts[0]?.main) === 1,
     isPlain: parts.every(({ part, plain }) => part !== null && Number(plain) === 1),
+    isExclusion: Number(parts[0]?.exclusion) === 1,
   }))
+  const indexes = shard.dialect.name === 'mysql' ? yield* markPeriodKeys(shard, listed) : listed
   const counters = (yield* counterReaders[shard.dialect.name](shard, names)).filter(
     ({ table, column }) =>
       indexes.some((index) => index.table === table && String(index.columns) === column),
@@ -238,17 +259,34 @@ export function describeLocalUniqueness(
   all: readonly Uniqueness[],
 ): string[] {
   const problems = repeatingCounters(definition, all)
-  for (const { table, columns, isPrimary } of all[0]?.indexes ?? []) {
-    const shardKey = all.length > 1 ? (definition.tables.get(table) ?? []) : []
-    const keys = new Set([...shardKey, ...(tableShardsOf(definition, table)?.keys ?? [])])
-    const missing = [...keys].filter((key) => !columns.includes(key))
-    const subject = `${logicalName(definition, table)} (${columns})`
-    const id = `${logicalName(definition, table)}.${columns}`
-    if (isPrimary || missing.length === 0 || problems.has(id)) continue
+  for (const { id, subject, missing, isPrimary, isExclusion } of localIndexes(definition, all)) {
+    if ((isPrimary && !isExclusion) || problems.has(id)) continue
+    const [kind, remedy] = isExclusion
+      ? ['exclusion constraint', 'conflicts from concurrent writes, first lock a row of']
+      : ['unique index', 'duplicates from concurrent writes, also insert its values into']
     problems.set(
       id,
-      `the unique index on ${subject} holds only within one shard, because it lacks ${missing}; to rule out duplicates from concurrent writes, also insert its values into a table that is not sharded`,
+      `the ${kind} on ${subject} holds only within one shard, because it lacks ${missing}; to rule out ${remedy} a table that is not sharded`,
     )
   }
   return [...problems.values()]
+}
+
+interface LocalIndex extends UniqueIndex {
+  readonly id: string
+  readonly subject: string
+  /** The key columns that it lacks. */
+  readonly missing: readonly string[]
+}
+
+export function localIndexes(definition: Definition, all: readonly Uniqueness[]): LocalIndex[] {
+  return (all[0]?.indexes ?? []).flatMap((index) => {
+    const { table, columns } = index
+    const shardKey = all.length > 1 ? (definition.tables.get(table) ?? []) : []
+    const keys = new Set([...shardKey, ...(tableShardsOf(definition, table)?.keys ?? [])])
+    const missing = [...keys].filter((key) => !columns.includes(key))
+    const name = logicalName(definition, table)
+    const [id, subject] = [`${name}.${columns}`, `${name} (${columns})`]
+    return missing.length > 0 ? { ...index, id, subject, missing } : []
+  })
 }

@@ -20,7 +20,12 @@ interface PhysicalTable {
 
 interface NewIndex {
   /** The SQL of each column or expression, and the name of a plain column. */
-  readonly parts: readonly { readonly text: string; readonly column: string | undefined }[]
+  readonly parts: readonly {
+    readonly text: string
+    readonly column: string | undefined
+    /** False for WITHOUT OVERLAPS, and for any operator but `=` in an exclusion constraint. */
+    readonly isEquality: boolean
+  }[]
   readonly condition: string
 }
 
@@ -64,8 +69,10 @@ function readPart(sql: TokenCursor): NewIndex['parts'][number] {
   const text = isPrefix
     ? `LEFT(${sql.text.slice(start, group)}, ${sql.text.slice(group, sql.end)})`
     : sql.text.slice(start, sql.end)
-  while (!sql.atAny(',', ')')) sql.skip()
-  return { text, column: hasGroup && !isPrefix ? undefined : name }
+  let isEquality = true
+  for (; !sql.atAny(',', ')'); sql.skip())
+    if (sql.atAny('with', 'without')) isEquality = sql.peek(1).value === '='
+  return { text, column: hasGroup && !isPrefix ? undefined : name, isEquality }
 }
 
 /** Returns nothing for `USING INDEX`, whose index is unique already. */
@@ -83,7 +90,8 @@ function newIndexes(sql: TokenCursor): NewIndex[] {
   const indexes: NewIndex[] = []
   while (sql.tokens[0]?.key === 'alter' && nextAddition(sql)) {
     if (sql.take('constraint') && !sql.atAny('unique', 'primary')) sql.next()
-    if (sql.atAny('unique', 'primary')) indexes.push(...readIndex(sql))
+    const isExclusion = sql.at('exclude', 'using') || sql.at('exclude', '(')
+    if (isExclusion || sql.atAny('unique', 'primary')) indexes.push(...readIndex(sql))
   }
   return indexes
 }
@@ -132,6 +140,16 @@ async function findDuplicate(
   return undefined
 }
 
+/** Hashes find only equal values, and a comparison of all pairs of rows would take too long. */
+function requireLocalExclusion(table: string, keys: readonly string[], { parts }: NewIndex): void {
+  const missing = keys.filter((key) => !parts.some((one) => one.isEquality && one.column === key))
+  if (missing.length === 0 || parts.every(({ isEquality }) => isEquality)) return
+  throw unsupportedSql(
+    `The constraint would miss conflicts between rows of ${table} in different shards`,
+    `Add ${[...new Set(missing)].join(' and ')} to it. On Postgres you can instead rule out such rows yourself, and add it with each()`,
+  )
+}
+
 /** @throws {InvalidArgumentError} */
 export async function checkExistingRows(
   { set, home, holders }: Draft,
@@ -158,16 +176,19 @@ export async function checkExistingRows(
   for (const shard of holders)
     for (const table of names)
       if ((await countRows({ shard, table }, 'LIMIT 1')) > 0) filled.push({ shard, table })
+  const keys = [
+    ...(set.logicalTables.get(logical) ?? []),
+    ...(set.tableShards.get(logical)?.keys ?? []),
+  ]
+  // On MariaDB nothing would check later writes either.
+  if (filled.length > 1 || engineOf(set) === 'mysql')
+    for (const index of indexes) requireLocalExclusion(logical, keys, index)
   if (filled.length < 2) return
   if (counter && !columns.includes(counter))
     throw unsupportedSql(
       `Each shard would number its own rows of ${logical}, so the values of ${counter} would repeat`,
       'Add a plain column, and fill it with unique ids',
     )
-  const keys = [
-    ...(set.logicalTables.get(logical) ?? []),
-    ...(set.tableShards.get(logical)?.keys ?? []),
-  ]
   for (const index of indexes) {
     const named = index.parts.flatMap(({ column }) => column ?? [])
     const hasNewColumn = named.some((column) => !columns.includes(column))

@@ -10,7 +10,8 @@ import type { Shard } from '../shard.ts'
 /**
  * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
  * index is a unique one with a condition or expression, or an exclusion constraint. `unique` gives a key's name as errors have it,
- * and `clock` is a table whose defaults may read the time. The detail of a counter is its increment.
+ * and `clock` is a table whose defaults may read the time. The detail of a counter is its increment, and that of an `exclusion` its
+ * `Exclusion` as JSON.
  */
 export type Fact = readonly [
   kind:
@@ -18,6 +19,7 @@ export type Fact = readonly [
     | 'key'
     | 'index'
     | 'unique'
+    | 'exclusion'
     | 'clock'
     | 'counter'
     | 'schema'
@@ -38,6 +40,19 @@ export const partitionsSql = (names: string): string => `WITH RECURSIVE below (i
     SELECT oid, relname FROM pg_class WHERE relname IN (${names}) AND relhassubclass AND pg_table_is_visible(oid)
     UNION SELECT inhrelid, root FROM below JOIN pg_inherits ON inhparent = id)
   SELECT relname, root FROM below JOIN pg_class ON oid = id WHERE relname <> root`
+
+/** Describes the constraint `x`, which can also be a key WITHOUT OVERLAPS. Only a constant counts as a known default. */
+const exclusionSql = `json_build_object(
+  'elements', (SELECT json_agg(json_build_object('sql', pg_get_indexdef(conindid, place::int, true),
+      'operator', format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname),
+      'equalColumn', (SELECT attname FROM pg_attribute WHERE attrelid = conrelid AND attnum = conkey[place] AND oprname = '=')) ORDER BY place)
+    FROM unnest(conexclop) WITH ORDINALITY AS k (id, place) JOIN pg_operator o ON o.oid = id),
+  'condition', (SELECT coalesce(pg_get_expr(indpred, indrelid), 'true') FROM pg_index WHERE indexrelid = conindid),
+  'inputs', (SELECT coalesce(json_agg(json_build_object('name', attname, 'fallback', CASE WHEN attidentity = '' AND NOT atthasdef THEN 'NULL'
+      ELSE substring(pg_get_expr(adbin, adrelid) FROM '^(?:true|false|[0-9.]+|''[^'']*''::[^()]+)$') END) ORDER BY attname), '[]')
+    FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+    WHERE attrelid = conrelid AND (attnum = ANY (conkey) OR attnum IN (
+      SELECT refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = conindid AND refobjid = conrelid))))::text`
 
 function postgresFacts(names: string): string[] {
   const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`
@@ -65,7 +80,9 @@ function postgresFacts(names: string): string[] {
        AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
     `${fact(`'unique', t.relname, i.relname, 0, indexrelid::text`)}
      FROM pg_class t JOIN pg_index ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
-     WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary`,
+     WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary AND NOT indisexclusion`,
+    `${fact(`'exclusion', relname, conname, 0, ${exclusionSql}`)}
+     FROM pg_class t JOIN pg_constraint x ON conrelid = t.oid WHERE ${isOurs} AND conexclop IS NOT NULL AND NOT condeferrable`,
     `${fact(`'clock', relname`)} FROM pg_class t JOIN pg_attribute ON attrelid = t.oid
      WHERE ${isOurs} AND atthasdef AND format_type(atttypid, NULL) ~ '^(time|date)'`,
     `${fact(`'counter', name, attname, 0, seqincrement::text`)} FROM ${sequencesSql(names)}`,

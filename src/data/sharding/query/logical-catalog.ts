@@ -25,10 +25,25 @@ export interface ForeignKey {
   readonly parentColumns: readonly string[]
 }
 
+/** Two rows that meet the condition conflict if each operator holds between them. */
+export interface Exclusion {
+  readonly elements: readonly {
+    readonly sql: string
+    readonly operator: string
+    /** Set if it is a column that is compared with `=`. */
+    readonly equalColumn: string | null
+  }[]
+  readonly condition: string
+  /** The columns that it reads, each with the SQL of its default if that is constant. */
+  readonly inputs: readonly { readonly name: string; readonly fallback: string | null }[]
+}
+
 export interface UniqueIndex {
   /** As the errors of a physical table have it. */
   readonly name: string
   readonly columns: readonly QueryColumn[]
+  /** Set for an exclusion constraint, whose columns are its inputs. */
+  readonly exclusion?: Exclusion
 }
 
 /** Tables have their logical names, and functions are in lower case. */
@@ -46,7 +61,7 @@ export interface QueryCatalog {
   readonly primaryKeys: ReadonlyMap<string, readonly string[]>
   /** With the primary keys. A database enforces each in one physical table only. */
   readonly uniqueKeys: ReadonlyMap<string, readonly (readonly string[])[]>
-  /** Those of them that are neither primary nor deferrable. */
+  /** Those of them that are not primary, and the exclusion constraints. None is deferrable. */
   readonly secondaryUniques: ReadonlyMap<string, readonly UniqueIndex[]>
   /** The other indexes on which rows can conflict. An empty name stands for an expression. */
   readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
@@ -131,6 +146,15 @@ function describeTable(
     existing.map((facts) => keysOf(facts, logicalNames)),
     (key) => JSON.stringify({ ...key, name: undefined }),
   )
+  const columnsNamed = (names: readonly string[]) =>
+    names.flatMap((part) => columns.filter((one) => one.name === part))
+  const exclusions = inAll(
+    existing.map((facts) => facts.filter(([kind]) => kind === 'exclusion')),
+    (fact) => String(fact[4]),
+  ).map(([, , name, , text]): UniqueIndex => {
+    const exclusion: Exclusion = JSON.parse(String(text))
+    return { name, columns: columnsNamed(exclusion.inputs.map(({ name }) => name)), exclusion }
+  })
   const qualified = ({ name }: QueryColumn): string => `${table}.${name}`
   return {
     table,
@@ -140,11 +164,12 @@ function describeTable(
     renamed: lists.some(({ length }) => length === columns.length) ? [] : [...others],
     primaryKey: keys.find(({ isPrimary }) => isPrimary)?.columns ?? [],
     uniqueKeys: keys.filter(({ parent }) => !parent).map((key) => key.columns),
-    secondaryUniques: keys.flatMap(({ name, parent, columns: parts }) =>
-      name && !parent
-        ? { name, columns: parts.flatMap((part) => columns.filter((one) => one.name === part)) }
-        : [],
-    ),
+    secondaryUniques: [
+      ...keys.flatMap(({ name, parent, columns: parts }) =>
+        name && !parent ? { name, columns: columnsNamed(parts) } : [],
+      ),
+      ...exclusions,
+    ],
     conflictIndexes: inAll(existing.map(conflictIndexesOf), String),
     foreignKeys: keys.filter(({ parent }) => parent).map((key) => ({ ...key, table })),
   }

@@ -1,18 +1,22 @@
 /**
- * Reads of one table by primary key alone, with which ORMs reload the rows that they have written.
+ * Reads of one table by primary key alone, with which ORMs reload the rows that they have written. No database keeps such a key from
+ * repeating in another shard, so a statement that takes it for one row fails if it finds two.
  */
 import type { SqlResult } from '../../sql/pool/types.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadParser } from '../../sql/syntax/parser.ts'
-import type { Expression, Item } from '../../sql/syntax/tree.ts'
+import { render } from '../../sql/syntax/render.ts'
+import type { Expression, Item, Select } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import { queryPrimaries, type RoutedCall } from './call.ts'
-import { insertAt, namesOf, rewritten } from './physical.ts'
+import { insertAt, namesOf, replace, rewritten } from './physical.ts'
 import { type Plan, planOf, type TableUse } from './plan.ts'
 import { executeRead } from './read.ts'
 import { amongSql } from './schema.ts'
 import { aliasOf } from './unions.ts'
+import { constantOf } from './values.ts'
 
-interface Lookup {
+export interface Lookup {
   readonly use: TableUse
   readonly where: Item
   readonly primaryKey: readonly string[]
@@ -33,7 +37,7 @@ function listedColumns(plan: Plan, condition: Expression): string[] {
     return (lists[0] ?? []).filter((name) => lists.every((list) => list.includes(name)))
   }
   const [column, ...values] = operands
-  const isListed = (operator === '=' || operator === 'in') && values.every(isConstant)
+  const isListed = /^(=|in|any)$/.test(operator) && values.every(isConstant)
   return isListed && column?.kind === 'column'
     ? [plan.schema.fold(column.path.at(-1)?.name ?? '')]
     : []
@@ -41,7 +45,6 @@ function listedColumns(plan: Plan, condition: Expression): string[] {
 
 function findLookup(plan: Plan): Lookup | undefined {
   const {
-    schema,
     sharded: [use],
     statement: { tree },
   } = plan
@@ -56,13 +59,19 @@ function findLookup(plan: Plan): Lookup | undefined {
     outputs.flatMap(({ expression }) => descendants(expression)).some(({ kind }) => kind === 'call')
   )
     return undefined
+  return lookupOf(plan, use, where)
+}
+
+/** `undefined` unless the condition, which is on this table alone, lists primary keys. */
+export function lookupOf(plan: Plan, use: TableUse, where: Item): Lookup | undefined {
+  const { schema } = plan
   const primaryKey = schema.catalog.primaryKeys.get(use.table)?.map(schema.fold)
   const listed = listedColumns(plan, where.expression)
   if (!primaryKey?.length || !primaryKey.every((name) => listed.includes(name))) return undefined
   const isList = descendants(where.expression).some(
     (node) =>
       node.kind === 'operation' &&
-      (node.operator === 'or' || (node.operator === 'in' && node.operands.length > 2)),
+      (/^(or|any)$/.test(node.operator) || (node.operator === 'in' && node.operands.length > 2)),
   )
   return { use, where, primaryKey, isList }
 }
@@ -80,17 +89,53 @@ export function executeLookup(call: RoutedCall): Promise<SqlResult> | undefined 
   const lookup = lookups.get(plan)
   if (lookup === undefined) return undefined
   if (lookup.isList) return plan.schema.isPostgres ? undefined : readInKeyOrder(call, lookup)
-  const hasKey = lookup.use.keyBounds.every((bound) => bound !== undefined)
-  return access.keys.length === 1 && !hasKey ? readOwnKeyFirst(call, lookup) : undefined
+  const { keyBounds, tableBounds } = lookup.use
+  const hasKey = !keyBounds.includes(undefined)
+  if (hasKey && !tableBounds.includes(undefined)) return undefined
+  return readOneRow(call, lookup, access.keys.length === 1 && !hasKey)
+}
+
+export function repeatedKeyRefusal(
+  { schema }: Plan,
+  { use: { table }, primaryKey }: Lookup,
+): Error {
+  const keys = new Set([...schema.shardKey(table), ...schema.tableKey(table)])
+  return unsupportedSql(
+    `Rows of ${table} in different shards have the same primary key (${primaryKey})`,
+    `Name ${[...keys].join(' and ')} too, and give one of them another id. To have inserts checked, also create a unique index on ${primaryKey}`,
+  )
+}
+
+async function planFor({ schema }: Plan, text: string): Promise<Plan> {
+  const [statement] = (await loadParser(schema.isPostgres ? 'postgres' : 'mysql'))(text)
+  return planOf(schema.router, schema.catalog, statement as Plan['statement'])
+}
+
+async function readOneRow(call: RoutedCall, lookup: Lookup, isOwnKeyFirst: boolean) {
+  const { access, plan, request } = call
+  const { limit } = plan.statement.tree as Select
+  const count = limit && constantOf(limit.expression, request.values, 'integer')
+  if (limit && String(count) === '1') {
+    // The limit would hide a second row.
+    const next = render(plan.statement, request.values, [replace(limit, ' 2 ')])
+    const wider = {
+      ...call,
+      plan: await planFor(plan, next.text),
+      request: { ...request, ...next },
+    }
+    return executeLookup(wider) ?? executeRead(call)
+  }
+  const result = await (isOwnKeyFirst ? readOwnKeyFirst(call, lookup) : executeRead(call))
+  if (access.client.rowsOf(result).length > 1) throw repeatedKeyRefusal(plan, lookup)
+  return result
 }
 
 /** InnoDB returns such rows in the order of the primary key, and TypeORM assigns them to its new entities by position. */
 async function readInKeyOrder(call: RoutedCall, { use, where, primaryKey }: Lookup) {
-  const { statement, schema } = call.plan
+  const { statement } = call.plan
   const order = ` ORDER BY ${qualified(call.plan, use, primaryKey)} `
   const text = statement.text.slice(0, where.end) + order + statement.text.slice(where.end)
-  const [ordered] = (await loadParser('mysql'))(text)
-  const plan = planOf(schema.router, schema.catalog, ordered as Plan['statement'])
+  const plan = await planFor(call.plan, text)
   return executeRead({ ...call, plan, request: { ...call.request, text } })
 }
 

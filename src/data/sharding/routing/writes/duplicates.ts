@@ -25,6 +25,7 @@ import type { Plan, TableUse } from '../plan.ts'
 import { amongSql, literalSql } from '../schema.ts'
 import { distinctKeys } from '../values.ts'
 import { comparisonsPerQuery, keysOf } from './conflicts.ts'
+import { exclusionError, findExcluded } from './exclusions.ts'
 import { rowsOf, targetOf } from './find-keys.ts'
 import { isDefault } from './new-rows.ts'
 
@@ -33,7 +34,7 @@ export interface Entry {
   /** Its shard key and table key. */
   readonly place: CanonicalKey
   readonly values: readonly Parts[]
-  /** Absent if only the database can compute them. */
+  /** Absent if only the database can compute or compare them. */
   readonly texts: readonly string[] | undefined
 }
 
@@ -44,9 +45,11 @@ const indexFreshMs = 1_000
 export function indexesOf({ schema }: Plan, { table, shards }: TableUse): UniqueIndex[] {
   const { catalog, fold, router } = schema
   if (router.set.guard === false) return []
-  return (catalog.secondaryUniques.get(table) ?? []).filter(({ columns }) => {
-    const covers = (key: readonly string[]) =>
-      key.every((part) => columns.some(({ name }) => fold(name) === fold(part)))
+  return (catalog.secondaryUniques.get(table) ?? []).filter(({ columns, exclusion }) => {
+    const equal =
+      exclusion?.elements.flatMap(({ equalColumn }) => equalColumn ?? []) ??
+      columns.map(({ name }) => fold(name))
+    const covers = (key: readonly string[]) => key.every((part) => equal.includes(fold(part)))
     // The children of one row are in its database.
     const hasParent = catalog.foreignKeys.some(
       (key) =>
@@ -127,12 +130,14 @@ function ownPlaceSql(
 
 /** @param areNew no entry can belong to a stored row, which allows a shorter query. */
 export async function findStored(
-  { access, plan, request }: RoutedCall,
-  { table, shards }: TableUse,
-  { columns }: UniqueIndex,
+  call: RoutedCall,
+  use: TableUse,
+  { columns, exclusion }: UniqueIndex,
   entries: readonly Entry[],
   areNew = false,
 ): Promise<Entry['texts']> {
+  if (exclusion) return findExcluded(call, use, columns, exclusion, entries)
+  const [{ access, plan, request }, { table, shards }] = [call, use]
   const { schema } = plan
   const qualified = (name: string) => `holdfast_row.${schema.quote(name)}`
   const [tables, shardKey] = [shards?.names ?? [table], schema.shardKey(table)]
@@ -184,9 +189,10 @@ export async function wasDropped(
 export function duplicateError(
   { schema }: Plan,
   table: string,
-  { name, columns }: UniqueIndex,
+  { name, columns, exclusion }: UniqueIndex,
   texts: readonly string[],
 ): Error {
+  if (exclusion) return exclusionError(table, name, exclusion, texts)
   if (!schema.isPostgres) {
     const sqlMessage = `Duplicate entry '${texts.join('-')}' for key '${name}'`
     const fields = { code: 'ER_DUP_ENTRY', errno: 1062, sqlState: '23000', sqlMessage, sql: '' }
@@ -271,22 +277,24 @@ const isUnchanged = (both: TextRow): boolean =>
 function changedEntries(
   { access, plan }: RoutedCall,
   { table }: TableUse,
-  { columns }: UniqueIndex,
+  { columns, exclusion }: UniqueIndex,
   rows: readonly TextRow[],
 ): Entry[] {
   const { kinds, tableKinds } = access.router
   return rows.flatMap(([key, ...both]) => {
     const texts = both.slice(0, columns.length)
-    if (!texts.every((text) => text !== null)) return []
-    if (isUnchanged(both)) return []
-    const values = columns.map((column, at) => [
-      isBinary(plan, column) ? `UNHEX('${texts[at]}')` : literalSql(plan.schema, texts[at] ?? ''),
-    ])
+    // An expression can give null a meaning, such as the open end of a range.
+    if ((!exclusion && texts.includes(null)) || isUnchanged(both)) return []
+    const values = columns.map((column, at) => {
+      const text = texts[at] ?? undefined
+      if (text === undefined) return ['NULL']
+      return [isBinary(plan, column) ? `UNHEX('${text}')` : literalSql(plan.schema, text)]
+    })
     const place = canonicalKey(key?.split(keySeparator), [
       ...kinds,
       ...(tableKinds.get(table) ?? []),
     ])
-    return { place, values, texts }
+    return { place, values, texts: exclusion ? undefined : texts.map(String) }
   })
 }
 

@@ -6,8 +6,10 @@ import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Edit, Select, UpdateOrDelete, Write } from '../../../sql/syntax/tree.ts'
 import { joinedItems } from '../../../sql/syntax/walk.ts'
 import { hasVolatile } from '../../../sql/volatile.ts'
+import type { ShardView } from '../../router.ts'
 import { canonicalKey, keySeparator } from '../../shard-key.ts'
 import { compose, type Parts, queryPrimaries, type RoutedCall, textRows } from '../call.ts'
+import { lookupOf, repeatedKeyRefusal } from '../lookup.ts'
 import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } from '../physical.ts'
 import { followsKey, type Plan, type TableUse } from '../plan.ts'
 import { amongSql } from '../schema.ts'
@@ -103,6 +105,34 @@ export async function findKeys(
     `The statement matches rows of more than ${keysMax} shard keys`,
     'Narrow it, or run it with each()',
   )
+}
+
+/** A statement that lists primary keys must not change or lock two rows for one. */
+export async function requireDistinctIds(
+  call: RoutedCall,
+  tree: Filtered,
+  use: TableUse,
+  naming: Naming,
+): Promise<void> {
+  const { access, plan } = call
+  const { schema } = plan
+  const { keys = [], names } = naming
+  const isAlone = tree.kind === 'select' ? plan.sources.length === 1 : !tree.from
+  const isSplit = names.get(use.reference)?.length !== 1
+  const lookup = isAlone && (keys[1] || isSplit) && tree.where && lookupOf(plan, use, tree.where)
+  if (!lookup) return
+  const lacks = (key: readonly string[]) => key.some((name) => !lookup.primaryKey.includes(name))
+  const spansShards = keys.length > 1 && lacks(schema.shardKey(use.table))
+  if (!spansShards && !(isSplit && lacks(schema.tableKey(use.table)))) return
+  const probe: Naming = { ...naming, probe: 'plain' }
+  const columns = columnsSql(plan, use.reference, lookup.primaryKey, probe)
+  const id = schema.isPostgres
+    ? `ROW(${columns})::text`
+    : `CONCAT_WS(',', ${columns.map((column) => `HEX(WEIGHT_STRING(CONCAT(${column})))`)})`
+  const select = (view: ShardView) =>
+    compose(call, [`SELECT ${id}`, ...rowsOf(tree)], tableEdits(plan, { ...probe, view }))
+  const ids = textRows(access, await queryPrimaries(access, keys, select, access.readUnique)).flat()
+  if (ids.length > (lookup.isList ? new Set(ids).size : 1)) throw repeatedKeyRefusal(plan, lookup)
 }
 
 export function andWhere(tree: Filtered, condition: string): Edit[] {

@@ -11,7 +11,7 @@ import { type RoutedCall, runWithoutRows } from '../call.ts'
 import { namesOf, rewritten } from '../physical.ts'
 import { followsKey, type Plan, type TableUse } from '../plan.ts'
 import { type Keys, shardKeysOf } from '../values.ts'
-import { confine, findKeys, otherKeysRefusal } from './find-keys.ts'
+import { confine, findKeys, otherKeysRefusal, requireDistinctIds } from './find-keys.ts'
 
 export async function executeLocking(call: RoutedCall): Promise<SqlResult> {
   const { access, plan, request } = call
@@ -30,12 +30,14 @@ export async function executeLocking(call: RoutedCall): Promise<SqlResult> {
   )
   if (!leader || tree.kind !== 'select')
     throw otherKeysRefusal(plan, plan.sharded.at(-1) as TableUse)
+  const namingOf = (keys: Keys) => ({ names: namesOf(plan, values, keys), values, keys })
   const confined = (keys: Keys) => {
-    const naming = { names: namesOf(plan, values, keys), values, keys }
+    const naming = namingOf(keys)
     return rewritten(plan, request, naming, confine(plan, tree, leader, naming))
   }
   const { keys } = await findKeys(call, tree, leader)
   if (keys[0] === undefined) return runWithoutRows(access, confined(keys))
+  await requireDistinctIds(call, tree, leader, namingOf(keys))
   if (keys.length === 1) return access.writeOne(keys[0], confined(keys))
   const direction = keyDirection(plan, tree, leader)
   return access.write(keys, async (targets) => {

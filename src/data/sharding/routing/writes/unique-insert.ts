@@ -20,7 +20,7 @@ import {
   wasDropped,
 } from './duplicates.ts'
 import { targetOf } from './find-keys.ts'
-import type { NewRow, NewRows } from './new-rows.ts'
+import { isDefault, type NewRow, type NewRows } from './new-rows.ts'
 
 const isKnown = (plan: Plan, cell: Item | undefined): cell is Item =>
   isPredictable(plan, cell, () => false)
@@ -40,13 +40,23 @@ function constantText(constant: unknown): string | undefined {
   return /symbol|object/.test(typeof constant) ? undefined : String(constant)
 }
 
-/** Empty if a value is null or cannot be known. */
+/** Empty if a value cannot be known, or is null in a unique index. */
 function entriesOf(
   { plan, request }: RoutedCall,
-  { columns }: UniqueIndex,
-  { key, tableKey }: NewRow,
+  { columns, exclusion }: UniqueIndex,
+  { key, tableKey, row }: NewRow,
   cells: readonly (Item | undefined)[],
 ): Entry[] {
+  if (exclusion) {
+    const values = columns.flatMap((column, at) => {
+      const cell = cells[at]
+      const fallback = row && (!cell || isDefault(cell)) && exclusion.inputs[at]?.fallback
+      const value = isKnown(plan, cell) ? cell : fallback
+      return value ? [storedSql(plan, column, value)] : []
+    })
+    const place = [...key, ...tableKey]
+    return values.length === columns.length ? [{ place, values, texts: undefined }] : []
+  }
   if (!cells.every((cell) => isKnown(plan, cell))) return []
   const constants = cells.map(
     ({ expression }) => constantOf(expression, request.values, 'text') ?? null,
@@ -87,6 +97,7 @@ async function predictUpsert(
   const isAlone = plan.statement.tree === insert && !insert.with
   if (
     !isAlone ||
+    equalities.length === 0 ||
     equalities.some(({ length }) => length === 0) ||
     (condition && !isSelectable(condition))
   )
@@ -145,8 +156,11 @@ export async function requireUniqueInsert(
   const arbiter = arbiterOf(insert)
   const target = targetOf(plan, insert)
   for (const index of indexesOf(plan, target)) {
-    const { columns } = index
-    if (arbiter?.every((name) => columns.some((column) => column.name === name))) continue
+    const { columns, exclusion } = index
+    const isArbiter = exclusion
+      ? arbiter?.length === 0 && !insert.conflict?.constraint
+      : arbiter?.every((name) => columns.some((column) => column.name === name))
+    if (isArbiter) continue
     const entries = rows.flatMap((row) =>
       entriesOf(
         call,

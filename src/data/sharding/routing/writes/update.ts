@@ -17,7 +17,15 @@ import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
 import { requireUniqueUpdate } from './duplicates.ts'
-import { andWhere, confine, findKeys, requireRepeatable, rowsOf, targetOf } from './find-keys.ts'
+import {
+  andWhere,
+  confine,
+  findKeys,
+  requireDistinctIds,
+  requireRepeatable,
+  rowsOf,
+  targetOf,
+} from './find-keys.ts'
 
 export async function executeUpdateOrDelete(
   call: RoutedCall,
@@ -48,6 +56,7 @@ export async function executeUpdateOrDelete(
   const all = namingOf(keys)
   const isSplit = all.names.get(target.reference)?.length !== 1
   if (keys[0] === undefined) return runWithoutRows(access, physical(all))
+  await requireDistinctIds(call, tree, target, all)
   await requireUniqueUpdate(call, tree, all)
   if (keys.length === 1 && !isSplit) return access.writeOne(keys[0], physical(all))
   if (tree.order[0] && tree.returning[0])
