@@ -62,6 +62,11 @@ describe.each(['postgres', 'mysql'])('the parser for %s', (dialect) => {
     ).toBe('abcdefgh')
   })
 
+  it.runIf(dialect === 'postgres')('reads the outputs after RETURNING WITH', () => {
+    const [{ tree }] = parse('update a set n = 1 returning with (old as o, new as w) o.n, w.n')
+    expect(tree.returning).toHaveLength(2)
+  })
+
   it('renders one row of a large INSERT with its own values', () => {
     const values = Array.from({ length: 1_000 }, (_, at) => at + 1)
     const [statement] = parse(`insert into t values ${values.map((at) => `(${parameter(at)})`)}`)

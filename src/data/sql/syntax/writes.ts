@@ -25,7 +25,13 @@ import type {
 } from './tree.ts'
 import { joinedItems } from './walk.ts'
 
-const readReturning = (sql: Reader) => (sql.take('returning') ? readOutputs(sql) : [])
+function readReturning(sql: Reader) {
+  if (!sql.take('returning')) return []
+  // Postgres 18 can rename `old` and `new`, which routing takes for unknown under any name.
+  if (sql.isPostgres && sql.take('with')) sql.skip()
+  return readOutputs(sql)
+}
+
 const readOptions = (sql: Reader) =>
   sql.isPostgres ? [] : sql.skipAny('low_priority', 'high_priority', 'ignore')
 const lastName = ({ path }: ColumnReference) => path.at(-1) as Identifier
