@@ -2,7 +2,6 @@
  * On MySQL a view can call a function that writes, and a replica accepts that from a privileged user. A read-only transaction would
  * add two round trips to every read, so only the reads that may name a view get one.
  */
-import { LRUCache } from 'lru-cache'
 import type { Clock } from '../../runtime/clock.ts'
 import { dialects } from '../sharding/dialects.ts'
 import type { ParsedStatement, TableReference } from '../sql/syntax/tree.ts'
@@ -30,7 +29,7 @@ function tablesOf(statement: ParsedStatement): readonly TableReference[] {
 }
 
 export function createViews(clock: Clock): Views {
-  const known = new LRUCache<string, { isView: boolean; atMs: number }>({ max: namesMax })
+  const known = new Map<string, { isView: boolean; atMs: number }>()
   return {
     async mayBeIn(statement, connection) {
       for (const { schema, name } of tablesOf(statement)) {
@@ -43,6 +42,7 @@ export function createViews(clock: Clock): Views {
           const values = [schema?.name ?? null, name.name]
           const { rows } = await dialects.mysql.run(connection, { text: baseTableSql, values })
           entry = { isView: rows.length === 0, atMs }
+          if (known.size >= namesMax) known.clear()
           known.set(id, entry)
         }
         if (entry.isView) return true
