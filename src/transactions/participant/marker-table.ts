@@ -75,21 +75,27 @@ export interface Retention {
   readonly appliedRetainMs: number | undefined
 }
 
+/**
+ * Changes a locked marker. On Postgres an upsert always finds it by the primary key. An UPDATE would scan the whole scope in the
+ * index by age, for as long as the statistics do not know that scope.
+ */
 export function* updateMarker(
+  dialect: SqlDialect,
   { scope, id }: MarkerKey,
-  marker: Marker,
+  { state, result }: Marker,
   nowMs: number,
 ): TransactionPart<void> {
-  yield {
-    text: 'UPDATE holdfast_effects SET state = ?, result = ?, at_ms = ? WHERE scope = ? AND id = ?',
-    values: [
-      marker.state,
-      marker.result,
-      marker.state === 'applied' ? heldMs + nowMs : nowMs,
-      scope,
-      id,
-    ],
-  }
+  const set = 'SET state = ?, result = ?, at_ms = ?'
+  const values = [state, result, state === 'applied' ? heldMs + nowMs : nowMs]
+  yield dialect === 'postgres'
+    ? {
+        text: `${insert} ON CONFLICT (scope, id) DO UPDATE ${set}`,
+        values: [scope, id, nowMs, ...values],
+      }
+    : {
+        text: `UPDATE holdfast_effects ${set} WHERE scope = ? AND id = ?`,
+        values: [...values, scope, id],
+      }
 }
 
 /**

@@ -272,7 +272,11 @@ export function createParticipant(
         const stored =
           result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])
         const marker = { state, result: stored }
-        return runPart(runner, () => updateMarker({ scope, id }, marker, wallMs()), schema)
+        return runPart(
+          runner,
+          (dialect) => updateMarker(dialect, { scope, id }, marker, wallMs()),
+          schema,
+        )
       },
     })
     if (first.sync) {

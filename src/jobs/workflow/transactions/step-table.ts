@@ -67,14 +67,22 @@ export function* lockStepRow(
   return row
 }
 
+/**
+ * Changes a locked row. On Postgres an upsert always finds it by the primary key. An UPDATE would scan the whole scope in the index
+ * by age, for as long as the statistics do not know that scope.
+ */
 export function* updateStepRow(
-  { scope, id }: StepRowKey,
+  dialect: SqlDialect,
+  { scope, id, run }: StepRowKey,
   { closed, result }: StepRow,
 ): TransactionPart<void> {
-  yield {
-    text: `UPDATE holdfast_workflow_step SET closed = ?, result = ? ${byKey}`,
-    values: [closed, result, scope, id],
-  }
+  const set = 'SET closed = ?, result = ?'
+  yield dialect === 'postgres'
+    ? {
+        text: `${insert} ON CONFLICT (scope, id) DO UPDATE ${set}`,
+        values: [scope, id, run, 0, closed, result],
+      }
+    : { text: `UPDATE holdfast_workflow_step ${set} ${byKey}`, values: [closed, result, scope, id] }
 }
 
 export function* listRowsBefore(

@@ -152,7 +152,7 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
     const result = throwIfRefusal(checkResponse(yield returned))
     const text = encodeValue(`result of step "${call.name}"`, result)
     const committed = { ...row, result: encryption.encrypt(text, encryptionContext(key)) }
-    yield join(tx, () => updateStepRow(key, committed), schema)
+    yield join(tx, (dialect) => updateStepRow(dialect, key, committed), schema)
     return decodeValue(text)
   }
 
@@ -184,7 +184,7 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
       function* fenceAttempts(dialect: SqlDialect): TransactionPart<StepRow> {
         const row = yield* lockStepRow(dialect, key, nowMs(), leasedRow(claim, call, key))
         if (row.result === '')
-          yield* updateStepRow(key, { ...row, closed: Math.max(row.closed, attempt) })
+          yield* updateStepRow(dialect, key, { ...row, closed: Math.max(row.closed, attempt) })
         return row
       }
       await prepare(database)
