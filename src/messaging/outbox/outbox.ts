@@ -182,9 +182,12 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   })
 }
 
+/** The key of an internal method. */
+export const openOutbox: unique symbol = Symbol.for('holdfast.outbox.open')
+
 export interface OutboxPart extends Outbox, Part {
   /** Creates the tables. From then on, `send` rejects a transaction of another database. */
-  open(): Promise<unknown>
+  [openOutbox](): Promise<unknown>
 }
 
 type AnyDestination = Destination<never, never> | RemoteBranch<never>
@@ -335,7 +338,7 @@ export function createOutbox(
       if (count > 0) database.notify(path)
       return count
     },
-    open,
+    [openOutbox]: open,
     role: 'worker',
     ...lifecycle.running,
     async start() {

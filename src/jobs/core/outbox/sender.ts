@@ -2,7 +2,7 @@
  * Sends the jobs of `beginIn` through the outbox, if they are stored outside the database of the transaction.
  */
 
-import { createOutbox, type OutboxPart } from '../../../messaging/outbox/outbox.ts'
+import { createOutbox, type OutboxPart, openOutbox } from '../../../messaging/outbox/outbox.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -22,7 +22,7 @@ export async function openOutboxSender(
   node: HoldfastNode,
   database: DatabaseStore,
 ): Promise<OutboxSender> {
-  await getOutbox(node).open()
+  await getOutbox(node)[openOutbox]()
   return {
     dialect: database.dialect,
     send: sendThroughOutbox,
