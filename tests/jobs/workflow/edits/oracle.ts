@@ -5,9 +5,21 @@ import type { Switch, Trial, Work } from './trial.ts'
 
 const isWork = ({ kind }: Made): boolean => kind === 'step' || kind === 'child'
 
+/** A replay that only tries a message on a wait, which the run itself has then aborted. */
+const isDryRun = (trial: Trial, calls: readonly Made[]): boolean =>
+  calls !== trial.executions[0]?.calls &&
+  calls.some(
+    (made) =>
+      !isWork(made) &&
+      made.result !== undefined &&
+      trial.stored.some(({ label, status }) => label === made.label && status === 'cancelled'),
+  )
+
 /** The calls of the old code that the run must not forget. A step that a kill interrupts in its first second is none of them. */
 function storedCalls(trial: Trial, at: Switch): Made[] {
-  const calls = trial.executions.flatMap(({ phase, calls }) => (phase === 'old' ? calls : []))
+  const calls = trial.executions.flatMap(({ phase, calls }) =>
+    phase === 'old' && !isDryRun(trial, calls) ? calls : [],
+  )
   const started = trial.work.filter(({ phase, type }) => phase === 'old' && type === 'start')
   const stored = calls.flatMap((made) => {
     if (made.kind === 'value' || made.kind === 'sleep' || made.result === noMessage) return []
