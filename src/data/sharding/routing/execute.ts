@@ -107,8 +107,13 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     return access
       .unsharded(asWritten(call), writes || plan.locking.length > 0, writes && !wasSharded)
       .catch((error: unknown) => {
+        const { tables, broadcast } = access.router.set
         const refused = guardError(error)
-        throw refused === error ? error : unlistedRefusal(Object(refused).details.table)
+        const table = refused === error ? undefined : Object(refused).details.table
+        // The dynamic SQL of a trigger can write a table that this process knows.
+        throw !table || tables.has(table) || broadcast.includes(table)
+          ? error
+          : unlistedRefusal(table)
       })
   }
   const name = unsharded && statement.text.slice(unsharded.reference.start, unsharded.reference.end)

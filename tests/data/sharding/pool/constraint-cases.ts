@@ -29,6 +29,7 @@ export function repeatedIdCases(fixture: PoolFixture): void {
       for (const text of [
         'SELECT * FROM visits WHERE id = ?',
         'SELECT n FROM visits WHERE id = ? LIMIT 1',
+        ...(isPostgres ? ['SELECT n FROM visits WHERE id = ? FETCH FIRST ROW ONLY'] : []),
         'SELECT n FROM visits WHERE id = ? FOR UPDATE',
         'UPDATE visits SET n = 1 WHERE id = ?',
         'DELETE FROM visits WHERE id IN (3, ?)',

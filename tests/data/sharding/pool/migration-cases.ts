@@ -238,6 +238,16 @@ export function existingRowCases(fixture: PoolFixture): void {
     })
   })
 
+  it('lets a migration change all keys after a write to its history table', async () => {
+    const { shop, same, withConnection } = fixture
+    onTestFinished(() => fixture.reset())
+    const texts = ['BEGIN', "INSERT INTO notes VALUES (1, 'v2')", 'UPDATE orders SET cents = 1']
+    async function migrate(connection) {
+      for (const text of [...texts, 'COMMIT']) await connection.query(text)
+    }
+    await same((pool) => withConnection(pool, migrate), [], shop.pool({ forMigrations: true }))
+  })
+
   it('fails a read of all shards while two of them hold one bucket', async () => {
     const { pool, real } = await fixture.open()
     const [{ scope, bucket }] = await rowsOf(real.b, 'SELECT * FROM holdfast_shard_bucket')
