@@ -11,7 +11,8 @@ import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { type Notifier, notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import { type ReplyEntry, replyKey } from '../replay/entries.ts'
+import { toJobError } from '../../core/values.ts'
+import { type ReplyEntry, type RequestEntry, replyKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { restoreError } from '../replay/stored-error.ts'
 import { appendMessage, notRunningError } from './messages.ts'
@@ -59,7 +60,7 @@ export function createRequestSender(client: JobClient): SendRequest {
     return reader.wait(key, from, signal)
   }
 
-  return async (id, request, requestId, signal) => {
+  async function send(...[id, request, requestId, signal]: Parameters<SendRequest>) {
     if (signal?.aborted) throw abortedWaitError(signal)
     const key = request.key as string
     const details = { id, requestId }
@@ -85,29 +86,65 @@ export function createRequestSender(client: JobClient): SendRequest {
       )
       .catch(throwUnknown)
     if ('history' in result) throw noReplyError(client, result.history, key, details)
-    const { value, error } = result
+    return result
+  }
+
+  return async (id, request, requestId, signal) => {
+    let reply = await send(id, request, requestId, signal)
+    for (let number = 2; reply.isWithdrawn; number++) {
+      const key = request.key?.replace('request:', `request:try${number}:`)
+      const entry = client.values.decodeEntry(id, request) as RequestEntry
+      reply = await send(
+        id,
+        client.values.encodeEntry(id, 'a request', entry, key),
+        requestId,
+        signal,
+      )
+    }
+    const { value, error } = reply
     if (error === undefined) return value
     if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
-    throw new HoldfastError('no-reply', 'unknown', error.message, { details })
+    throw new HoldfastError('no-reply', 'unknown', error.message, { details: { id, requestId } })
   }
 }
 
-function noReplyError(
+/** The replies that precede a `resume`. The callers of unread requests may have been told that these had no effect. */
+export function withdrawRequests(client: JobClient, id: string, history: History): JournalEntry[] {
+  const unread = [...history.messages.values()].filter(
+    ({ kind, isRead }) => kind === 'request' && !isRead,
+  )
+  const reply: ReplyEntry = {
+    type: 'reply',
+    error: toJobError(unreadRequestError(client, { id }), 'not-applied'),
+    isWithdrawn: true,
+    atMs: Math.floor(client.options.node.runtime.clock.wallMs()),
+  }
+  return unread.map(({ at }) =>
+    client.values.encodeEntry(id, 'a reply', reply, replyKey(history.stored[at]?.key as string)),
+  )
+}
+
+function unreadRequestError(
   { subject }: JobClient,
+  details: { readonly id: string },
+): HoldfastError {
+  const message = `run "${details.id}" of ${subject} has stopped without reading the request`
+  return new HoldfastError('not-running', 'not-applied', message, { details })
+}
+
+function noReplyError(
+  client: JobClient,
   history: History,
   key: string,
   details: { readonly id: string },
 ): HoldfastError {
   const message = history.messages.get(history.stored.findIndex((entry) => entry.key === key))
-  const ended = `run "${details.id}" of ${subject} has stopped`
   return message?.isRead === false
-    ? new HoldfastError('not-running', 'not-applied', `${ended} without reading the request`, {
-        details,
-      })
+    ? unreadRequestError(client, details)
     : new HoldfastError(
         'no-reply',
         'unknown',
-        `run "${details.id}" of ${subject} has left no reply`,
+        `run "${details.id}" of ${client.subject} has left no reply`,
         { details },
       )
 }

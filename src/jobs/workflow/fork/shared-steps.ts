@@ -128,7 +128,7 @@ export async function shareSteps(
 }
 
 /**
- * Keeps an original from compensating the copied steps that are not in the ledger, in case a deploy gives them a compensation.
+ * Records a fork in its original, which then does not compensate the copied steps outside the ledger if a deploy gives them a compensation.
  * A ledger for every fork would keep release 0.4 from reading both runs.
  */
 export async function pinSteps(
@@ -137,7 +137,7 @@ export async function pinSteps(
   positions: readonly number[],
 ): Promise<void> {
   const { id, status } = job
-  if (positions.length === 0 || status === 'completed') return
+  if (status === 'completed') return
   const entry = {
     type: 'extended',
     pinned: { continuations: history.continuations, positions },

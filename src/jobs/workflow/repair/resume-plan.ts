@@ -30,8 +30,9 @@ export function failedKeysOf(history: History): readonly string[] {
 }
 
 export function parkedKeysOf(history: History): readonly string[] {
-  const { cause, keys = [], error } = history.parked ?? {}
-  return cause === 'failed' && keys.length === 0 && error ? inferFailedKeys(history, error) : keys
+  const { cause, keys = [], error, isOwnError } = history.parked ?? {}
+  if (cause !== 'failed' || keys.length > 0 || isOwnError || !error) return keys
+  return inferFailedKeys(history, error)
 }
 
 const listWork = ({ records }: History): CallRecord[] =>

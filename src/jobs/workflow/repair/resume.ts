@@ -13,6 +13,7 @@ import { type ChildEntry, parseMeta } from '../../core/values.ts'
 import { isAttachedChild, skipIfKeyHeld, writeRetry } from '../../job/commands.ts'
 import { inBatches, type StoredChild, withChildren } from '../children/child-client.ts'
 import { encodeEntry, unpark, updateParkedRun, wallMs } from '../client/commands.ts'
+import { withdrawRequests } from '../client/requests.ts'
 import { readHistory } from '../client/view.ts'
 import { readCurrentInput } from '../continuation/current-input.ts'
 import { incompleteForkError, isIncompleteFork } from '../fork/fork-origin.ts'
@@ -44,12 +45,23 @@ interface ChildCall {
   readonly version: number
 }
 
-/** @param isExplicit the operator has called `retry` with this id, which alone may run an ambiguous call. */
-export function retryRun(client: JobClient, id: string, isExplicit = false): Promise<boolean> {
+/**
+ * @param isById `false` in a bulk command.
+ * @param mayReplace only `retry` with an id may run an ambiguous call.
+ */
+export function retryRun(
+  client: JobClient,
+  id: string,
+  isById = false,
+  mayReplace: boolean = isById,
+): Promise<boolean> {
   return updateParkedRun(client, id, 'retry', async (history) => {
-    if (history.parked?.replacesOnRetry && !isExplicit)
+    if (history.parked?.replacesOnRetry && !mayReplace)
       throw cannotResume(id, history.parked.reason)
-    const keys = history.parked?.cause === 'code' ? [] : parkedKeysOf(history)
+    const isCode = history.parked?.cause === 'code'
+    const keys = isCode ? [] : parkedKeysOf(history)
+    if (!isById && !isCode && history.hasFork && history.stop === undefined)
+      throw cannotResume(id, 'a fork may have done its work; retry it by its id, or force it')
     const children = await planChildren(client, id, history, keys)
     return (
       children && unpark(client, id, history, { type: 'retry', atMs: wallMs(client) }, children)
@@ -67,12 +79,25 @@ export function skipIfRefused(client: JobClient, id: string, error: unknown): fa
   return false
 }
 
-export async function resumeRun(client: JobClient, id: string): Promise<boolean> {
+/** @param isById `false` in a bulk command. */
+export async function resumeRun(client: JobClient, id: string, isById = true): Promise<boolean> {
   const job = await client.get(id)
-  if (job?.status === 'parked') return retryRun(client, id)
+  if (job?.status === 'parked') return retryRun(client, id, isById, false)
   if (job?.status !== 'failed') return false
+  const reason = isById ? undefined : await findReasonToLeave(client, job)
+  if (reason !== undefined) throw cannotResume(id, `${reason}; resume it by its id if you are sure`)
   await requireNotUndoneByParent(client, job)
   return resumeEndedRun(client, job, false)
+}
+
+/** A run stays `failed` for days after its failure has been dealt with, so that status alone does not ask for a repair. */
+async function findReasonToLeave(client: JobClient, job: StoredJob): Promise<string | undefined> {
+  if (isAttachedChild(job)) return 'its parent may have handled its failure'
+  const end = client.values.decodeEnd(job)
+  if (end.status === 'failed' && (end.error.code === 'forced' || end.error.code === 'rolled-back'))
+    return 'an operator has ended it'
+  if (parseMeta(job.meta).forkOf !== undefined) return 'it is a fork of a run with the same work'
+  return (await readHistory(client, job.id)).hasFork ? 'a fork may have done its work' : undefined
 }
 
 /**
@@ -96,7 +121,10 @@ export async function resumeEndedRun(
   const { outcome } = await writeRetry(client, job, {
     from: [job.status],
     seen: job.entries + (await reacquireSteps(client, { job, history })),
-    entries: entries.map((entry) => encodeEntry(client, id, entry)),
+    entries: [
+      ...withdrawRequests(client, id, history),
+      ...entries.map((entry) => encodeEntry(client, id, entry)),
+    ],
     // Above 0, the next worker treats unfinished steps as interrupted.
     attempt: wasForced ? Math.min(job.attempt, 1) : 0,
     status: 'running',

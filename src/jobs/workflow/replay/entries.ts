@@ -140,6 +140,8 @@ export interface ReplyEntry {
   readonly type: 'reply'
   readonly value?: unknown
   readonly error?: JobError
+  /** The run had stopped without reading the request, and has been resumed. A repeat is stored under the next key. */
+  readonly isWithdrawn?: true
   readonly atMs: number
 }
 
@@ -203,6 +205,8 @@ export interface ParkedEntry {
   readonly keys: readonly string[]
   readonly reason: string
   readonly error?: JobError
+  /** No call has caused the error. Without this, empty `keys` may be those of release 0.4. */
+  readonly isOwnError?: true
   /** With the cause `code`: the call that the history has, and what the function did instead. */
   readonly expected?: string
   readonly got?: string
@@ -221,7 +225,7 @@ export type CommandEntry =
   | { readonly type: 'retry' | 'skip'; readonly atMs: number }
   | { readonly type: 'rollBack'; readonly error: JobError; readonly atMs: number }
 
-/** Continues a run that had ended. */
+/** Continues a run that had ended. Unless it is a follow-up, no wait reads the requests before it. */
 export interface ResumeEntry {
   readonly type: 'resume'
   /** The calls that run again with their ids. */
@@ -328,7 +332,7 @@ export type Entry =
   | {
       readonly type: 'extended'
       readonly hasOutput?: true
-      /** The first positions of calls that a fork has copied without sharing them. No run compensates those. */
+      /** The run has been forked. No run compensates the calls at these first positions, which the fork has copied without sharing them. */
       readonly pinned?: { readonly continuations: number; readonly positions: readonly number[] }
     }
 

@@ -75,6 +75,7 @@ export class History {
   /** A `skip` of calls that the function had not reached, until a worker has acted on it. */
   uncheckedSkip: { readonly at: number; readonly parked: ParkedEntry } | undefined
   fork: ForkPoint | undefined
+  hasFork = false
   readonly pinned: Set<number> = new Set()
   ledger: Ledger | undefined
   ledgerWrites = 0
@@ -270,6 +271,7 @@ export class History {
   #applyExtended({ hasOutput, pinned }: Extract<Entry, { type: 'extended' }>): void {
     this.isExtended = true
     this.hasOutput ||= hasOutput === true
+    this.hasFork ||= pinned !== undefined
     if (pinned?.continuations !== this.continuations) return
     for (const firstAt of pinned.positions) this.pinned.add(firstAt)
   }
@@ -387,6 +389,7 @@ export class History {
   /** The turn that made the call before which the run was forked counts as new. */
   #applyForked(entry: ForkedEntry, at: number): void {
     this.fork = { ...entry, at, previous: this.fork }
+    this.hasFork = false
     this.isStrict = entry.isStrict
     this.deadlineAtMs = entry.deadlineAtMs
     this.parked = undefined

@@ -33,6 +33,7 @@ interface RepairState {
   readonly values: Map<string, ValueRecord>
   readonly order: (CallRecord | ValueRecord)[]
   readonly pivots: Set<CallRecord>
+  readonly messages: Map<number, { readonly kind: string; isRead: boolean }>
   readonly hasCleanup: boolean
   stop: Stop | undefined
   repair: Repair | undefined
@@ -109,7 +110,10 @@ export function applyResume(history: RepairState, entry: ResumeEntry, at: number
     record.isUndone = true
   }
   if (entry.isNewVersion) for (const record of history.order) record.isMovable = true
-  if (!entry.isFollowUp) history.repair = { at, key: entry.keys[0] ?? '' }
+  if (!entry.isFollowUp) {
+    history.repair = { at, key: entry.keys[0] ?? '' }
+    for (const message of history.messages.values()) message.isRead ||= message.kind === 'request'
+  }
   if (entry.input !== undefined) {
     history.inputAt = at
     history.values.delete(callKey('input', '', 1))

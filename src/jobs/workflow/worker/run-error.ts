@@ -22,7 +22,9 @@ export function toParking(thrown: unknown, replay: Replay): Parking {
     ? (['compensation', 'an onCancel handler failed'] as const)
     : (['failed', 'it failed after its pivot, so nothing is undone'] as const)
   const keys = findFailedKeys(replay, thrown)
-  return { cause, keys, reason: `${what}: ${errorText(thrown)}`, error: toJobError(thrown) }
+  const reason = `${what}: ${errorText(thrown)}`
+  const error = toJobError(thrown)
+  return { cause, keys, reason, error, ...(keys.length === 0 && { isOwnError: true }) }
 }
 
 export function reportUnhandled({ node, about }: RunContext, { turns }: Replay): void {

@@ -16,6 +16,7 @@ import { type StoredEnd, toJobError } from '../../core/values.ts'
 import { cancelChildrenIfForced } from '../children/stop-child.ts'
 import { lastExecutedTurn, mustPark } from '../definition.ts'
 import { findFailedKeys } from '../repair/failed-calls.ts'
+import { forgetHandledFailures } from '../repair/fallbacks.ts'
 import { findUnrepairedKeys, followUp } from '../repair/follow-up.ts'
 import { isAbortedWithUndo } from '../replay/call.ts'
 import type { Difference } from '../replay/difference.ts'
@@ -150,6 +151,7 @@ export class Segment {
     const { replay, waits } = this.#execution
     const planner = this.#planner
     await replay.catchUp()
+    if (replay.end?.kind === 'threw') await forgetHandledFailures(context, replay, replay.end.error)
     this.#execution.reusedNames?.check()
     const { length } = history
     for (const call of finished) planner.todo.add(call)

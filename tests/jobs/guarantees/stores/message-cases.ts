@@ -37,6 +37,25 @@ export const messageCases: Cases = {
     store.expect(await request(3)).toEqual(replies[3])
   },
 
+  async 'a request that a forced run has not read is handled once if it is repeated after resume'(
+    store,
+  ) {
+    const web = await deployed(store, async (_, flow) => {
+      await flow.waitForSignal('open')
+      for (let count = 1; ; count++) (await flow.waitForRequest('add')).reply(count)
+    })
+    await web.begin(0, { id: 'r' })
+    const request = (id) => web.ask('r', 'add', 0, { id })
+    const unread = ['a', 'b'].map((id) => request(id).catch(({ outcome }) => outcome))
+    const listKeyed = async () => (await web.export())[0]?.entries.filter(({ key }) => key)
+    await store.expect.poll(listKeyed, { timeout: 20_000 }).toHaveLength(2)
+    await web.force('r', 'stuck')
+    store.expect(await Promise.all(unread)).toEqual(['not-applied', 'not-applied'])
+    await web.resume('r')
+    await web.signal('r', 'open')
+    store.expect([await request('b'), await request('b'), await request('c')]).toEqual([1, 1, 2])
+  },
+
   async 'concurrent senders that replace ended runs deliver each id once'(store) {
     const got = new Map()
     const run = async (_, flow) => {

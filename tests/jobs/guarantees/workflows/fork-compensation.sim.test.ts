@@ -129,8 +129,8 @@ describe('a copied step is compensated', () => {
     expect(refunds).toHaveLength(1)
   })
 
-  // The writes of `fork`: the copy, the ledger of the original, that of the fork, and the wake-up.
-  for (const nth of range(4)) {
+  // The writes of `fork`: the mark in the original, the copy, the ledger of the original, that of the fork, and the wake-up.
+  for (const nth of range(5)) {
     test(`once if the original is cancelled before write ${nth} of the fork`, async (fixture) => {
       const { runs, refunds, play, fork } = await prepare(fixture)
       let writes = 0
@@ -138,11 +138,11 @@ describe('a copied step is compensated', () => {
         if (writes++ === nth) await play('cancel r')
         return send()
       })
-      if (nth < 2) {
+      if (nth < 3) {
         expect((await errorOf(fork())).outcome).toBe('invalid')
         expect(await runs.find('f')).toBeUndefined()
       } else await fork().then(() => play('fail f'))
-      expect(refunds).toEqual([nth < 2 ? 'r' : 'f'])
+      expect(refunds).toEqual([nth < 3 ? 'r' : 'f'])
     })
 
     for (const laterMs of [0, 62_000]) {
