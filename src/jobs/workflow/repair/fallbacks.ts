@@ -7,11 +7,13 @@
  */
 import { describeError, errorText } from '../../../errors/describe-error.ts'
 import { isRefusal } from '../../../errors.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import { encodeEntry } from '../client/commands.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
+import { copyHistory, replayStored } from '../replay-stored.ts'
 import { findCauses } from './failed-calls.ts'
 
 /** It also ends a loop that waits for a certain result. */
@@ -38,6 +40,26 @@ export async function forgetHandledFailures(
   const probe = await replayWithoutFailures(run, history, failed, later)
   if (probe.end?.kind !== 'threw' || !isSameError(probe.end.error, thrown)) return
   if (later.some(({ key }) => !probe.calls.has(key))) callsByError.clear()
+}
+
+/** Corrects the guess for a run that release 0.4 has stopped, if this process has its code. A deploy may have fixed the error. */
+export async function correctGuessedFailure(
+  client: JobClient,
+  id: string,
+  history: History,
+): Promise<void> {
+  const { stop, parked } = history
+  const job = await client.getStored(id)
+  const before = copyHistory(client, id, history, stop?.at)
+  const replayed = job && (await replayStored({ client, job }, before))
+  if (replayed === undefined || replayed.original.findDifference() !== undefined) return
+  const { run, original } = replayed
+  if (original.end?.kind === 'threw') {
+    await forgetHandledFailures(run, original, original.end.error)
+    if (original.callsByError.size > 0) return
+  }
+  if (stop !== undefined) history.stop = { ...stop, keys: [] }
+  else if (parked !== undefined) history.parked = { ...parked, isOwnError: true }
 }
 
 /** The message may quote a result, so the same `throw` statement also counts. All refusals are created in one place. */

@@ -35,6 +35,16 @@ export function parkedKeysOf(history: History): readonly string[] {
   return inferFailedKeys(history, error)
 }
 
+/** Whether release 0.4 has stopped the run with an error that is not that of the call which `failedKeysOf` gives. */
+export function isGuessedFailure(history: History): boolean {
+  const { stop, parked, records } = history
+  const { keys = [], error } = stop ?? parked ?? {}
+  const [key] = failedKeysOf(history)
+  return (
+    key !== undefined && keys.length === 0 && records.get(key)?.error?.message !== error?.message
+  )
+}
+
 const listWork = ({ records }: History): CallRecord[] =>
   [...records.values()].filter(({ isWork, isUndo, isCleanup }) => isWork && !isUndo && !isCleanup)
 

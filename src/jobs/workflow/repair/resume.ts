@@ -30,12 +30,19 @@ import {
   forkAdvice,
   hasFinishedWork,
   hasLastingWork,
+  isGuessedFailure,
   isOtherVersion,
   parkedKeysOf,
   planResume,
 } from './resume-plan.ts'
 
 const loadChecks = lazyModule(() => import('./check-children.ts'))
+const loadFallbacks = lazyModule(() => import('./fallbacks.ts'))
+
+async function checkGuess(client: JobClient, id: string, history: History): Promise<void> {
+  if (isGuessedFailure(history))
+    await (await loadFallbacks()).correctGuessedFailure(client, id, history)
+}
 
 /** How a parent calls its child now, which a deploy or a repeated step may have changed. */
 interface ChildCall {
@@ -58,6 +65,7 @@ export function retryRun(
   return updateParkedRun(client, id, 'retry', async (history) => {
     if (history.parked?.replacesOnRetry && !mayReplace)
       throw cannotResume(id, history.parked.reason)
+    await checkGuess(client, id, history)
     const isCode = history.parked?.cause === 'code'
     const keys = isCode ? [] : parkedKeysOf(history)
     if (!isById && !isCode && history.hasFork && history.stop === undefined)
@@ -114,6 +122,7 @@ export async function resumeEndedRun(
   client.values.requireSecret(job)
   if (job.state === 'reporting') await client.internals.notifyParent(job)
   const history = await readHistory(client, id)
+  await checkGuess(client, id, history)
   const entries = await buildResumeEntries(client, job, history, isForParent, call)
   if (entries === undefined) return false
   const end = client.values.decodeEnd(job)

@@ -3,7 +3,7 @@ import { refuse } from 'holdfast'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { createStoredWork } from '../../../../src/console/work/stored-work.ts'
-import { errorOf, nothing } from '../helpers.ts'
+import { errorOf, nothing, onExchange } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 import { brokenFor, services } from './repair-helpers.ts'
 
@@ -38,6 +38,22 @@ describe.each(['retry', 'resume'])('%s', (command) => {
       expect([(await runs.find('r')).result, log()]).toEqual(['invoice', 'card invoice mail'])
     })
   }
+
+  test('keeps a handled failure of a run that release 0.4 has stopped', async (fixture) => {
+    const { step, down, log } = services('card')
+    await onExchange(fixture.node, (requests, _, send) => {
+      const writes = requests.flatMap(({ exchange }) => exchange.writes)
+      for (const entry of writes.flatMap(({ entries = [] }) => entries))
+        entry.value = entry.value.replace(/,"isOwnError":true|,"keys":\[\](?=}$)/, '')
+      return send()
+    })
+    const { repair } = await broken(fixture, async (flow) => {
+      await step(flow, 'card').catch(() => step(flow, 'invoice'))
+      if (down.size > 0) throw new Error('a bug')
+    })
+    down.clear()
+    expect([await repair(), log()]).toEqual(['completed', 'card invoice'])
+  })
 
   test('keeps a failure that the function has retried itself', async (fixture) => {
     let [calls, isFixed] = [0, false]
