@@ -6,6 +6,7 @@ import { requireObject, requireOneOf, requireOptions } from '../../ports/argumen
 import type { JobMove, JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import { applyToAll, discardCommand } from '../core/bulk.ts'
 import type { JobClient, Target } from '../core/internal-types.ts'
 import { checkTiming, requireAdmin, requireKey } from '../core/options.ts'
@@ -13,6 +14,8 @@ import { type JobMeta, parseMeta, versionOf } from '../core/values.ts'
 import { cancelStoredJob } from '../workflow/children/cancel-job.ts'
 import { countFailedAttempts, type JobEntry } from './journal.ts'
 import type { CancelOptions, Job, RescheduleOptions } from './types.ts'
+
+const loadParentCheck = lazyModule(() => import('../workflow/children/compensated-job.ts'))
 
 const queuedStatuses = ['delayed', 'waiting'] as const
 const activeStatuses = [...queuedStatuses, 'running'] as const
@@ -55,14 +58,19 @@ export async function cancelJob(
   return result.outcome !== 'absent' && result.status === 'cancelled'
 }
 
-export async function retryJob(client: JobClient, id: string): Promise<boolean> {
+export async function retryJob(
+  client: JobClient,
+  id: string,
+  isForParent = false,
+): Promise<boolean> {
   const stored = await client.get(id)
-  return (
-    stored !== undefined && retriable.includes(stored.status) && retry(client, stored, retriable)
-  )
+  if (stored === undefined || !retriable.includes(stored.status)) return false
+  if (!isForParent && isAttachedChild(stored))
+    await (await loadParentCheck()).requireNotCompensated(client, stored)
+  return retry(client, stored, retriable)
 }
 
-/** Its run may already have compensated or replaced it, so only a retry by id runs it again. */
+/** Its run may already have handled its failure, so only a retry by id runs it again. */
 export function isAttachedChild({ meta }: StoredJob): boolean {
   const { parent } = parseMeta(meta)
   return parent !== undefined && parent.isDetached !== true

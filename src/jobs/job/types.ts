@@ -245,7 +245,8 @@ export interface Job<Payload, Result = unknown, Input = Payload>
   /**
    * Runs a failed or cancelled job again, with a new count of attempts.
    * @returns `false` if it is unknown or has another status.
-   * @throws {HoldfastError} `unique-key-held`: another job has its unique key, and has not ended.
+   * @throws {HoldfastError} `unique-key-held`: another job has its unique key, and has not ended. `cannot-resume`: its parent
+   * has compensated it.
    */
   retry(id: string): Promise<boolean>
   /**

@@ -126,7 +126,7 @@ const commands: Readonly<Record<JobKind, typeof sharedCommands>> = {
       (filter === undefined
         ? cancelRun(client, job.id)
         : cancelCommand(client).apply(job, selectStatuses(filter, statusesAcceptingMessages))),
-    skip: (client, { id }) => skipStep(client, id, undefined),
+    skip: (client, { id }, { step }) => skipStep(client, id, step),
     'roll-back': (client, { id }, { reason = '' }) => rollBackRun(client, id, reason),
     force: (client, { id }, { reason = '' }) => forceRun(client, id, reason),
     async signal(client, { id }, { signal }) {

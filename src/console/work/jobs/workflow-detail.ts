@@ -83,6 +83,7 @@ export async function readWorkflowDetail(
       summary: activity?.label && `current ${activity.type}: ${activity.label}`,
       error: base.error ?? parked?.reason,
       actions: allowedRunActions(job, history),
+      parkedStep: parked?.keys[0] && parseCallKey(parked.keys[0]).name,
       values: decodeValues(context, job, error),
       attemptList: failure && !isInTimeline ? [{ status: 'failed', ...failure }] : undefined,
       timeline,

@@ -176,7 +176,7 @@ export function createChildren(
       isSameVersion &&
       isSameValue(target.values.decodeInput(child), decodeValue(planOf(call).input))
     )
-      await retryJob(target, child.id)
+      await retryJob(target, child.id, true)
     else if (await target.discard(child.id)) await beginOne(call)
   }
 

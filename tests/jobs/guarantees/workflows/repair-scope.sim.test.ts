@@ -135,3 +135,30 @@ test('a resumed run handles a request that was not applied only if it is repeate
   expect([await repair(), handled]).toEqual(['running', []])
   expect([await ask('b'), await ask('b'), handled]).toEqual([1, 1, ['b']])
 })
+
+test('a child job cannot be retried after its compensation', async ({ node }) => {
+  const { call, undo, down, log } = services('pay')
+  const pay = job(node, 'pay')
+  pay.consume((_, context) => call('pay', context), { attemptsMax: 1 })
+  const runs = workflow(node, 'order', {}, (_, flow) => flow.run('pay', pay, 0, undo('pay')))
+  await node.start()
+  await runs.run(0, { id: 'r' })
+  down.clear()
+  const error = await errorOf(pay.retry((await runs.find('r')).steps[0].child.id))
+  expect([error.code, log()]).toEqual(['cannot-resume', 'pay undo-pay'])
+})
+
+test('the console skips only the step that it has shown', async (fixture) => {
+  const { step } = services('mail', 'ship')
+  const { runs } = await brokenFor('retry')(fixture, async (flow) => {
+    await step(flow, 'mail')
+    await step(flow, 'ship')
+  })
+  const [work, { name }] = [createStoredWork(fixture.node), runs]
+  const { parkedStep } = await work.show('workflow', name, 'r')
+  for (const _ of ['first operator', 'second operator']) {
+    await work.act({ kind: 'workflow', name, action: 'skip', ids: ['r'], step: parkedStep })
+    await fixture.pass(1_000)
+  }
+  expect((await runs.find('r')).parked?.step).toBe('ship')
+})
