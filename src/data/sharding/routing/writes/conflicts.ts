@@ -6,7 +6,7 @@ import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
 import type { Edit, Insert, Item } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
-import { keyText } from '../../shard-key.ts'
+import { type CanonicalKey, keyText } from '../../shard-key.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
 import { type Parts, queryPrimaries, type RoutedCall, separated } from '../call.ts'
 import { heldSql } from '../physical.ts'
@@ -15,6 +15,15 @@ import { amongSql, domainOf, literalSql } from '../schema.ts'
 import { constantOf, distinctKeys } from '../values.ts'
 import { targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows } from './new-rows.ts'
+
+/** What one row gets in the columns of an index. */
+export interface Entry {
+  /** Its shard key and table key. */
+  readonly place: CanonicalKey
+  readonly values: readonly Parts[]
+  /** Absent if only the database can compute or compare them. */
+  readonly texts: readonly string[] | undefined
+}
 
 /** Each physical table repeats the parameters of a row on MySQL. */
 export const comparisonsPerQuery = 4_000

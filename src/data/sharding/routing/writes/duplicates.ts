@@ -10,7 +10,7 @@ import { isVolatile } from '../../../sql/volatile.ts'
 import type { QueryColumn, UniqueIndex } from '../../query/logical-catalog.ts'
 import { catalogOf } from '../../query/query-catalog.ts'
 import type { ShardView } from '../../router.ts'
-import { type CanonicalKey, canonicalKey, keySeparator, keyText } from '../../shard-key.ts'
+import { canonicalKey, keySeparator, keyText } from '../../shard-key.ts'
 import {
   compose,
   type Parts,
@@ -24,19 +24,10 @@ import { columnsSql, heldSql, type Naming, tableEdits } from '../physical.ts'
 import type { Plan, TableUse } from '../plan.ts'
 import { amongSql, literalSql } from '../schema.ts'
 import { distinctKeys } from '../values.ts'
-import { comparisonsPerQuery, keysOf } from './conflicts.ts'
+import { comparisonsPerQuery, type Entry, keysOf } from './conflicts.ts'
 import { exclusionError, findExcluded } from './exclusions.ts'
 import { rowsOf, targetOf } from './find-keys.ts'
 import { isDefault } from './new-rows.ts'
-
-/** What one row gets in the columns of an index. */
-export interface Entry {
-  /** Its shard key and table key. */
-  readonly place: CanonicalKey
-  readonly values: readonly Parts[]
-  /** Absent if only the database can compute or compare them. */
-  readonly texts: readonly string[] | undefined
-}
 
 /** Postgres nests a list of rows, up to the limit of its stack. */
 const entriesPerQuery = 500

@@ -11,8 +11,7 @@ import { heldSql } from '../physical.ts'
 import type { TableUse } from '../plan.ts'
 import { literalSql } from '../schema.ts'
 import { distinctKeys } from '../values.ts'
-import { keysOf } from './conflicts.ts'
-import type { Entry } from './duplicates.ts'
+import { type Entry, keysOf } from './conflicts.ts'
 
 /** Finds a conflict with a stored row or an entry of another place. @returns the new row's elements, and the other's. */
 export async function findExcluded(

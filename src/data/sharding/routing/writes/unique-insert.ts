@@ -8,10 +8,9 @@ import { insertedColumns } from '../analysis/conditions.ts'
 import { compose, type RoutedCall, separated, textRows } from '../call.ts'
 import type { Plan } from '../plan.ts'
 import { constantOf, distinctKeys } from '../values.ts'
-import { conflictRefusal } from './conflicts.ts'
+import { conflictRefusal, type Entry } from './conflicts.ts'
 import {
   duplicateError,
-  type Entry,
   findRepeated,
   findStored,
   indexesOf,
