@@ -121,7 +121,7 @@ export function pauseCases(fixture: Fixture): void {
         async function query(...request: unknown[]) {
           const text = JSON.stringify(request)
           if (
-            /pg_advisory_xact_lock\(|MAX_EXECUTION_TIME/.test(text) &&
+            /pg_advisory_xact_lock\(|MAX_EXECUTION_TIME.*holdfast_shard_bucket/.test(text) &&
             (await hasState(a, 'leaving'))
           ) {
             await shard(1).transaction((tx) =>
