@@ -55,6 +55,59 @@ export const kinds = {
       }
     },
   },
+  'workflows parked by their own error after a fallback': {
+    needs,
+    expected: completed('fallback'),
+    define({ node, mode }) {
+      const order = workflow(node, 'fallback', options, async (_, flow) => {
+        await flow.step('reserve', () => mode, { pivot: true })
+        const paidBy = await flow
+          .step('card', () => (mode === 'write' ? refuse('declined') : 'card'))
+          .catch(() => flow.step('transfer', () => 'fallback'))
+        if (mode === 'write') throw new RangeError('a bug')
+        return paidBy
+      })
+      return {
+        async write() {
+          await order.begin(null, { id: 'order' })
+          await hasStatus(order, 'order', 'parked')
+        },
+        read: () => order.retry('order').then(() => order.wait('order')),
+      }
+    },
+  },
+  'resumed workflows with a withdrawn request': {
+    needs,
+    expected: { reply: 'second', end: completed('read') },
+    define({ node, mode }) {
+      const checking = gate(mode)
+      let checks = 0
+      const check = () => (mode === 'write' && checks++ === 0 ? refuse('down') : checking.pass())
+      const account = workflow(node, 'withdrawn', options, async (_, flow) => {
+        await flow.waitForSignal('open')
+        const checked = await flow.step('check', check)
+        const request = await flow.waitForRequest('pay')
+        request.reply(request.payload)
+        return checked
+      })
+      return {
+        async write() {
+          await account.begin(null, { id: 'ann' })
+          const asking = account.ask('ann', 'pay', 'first').catch((error) => error.outcome)
+          await until(async () => (await account.find('ann')).signals.length > 0)
+          await account.signal('ann', 'open')
+          await asking
+          await account.wait('ann')
+          await account.resume('ann')
+          await checking.reached()
+        },
+        read: async () => ({
+          reply: await account.ask('ann', 'pay', 'second'),
+          end: await account.wait('ann'),
+        }),
+      }
+    },
+  },
   'retried workflows that continue a child': {
     needs,
     expected: completed(['write', 'read']),
