@@ -94,7 +94,9 @@ export const kinds = {
         async write() {
           await account.begin(null, { id: 'ann' })
           const asking = account.ask('ann', 'pay', 'first').catch((error) => error.outcome)
-          await until(async () => (await account.find('ann')).signals.length > 0)
+          const store = await node.port('jobs')
+          const isRequest = ({ key }) => key?.startsWith('request:')
+          await until(async () => (await store.journal('withdrawn', 'ann', 0, 100)).some(isRequest))
           await account.signal('ann', 'open')
           await asking
           await account.wait('ann')
