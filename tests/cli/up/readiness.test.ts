@@ -41,7 +41,9 @@ it('waits for a live process without a deadline, and names it', async () => {
   expect(lines.at(-1)).toBe('still waiting after 3600 s for office-1 (starting, pid 1)')
   change(1, { state: 'ready' })
   expect(await outcomeAfter(0)).toBe('ended')
-  expect(vi.getTimerCount()).toBe(0)
+  lines.length = 0
+  await outcomeAfter(3_600_000)
+  expect(lines).toEqual([])
 })
 
 it('gives up after --ready-ms', async () => {

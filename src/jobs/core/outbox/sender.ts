@@ -2,11 +2,13 @@
  * Sends the jobs of `beginIn` through the outbox, if they are stored outside the database of the transaction.
  */
 
-import { createOutbox, type OutboxPart, openOutbox } from '../../../messaging/outbox/outbox.ts'
+import { createOutbox, type Outbox } from '../../../messaging/outbox/outbox.ts'
+import { outboxSchema } from '../../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
+import type { HoldfastNode, Part } from '../../../ports/node.ts'
 import type { Transaction } from '../../../ports/transaction.ts'
+import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import type { JobClient } from '../internal-types.ts'
 import { newAliasId } from './aliases.ts'
 import { getDestination, getExtendedDestination, type RelayedJob } from './destination.ts'
@@ -22,19 +24,19 @@ export async function openOutboxSender(
   node: HoldfastNode,
   database: DatabaseStore,
 ): Promise<OutboxSender> {
-  await getOutbox(node)[openOutbox]()
+  await ensureSchema(node, database, outboxSchema)
   return {
     dialect: database.dialect,
     send: sendThroughOutbox,
     async startRelay() {
       getDestination(node)
       getExtendedDestination(node)
-      await getOutbox(node).start?.()
+      await (getOutbox(node) as Outbox & Part).start?.()
     },
   }
 }
 
-const getOutbox = (node: HoldfastNode): OutboxPart =>
+const getOutbox = (node: HoldfastNode): Outbox =>
   node.part('outbox', outboxName, {}, () => createOutbox(node, outboxName, {}))
 
 const hashKey = new Uint8Array(32)

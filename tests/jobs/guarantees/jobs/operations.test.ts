@@ -299,7 +299,13 @@ describe('watchAll', () => {
       const second = watching(mail, { after: first.changes[at].cursor })
       await pass(20_000)
       await second.stop()
-      expect(second.ids()).toEqual(first.ids().slice(at + 1))
+      // Jobs that end in the same millisecond have no order.
+      expect(second.ids().toSorted()).toEqual(
+        first
+          .ids()
+          .slice(at + 1)
+          .toSorted(),
+      )
     }
     expect(() => mail.watchAll({ after: '1:a' })).toThrow('cursor of watchAll')
   })
