@@ -73,7 +73,9 @@ export function mysqlJobs(
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
   const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
-  const ownDatabase = createOwnDatabase(namespace)
+  const ownDatabase = createOwnDatabase(namespace, (name) =>
+    declare(name, kinds.get(name) ?? 'job', null),
+  )
   const locate = openOnce(async () => {
     const [row] = await connection.query<Row>(`select ${locationColumn}`, [])
     ownDatabase.remember(row?.location)

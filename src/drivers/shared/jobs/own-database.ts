@@ -17,7 +17,11 @@ export interface OwnDatabase {
 
 const locationsMax = 1_000
 
-export function createOwnDatabase(namespace: string): OwnDatabase {
+/** @param declare stores a name on the store's own connection. Only a store whose location can change needs it. */
+export function createOwnDatabase(
+  namespace: string,
+  declare?: (name: string) => Promise<unknown>,
+): OwnDatabase {
   const own = new Set<string>()
   const verified = new Set<string>()
   return {
@@ -29,8 +33,10 @@ export function createOwnDatabase(namespace: string): OwnDatabase {
         values: [namespace, name],
       }
       if (rows.length === 0) {
+        // The tables may have been emptied. If this fails, the caller's retry gets the same error and starts it again.
+        declare?.(name).catch(() => {})
         throw new ConfigurationError(
-          `beginIn() of "${name}" got a transaction of a database that does not store its jobs, so the job would never run; give the node that database as its option database. On shards, use a transaction of pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase`,
+          `beginIn() of "${name}" got a transaction of a database that does not store its jobs, so the job would never run; give the node that database as its option database. On shards, use a transaction of pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase. If the tables were just created or emptied, try again`,
         )
       }
       if (verified.size >= locationsMax) verified.clear()
