@@ -13,8 +13,8 @@ import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
 
-// `seq` grows in the order of sending wherever one transaction waits for the other. Numbers are never reused, so a late
-// relay cannot delete a message it has not seen. `at` is the sender's wall clock. Dead letters are rows of `NAME.dead`
+// `seq` grows in the order of sending wherever one transaction waits for the other. A failover that loses commits
+// reuses their numbers, so a row is changed only by its `RowKey`. `at` is the sender's wall clock. Dead letters are rows of `NAME.dead`
 // with a `reason`, which tells them from the waiting messages of an outbox that has that name.
 /** The `CREATE` statements of the outbox for each SQL dialect. `holdfast migrate` applies them. */
 export const outboxTables: PartTables = {
@@ -37,6 +37,8 @@ export interface OutboxRow {
   readonly at: number
   readonly reason: string | null
 }
+
+export type RowKey = Pick<OutboxRow, 'seq' | 'id' | 'at'>
 
 /** @param identity the id of the relay's database. In any other database, nothing is inserted. */
 export function insertRow(
@@ -69,9 +71,9 @@ export function selectOldest(
   }
 }
 
-export function selectSeqs(outbox: string, target: string, limit: number): PartStatement {
+export function selectKeys(outbox: string, target: string, limit: number): PartStatement {
   return {
-    text: `SELECT seq FROM holdfast_outbox WHERE outbox = ? AND target = ? ORDER BY seq LIMIT ${limit}`,
+    text: `SELECT seq, id, at FROM holdfast_outbox WHERE outbox = ? AND target = ? ORDER BY seq LIMIT ${limit}`,
     values: [outbox, target],
   }
 }
@@ -89,9 +91,16 @@ export function selectBySeq(outbox: string, seqs: readonly SqlValue[]): PartStat
   return { text: `SELECT seq, target, id, message, at, reason ${text} ORDER BY seq`, values }
 }
 
-export function deleteRows(outbox: string, seqs: readonly SqlValue[]): PartStatement {
-  const { text, values } = whereSeqIn(outbox, seqs)
-  return { text: `DELETE ${text}`, values }
+export function deleteRows(outbox: string, rows: readonly RowKey[]): PartStatement {
+  const { text, values } = whereSeqIn(
+    outbox,
+    rows.map(({ seq }) => seq),
+  )
+  const ids = padToPowerOfTwo(rows.map(({ id }) => id))
+  return {
+    text: `DELETE ${text} AND id IN (${ids.map(() => '?').join(', ')}) AND at <= ?`,
+    values: [...values, ...ids, Math.max(...rows.map(({ at }) => at))],
+  }
 }
 
 function whereSeqIn(outbox: string, seqs: readonly SqlValue[]): PartStatement {
@@ -107,23 +116,25 @@ function whereSeqIn(outbox: string, seqs: readonly SqlValue[]): PartStatement {
 export function moveRow(
   from: string,
   to: string,
-  seq: SqlValue,
+  { seq, id, at }: RowKey,
   reason: string | null,
 ): PartStatement {
   return {
-    text: 'UPDATE holdfast_outbox SET outbox = ?, reason = ? WHERE outbox = ? AND seq = ?',
-    values: [to, reason, from, seq],
+    text: 'UPDATE holdfast_outbox SET outbox = ?, reason = ? WHERE outbox = ? AND seq = ? AND id = ? AND at = ?',
+    values: [to, reason, from, seq, id, at],
   }
 }
 
+export function parseKey({ seq, id, at }: Readonly<Record<string, unknown>>): RowKey {
+  return { seq: seq as SqlValue, id: text(id), at: Number(at) }
+}
+
 export function parseRow(row: Readonly<Record<string, unknown>>): OutboxRow {
-  const { seq, target, id, message, at, reason } = row
+  const { target, message, reason } = row
   return {
-    seq: seq as SqlValue,
+    ...parseKey(row),
     target: text(target),
-    id: text(id),
     message: text(message),
-    at: Number(at),
     reason: reason === null ? null : text(reason),
   }
 }

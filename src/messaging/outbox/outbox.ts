@@ -54,7 +54,7 @@ import {
   type SentLater,
 } from './destination.ts'
 import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
-import { createRelayLeases, type RelayLeases } from './relay-lease.ts'
+import { createRelayLeases, type RelayLeases, readDatabaseName } from './relay-lease.ts'
 import { type RemoteRoute, relayLoop } from './relay-loop.ts'
 import { remoteDestination } from './remote-destination.ts'
 import { startRemoteRelay } from './remote-relay.ts'
@@ -182,14 +182,6 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   })
 }
 
-/** The key of an internal method. */
-export const openOutbox: unique symbol = Symbol.for('holdfast.outbox.open')
-
-export interface OutboxPart extends Outbox, Part {
-  /** Creates the tables. From then on, `send` rejects a transaction of another database. */
-  [openOutbox](): Promise<unknown>
-}
-
 type AnyDestination = Destination<never, never> | RemoteBranch<never>
 
 export function createOutbox(
@@ -197,7 +189,7 @@ export function createOutbox(
   name: string,
   { to: service, from: stream, database: batches, everyMs = 0 }: OutboxOptions,
   remote?: RemoteRoute,
-): OutboxPart {
+): Outbox & Part {
   const { runtime, encryption } = node
   const lifecycle = createLifecycle(`outbox "${name}"`, { close })
   const sendSubject = `a message for outbox "${name}"`
@@ -331,14 +323,13 @@ export function createOutbox(
       const database = await open()
       const selected = ids === 'all' ? undefined : new Set(ids)
       let count = 0
-      for await (const { id, seq } of deadLetters()) {
-        if (selected !== undefined && !selected.has(id)) continue
-        count += (await database.run(moveRow(`${path}.dead`, path, seq, null))).changed
+      for await (const row of deadLetters()) {
+        if (selected !== undefined && !selected.has(row.id)) continue
+        count += (await database.run(moveRow(`${path}.dead`, path, row, null))).changed
       }
       if (count > 0) database.notify(path)
       return count
     },
-    [openOutbox]: open,
     role: 'worker',
     ...lifecycle.running,
     async start() {
@@ -346,7 +337,8 @@ export function createOutbox(
       if (stream === undefined) await installCommitTrigger(node, database)
       await stream?.prepare(runtime, String(identity?.id), node.databaseSchema)
       const store = await node.port('leases')
-      leases ??= createRelayLeases(node, store, name, String(identity?.id))
+      const databaseId = `${identity?.id}${await readDatabaseName(node, database)}`
+      leases ??= createRelayLeases(node, store, name, databaseId)
       relaying ??= relayLoop({
         node,
         name,

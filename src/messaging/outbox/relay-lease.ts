@@ -4,8 +4,10 @@
  * Up to 0.4, all relays of an outbox share one lease. To exclude them, the elected relay also takes that lease, unless the
  * holder's name shows that it relays another database.
  */
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { textOf } from '../../primitives/join/runner.ts'
 import {
   type HeldLease,
   type LeaseHolder,
@@ -24,6 +26,18 @@ export interface RelayLeases {
 const ttlMs = 10_000
 /** The separator of a holder's name and its database. */
 const separator = ' for database '
+
+/** A clone has the id of its original, but usually another name. A failover changes neither. @returns a short digest. */
+export async function readDatabaseName(
+  { runtime }: HoldfastNode,
+  database: DatabaseStore,
+): Promise<string> {
+  // Processes can see one file under different paths.
+  if (database.dialect === 'sqlite') return ''
+  const name = database.dialect === 'mysql' ? 'hex(database())' : 'current_database()::text'
+  const { rows } = await database.run({ text: `SELECT ${name} AS name`, values: [] })
+  return `-${runtime.cryptography.hmac(new Uint8Array(32), textOf(rows[0]?.name)).slice(0, 16)}`
+}
 
 export function createRelayLeases(
   { runtime, observer }: HoldfastNode,

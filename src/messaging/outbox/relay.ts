@@ -117,10 +117,11 @@ export function createRelay(
     }
   }
 
-  async function deadLetter({ seq, target, id }: OutboxRow, error: unknown): Promise<void> {
+  async function deadLetter(row: OutboxRow, error: unknown): Promise<void> {
+    const { target, id } = row
     const reason = formatReason(error)
     const stored = encryption.encrypt(reason, ['reason', path])
-    await database.run(moveRow(path, `${path}.dead`, seq, stored))
+    await database.run(moveRow(path, `${path}.dead`, row, stored))
     observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
   }
 
@@ -152,14 +153,14 @@ export function createRelay(
   async function sendInOrder(
     rows: readonly OutboxRow[],
     isHeld: () => boolean,
-    sent: SqlValue[],
+    sent: OutboxRow[],
     mayRepeat: boolean,
   ): Promise<void> {
     for (const row of rows) {
       if (!isHeld()) return
       const result = await sendRow(row, mayRepeat || pauses.has(row.target))
       if (result === 'blocked') return
-      if (result === 'done') sent.push(row.seq)
+      if (result === 'done') sent.push(row)
     }
   }
 
@@ -175,7 +176,7 @@ export function createRelay(
       const mayRepeat = mayHaveSentRows
       mayHaveSentRows = true
       const rows = rawRows.map(parseRow).filter(({ target }) => target !== remoteTarget)
-      const sent: SqlValue[] = []
+      const sent: OutboxRow[] = []
       const groups = [...groupByKey(await decryptRows(rows)).values()]
       const results = await Promise.allSettled(
         groups.map((group) => sendInOrder(group, isHeld, sent, mayRepeat)),

@@ -11,17 +11,24 @@ import type { Timer } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { SqlValue } from '../../runtime/sql.ts'
 import { createLocalSemaphore } from '../topic/local-semaphore.ts'
 import type { Destination } from './destination.ts'
-import { deleteRows, type OutboxRow, parseRow, selectBySeq, selectSeqs } from './outbox-table.ts'
+import {
+  deleteRows,
+  type OutboxRow,
+  parseKey,
+  parseRow,
+  type RowKey,
+  selectBySeq,
+  selectKeys,
+} from './outbox-table.ts'
 import { batchMax, type Relay, retryBackoff } from './relay.ts'
 import { parseOrderKey, sendStored } from './stored-message.ts'
 
 /** The waiting rows of one key, or one row without a key. */
 interface Lane {
   readonly name: string
-  readonly seqs: SqlValue[]
+  readonly rows: RowKey[]
   failures: number
   timer?: Timer
 }
@@ -54,15 +61,17 @@ export interface RemoteRelayOptions extends Pick<Relay, 'deadLetter'> {
 }
 
 /** Calls that are made while a statement runs share the next one. After a failure, all calls fail. */
-function batched<Result>(run: (seqs: readonly SqlValue[]) => Promise<Result>) {
-  const waiting: SqlValue[] = []
+function batched<Result>(run: (rows: readonly RowKey[]) => Promise<Result>) {
+  const waiting: RowKey[] = []
   let last: Promise<Result> | undefined
-  return (seq: SqlValue): Promise<Result> => {
-    if (waiting.push(seq) === 1 || last === undefined)
+  return (row: RowKey): Promise<Result> => {
+    if (waiting.push(row) === 1 || last === undefined)
       last = Promise.resolve(last).then(() => run(waiting.splice(0)))
     return last
   }
 }
+
+const keyText = ({ seq, id, at }: RowKey): string => `${seq} ${at} ${id}`
 
 export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const { node, name, path, database, target, destination, deadLetter } = options
@@ -77,7 +86,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const firstSlots = createLocalSemaphore(slotsMax)
   const retrySlots = createLocalSemaphore(slotsMax)
   const loadShared = batched(load)
-  const deleteShared = batched((seqs) => database.run(deleteRows(path, seqs)))
+  const deleteShared = batched((rows) => database.run(deleteRows(path, rows)))
   const outageOptions = {
     task: `the relay of outbox "${name}" to ${destination.name}`,
     fields: { outbox: name, to: destination.name },
@@ -101,7 +110,8 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   }
 
   /** @throws a row is under an unknown secret, which the next relay may have. */
-  async function load(seqs: readonly SqlValue[]) {
+  async function load(keys: readonly RowKey[]) {
+    const seqs = keys.map(({ seq }) => seq)
     const readable: (OutboxRow & { readonly key: string | undefined })[] = []
     for (const row of (await database.run(selectBySeq(path, seqs))).rows.map(parseRow)) {
       try {
@@ -118,8 +128,8 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   /** @returns the delay before a retry, or `undefined` if the row has left the outbox. */
   async function sendFirst(lane: Lane): Promise<number | undefined> {
     // Lanes keep no payloads in memory, and another relay may have sent the row.
-    const [seq = 0] = lane.seqs
-    const row = (await loadShared(seq)).find((one) => String(one.seq) === String(seq))
+    const first = lane.rows[0] as RowKey
+    const row = (await loadShared(first)).find((one) => keyText(one) === keyText(first))
     if (row === undefined) return undefined
     try {
       await sendStored(node, destination, row, false)
@@ -130,13 +140,13 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       outage.failed(error, { id: row.id, retryMs: Math.round(retryMs) })
       return retryMs
     }
-    await deleteShared(seq)
+    await deleteShared(first)
     node.observer.count('outboxSent', { outbox: name }, 1)
     return undefined
   }
 
   async function drain(lane: Lane): Promise<void> {
-    while (lane.seqs.length > 0) {
+    while (lane.rows.length > 0) {
       const slots = failing.has(lane) ? retrySlots : firstSlots
       await slots.acquire()
       try {
@@ -151,7 +161,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       } finally {
         slots.release()
       }
-      known.delete(String(lane.seqs.shift()))
+      known.delete(keyText(lane.rows.shift() as RowKey))
       lane.failures = 0
       if (failing.delete(lane) && failing.size === 0) outage.recovered()
     }
@@ -161,7 +171,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   /** Counts the rows that wait for a retry, and warns if they are many. */
   function checkStuck(): number {
     let count = 0
-    for (const { seqs } of failing) count += seqs.length
+    for (const { rows } of failing) count += rows.length
     const message = `${count} messages wait for retries. They delay other keys, and ${trackedMax} block them`
     if (count < windowSize) fullWindow.recovered()
     else fullWindow.failed(new UnavailableError(message))
@@ -172,15 +182,15 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     while (isActive()) {
       const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
       // One statement, so that no row is seen without the earlier ones of its key.
-      const { rows } = await database.run(selectSeqs(path, target, limit))
-      const unseen = rows.map(({ seq }) => seq as SqlValue).filter((seq) => !known.has(String(seq)))
+      const { rows } = await database.run(selectKeys(path, target, limit))
+      const unseen = rows.map(parseKey).filter((row) => !known.has(keyText(row)))
       while (unseen.length > 0 && isActive()) {
-        for (const { seq, key } of await load(unseen.splice(0, batchMax))) {
+        for (const { seq, id, at, key } of await load(unseen.splice(0, batchMax))) {
           const laneName = key === undefined ? `#${seq}` : `:${key}`
-          const lane = lanes.get(laneName) ?? { name: laneName, seqs: [], failures: 0 }
+          const lane = lanes.get(laneName) ?? { name: laneName, rows: [], failures: 0 }
           lanes.set(laneName, lane)
-          known.add(String(seq))
-          if (lane.seqs.push(seq) === 1) track(drain(lane))
+          known.add(keyText({ seq, id, at }))
+          if (lane.rows.push({ seq, id, at }) === 1) track(drain(lane))
         }
       }
       // A long backlog is listed less often.

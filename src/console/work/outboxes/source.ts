@@ -182,10 +182,10 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
     async act(name, action, target) {
       requireOneOf('action on an outbox', action, ['retry', 'discard'])
       const path = `${node.namespace}/${name}`
-      const statementFor = ({ seq }: OutboxRow) =>
+      const statementFor = (row: OutboxRow) =>
         action === 'retry'
-          ? moveRow(`${path}.dead`, path, seq, null)
-          : deleteRows(`${path}.dead`, [seq])
+          ? moveRow(`${path}.dead`, path, row, null)
+          : deleteRows(`${path}.dead`, [row])
       async function apply(ids: readonly string[]): Promise<number> {
         // Rows are moved sequentially, so that the relay sees the rows of a key in order.
         let previous: Promise<unknown> = Promise.resolve()

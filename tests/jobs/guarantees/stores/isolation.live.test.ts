@@ -86,27 +86,43 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       await own.query('CREATE DATABASE elsewhere')
       const url = Object.assign(new URL(server.url), { pathname: '/elsewhere' }).href
       const foreign = await connect(engine, url)
-      async function beginIn(tx: pg.Client, target = mail) {
+      async function beginIn(tx: pg.Client) {
         await tx.query('BEGIN')
-        return target.beginIn(tx, 1).finally(() => tx.query('COMMIT'))
+        return mail.beginIn(tx, 1).finally(() => tx.query('COMMIT'))
       }
       await expect(beginIn(foreign)).rejects.toMatchObject({ code: 'configuration' })
       await job(nodeOn(engine, url).node, 'mail').begin(1)
       await expect(beginIn(foreign)).rejects.toThrow('would never run')
 
-      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
-      onTestFinished(() => rmSync(folder, { recursive: true }))
-      const [unstarted, other] = [server.url, url].map((each, at) => {
-        const options = { database: drivers[engine](each), otherwise: sqlite(`${folder}/${at}.db`) }
-        const relaying = holdfast({ namespace: 'relayed', observe: [], ...options })
-        onTestFinished(() => relaying.stop({ drainMs: 0 }))
-        return job(relaying, 'mail')
-      })
-      await beginIn(foreign, other)
-      await expect(beginIn(foreign, unstarted)).rejects.toThrow('belongs to another database')
-
       await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
       expect(await mail.find((await beginIn(own)).id)).toMatchObject({ status: 'waiting' })
+      if (engine !== 'postgres') return
+      await own.query('CREATE SCHEMA tenant; SET search_path = tenant, public')
+      await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
+      await expect.poll(() => beginIn(own)).toMatchObject({ isNew: true })
+      await own.query('DROP SCHEMA tenant')
+    })
+
+    test('a clone of a database has its own relay', async () => {
+      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
+      onTestFinished(() => rmSync(folder, { recursive: true }))
+      const admin = await connect(engine, server.url)
+      for (const name of ['original', 'clone']) {
+        await admin.query(`CREATE DATABASE ${name}_db`)
+        const url = Object.assign(new URL(server.url), { pathname: `/${name}_db` }).href
+        const options = { database: drivers[engine](url), otherwise: sqlite(`${folder}/jobs.db`) }
+        const node = holdfast({ namespace: 'cloned', observe: [], singleton: false, ...options })
+        onTestFinished(() => node.stop({ drainMs: 0 }))
+        const mail = job(node, 'mail')
+        const tx = await connect(engine, url)
+        await tx.query('CREATE TABLE holdfast_database (one INT PRIMARY KEY, id VARCHAR(100))')
+        await tx.query("INSERT INTO holdfast_database VALUES (1, 'same')")
+        await node.start()
+        await tx.query('BEGIN')
+        const { id } = await mail.beginIn(tx, 1)
+        await tx.query('COMMIT')
+        expect(await mail.find(id)).toMatchObject({ status: 'waiting' })
+      }
     })
 
     test('a job in the outbox holds up only the calls with its id', async () => {
