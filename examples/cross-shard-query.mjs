@@ -26,6 +26,5 @@ const spending = (tables) =>
 const best = await query((tables) => spending(tables).orderBy('spent', 'desc').limit(2))
 for (const row of best) console.log(`user ${row.user_id} spent ${row.spent}`)
 
-await query(ids).catch(({ code }) => console.log('refused:', code)) // no key and no limit
 await node.stop()
 await closeDatabases()

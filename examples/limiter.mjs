@@ -7,6 +7,7 @@ const node = holdfast({ namespace: 'examples', otherwise })
 const perMinute = (count) => ({ rate: tokenBucket({ count, everyMs: 60_000 }), outage: 'allow' })
 const userLimit = limiter(node, 'user', perMinute(3))
 const tenantLimit = limiter(node, 'tenant', perMinute(4))
+await node.start() // creates the tables, which can take longer than a limiter waits
 
 const answers = []
 for (const user of ['ann', 'ann', 'bob', 'ann', 'bob']) {
