@@ -57,7 +57,7 @@ export const features = [
     'outbox',
     `${outbox}/relay.ts`,
     '      const results = await Promise.allSettled(',
-    '      if (rows.length > 0) await database.run(deleteRows(path, rows))\n      const results = await Promise.allSettled(',
+    '      if (rows.length > 0) await database.run(deleteRows(database.dialect, path, rows))\n      const results = await Promise.allSettled(',
     'messages are deleted before their queue has them',
   ),
   mutant(

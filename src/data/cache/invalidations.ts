@@ -66,7 +66,7 @@ export function createInvalidations(
     if (rows.length === 0) return 0
     await Promise.all(rows.map(({ message, at, id }) => discard?.(message, [at, Number(id)])))
     await drop(rows.map(({ message }) => message))
-    await database.run(deleteRows(path, rows))
+    await database.run(deleteRows(database.dialect, path, rows))
     return rows.length
   }
   async function relay(database: DatabaseStore): Promise<void> {

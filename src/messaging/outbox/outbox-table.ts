@@ -5,7 +5,7 @@
  * would skip late commits. Instead, each row is deleted by its number once it is sent.
  */
 
-import type { PartStatement, PartTables } from '../../ports/transaction.ts'
+import type { PartStatement, PartTables, SqlDialect } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { commitTriggerMigration } from './commit-trigger.ts'
@@ -87,30 +87,38 @@ export function selectDead(outbox: string, after: SqlValue, limit: number): Part
 }
 
 export function selectBySeq(outbox: string, seqs: readonly SqlValue[]): PartStatement {
-  const { text, values } = whereSeqIn(outbox, seqs)
-  return { text: `SELECT seq, target, id, message, at, reason ${text} ORDER BY seq`, values }
-}
-
-export function deleteRows(outbox: string, rows: readonly RowKey[]): PartStatement {
-  const { text, values } = whereSeqIn(
-    outbox,
-    rows.map(({ seq }) => seq),
-  )
-  const ids = padToPowerOfTwo(rows.map(({ id }) => id))
-  return {
-    text: `DELETE ${text} AND id IN (${ids.map(() => '?').join(', ')}) AND at <= ?`,
-    values: [...values, ...ids, Math.max(...rows.map(({ at }) => at))],
-  }
-}
-
-function whereSeqIn(outbox: string, seqs: readonly SqlValue[]): PartStatement {
   const padded = padToPowerOfTwo(seqs)
-  const list = padded.map(() => '?').join(', ')
   return {
-    text: `FROM holdfast_outbox WHERE outbox = ? AND seq IN (${list})`,
+    text: `SELECT seq, target, id, message, at, reason FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(padded)}) ORDER BY seq`,
     values: [outbox, ...padded],
   }
 }
+
+export function deleteRows(
+  dialect: SqlDialect,
+  outbox: string,
+  rows: readonly RowKey[],
+): PartStatement {
+  const seqs = padToPowerOfTwo(rows.map(({ seq }) => seq))
+  const ids = padToPowerOfTwo(rows.map(({ id }) => id))
+  const isSame = `id IN (${marks(ids)}) AND at <= ?`
+  const sameValues = [...ids, Math.max(...rows.map(({ at }) => at))]
+  if (dialect !== 'mysql') {
+    return {
+      text: `DELETE FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(seqs)}) AND ${isSame}`,
+      values: [outbox, ...seqs, ...sameValues],
+    }
+  }
+  // InnoDB would scan a small table, and wait for every uncommitted row. A join reads each row by its key.
+  const sent = seqs.map(() => 'SELECT CAST(? AS SIGNED) AS number').join(' UNION ALL ')
+  return {
+    text: `DELETE holdfast_outbox FROM (${sent}) AS sent STRAIGHT_JOIN holdfast_outbox FORCE INDEX (PRIMARY)
+      ON outbox = ? AND seq = number WHERE ${isSame}`,
+    values: [...seqs, outbox, ...sameValues],
+  }
+}
+
+const marks = (values: readonly SqlValue[]): string => values.map(() => '?').join(', ')
 
 /** Moves a row to the dead letters, or back. */
 export function moveRow(

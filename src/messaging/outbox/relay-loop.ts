@@ -56,7 +56,14 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const outageOptions = { task, fields: { outbox: name }, responseTimeoutMs, signal }
   const relayOutage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxRelayFailed' })
   const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
-  const relay = createRelay(node, name, path, { run }, signal, remote?.target)
+  const relay = createRelay(
+    node,
+    name,
+    path,
+    { dialect: database.dialect, run },
+    signal,
+    remote?.target,
+  )
   const unlisten = database.listen(path, wakes.notify)
   await runWithLease(node.runtime, {
     leases: leases.holder,

@@ -64,7 +64,7 @@ export function createRelay(
   node: HoldfastNode,
   name: string,
   path: string,
-  database: Pick<DatabaseStore, 'run'>,
+  database: Pick<DatabaseStore, 'dialect' | 'run'>,
   signal: AbortSignal,
   remoteTarget?: string,
 ): Relay {
@@ -182,7 +182,7 @@ export function createRelay(
         groups.map((group) => sendInOrder(group, isHeld, sent, mayRepeat)),
       )
       // If this fails they are sent again, under the same ids.
-      if (sent.length > 0) await database.run(deleteRows(path, sent))
+      if (sent.length > 0) await database.run(deleteRows(database.dialect, path, sent))
       for (const result of results) if (result.status === 'rejected') throw result.reason
       mayHaveSentRows = false
       observer.count('outboxSent', { outbox: name }, sent.length)

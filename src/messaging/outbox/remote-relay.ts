@@ -53,7 +53,7 @@ export interface RemoteRelayOptions extends Pick<Relay, 'deadLetter'> {
   readonly node: HoldfastNode
   readonly name: string
   readonly path: string
-  readonly database: Pick<DatabaseStore, 'run'>
+  readonly database: Pick<DatabaseStore, 'dialect' | 'run'>
   readonly signal: AbortSignal
   readonly target: string
   readonly destination: Destination<unknown>
@@ -86,7 +86,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const firstSlots = createLocalSemaphore(slotsMax)
   const retrySlots = createLocalSemaphore(slotsMax)
   const loadShared = batched(load)
-  const deleteShared = batched((rows) => database.run(deleteRows(path, rows)))
+  const deleteShared = batched((rows) => database.run(deleteRows(database.dialect, path, rows)))
   const outageOptions = {
     task: `the relay of outbox "${name}" to ${destination.name}`,
     fields: { outbox: name, to: destination.name },

@@ -185,7 +185,7 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
       const statementFor = (row: OutboxRow) =>
         action === 'retry'
           ? moveRow(`${path}.dead`, path, row, null)
-          : deleteRows(`${path}.dead`, [row])
+          : deleteRows(database.dialect, `${path}.dead`, [row])
       async function apply(ids: readonly string[]): Promise<number> {
         // Rows are moved sequentially, so that the relay sees the rows of a key in order.
         let previous: Promise<unknown> = Promise.resolve()

@@ -5,61 +5,17 @@ import { connect as connectSocket, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
-import { mariadb } from 'holdfast/drivers/mariadb'
-import { mysql } from 'holdfast/drivers/mysql'
-import { postgres } from 'holdfast/drivers/postgres'
-import { redis } from 'holdfast/drivers/redis'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, workflow } from 'holdfast/jobs'
-import {
-  engineSuiteWith,
-  mariadbServer,
-  mysqlServer,
-  postgresServer,
-  redisServer,
-} from 'holdfast/testing/engines'
+import { engineSuiteWith } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
-import { createConnection } from 'mysql2/promise'
-import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import type pg from 'pg'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { scopeOf } from '../../../../src/drivers/shared/names.ts'
 import { latch, range } from '../helpers.ts'
+import { connect, drivers, newNamespace, nodeOn, serverOf } from './servers.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
-const drivers = { postgres, mariadb, mysql, redis, sqlite }
-const servers = {
-  postgres: postgresServer,
-  mariadb: mariadbServer,
-  mysql: mysqlServer,
-  redis: redisServer,
-}
-let namespaces = 0
-
-function nodeOn(engine: string, url: string, namespace = `case-${++namespaces}`) {
-  const events = []
-  const observe = [{ event: (event, fields) => void events.push({ event, ...fields }) }]
-  const node = holdfast({ namespace, otherwise: drivers[engine](url), observe })
-  onTestFinished(() => node.stop({ drainMs: 0 }))
-  return { node, events: (name: string) => events.filter(({ event }) => event === name) }
-}
-
-async function connect(engine: string, url: string) {
-  const tx = engine === 'postgres' ? new pg.Client(url) : await createConnection(url)
-  if (tx instanceof pg.Client) await tx.connect()
-  onTestFinished(() => tx.on('error', () => {}).end())
-  return tx as pg.Client
-}
-
-function serverOf(engine: string): { url: string } {
-  const found = { url: '' }
-  let server: { url: string; stop(): unknown }
-  beforeAll(async () => {
-    server = await servers[engine]()
-    found.url = server.url
-  })
-  afterAll(() => server?.stop())
-  return found
-}
 
 test('beginIn refuses another SQLite file with the same tables', async () => {
   const folder = mkdtempSync(`${tmpdir()}/holdfast-files-`)
@@ -101,6 +57,28 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
       await expect.poll(() => beginIn(own)).toMatchObject({ isNew: true })
       await own.query('DROP SCHEMA tenant')
+    })
+
+    test('an open transaction that has used the outbox does not hold up its relay', async () => {
+      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
+      onTestFinished(() => rmSync(folder, { recursive: true }))
+      const options = { database: drivers[engine](server.url), otherwise: sqlite(`${folder}/j.db`) }
+      const node = holdfast({ namespace: 'open', observe: [], ...options })
+      onTestFinished(() => node.stop({ drainMs: 0 }))
+      const mail = job(node, 'mail')
+      await node.start()
+      const [open, tx] = [await connect(engine, server.url), await connect(engine, server.url)]
+      await open.query('BEGIN')
+      await mail.beginIn(open, 0)
+      let total = 0
+      for (const count of [5, 40, 256, 1]) {
+        await tx.query('BEGIN')
+        for (const input of range(count)) await mail.beginIn(tx, input)
+        await tx.query('COMMIT')
+        total += count
+        await expect.poll(async () => (await mail.stats()).waiting).toBe(total)
+      }
+      await open.query('ROLLBACK')
     })
 
     test('a clone of a database has its own relay', async () => {
@@ -260,7 +238,7 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
     })
 
     test('processes that debounce the same keys do not fail', async () => {
-      const namespace = `case-${++namespaces}`
+      const namespace = newNamespace()
       const senders = range(4).map(() => job(nodeOn(engine, server.url, namespace).node, 'index'))
       for (const sender of senders) await sender.stats()
       for (const _ of range(10)) {
