@@ -105,7 +105,7 @@ export function deleteRows(
   const sameValues = [...ids, Math.max(...rows.map(({ at }) => at))]
   if (dialect !== 'mysql') {
     return {
-      text: `DELETE FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(seqs)}) AND ${isSame}`,
+      text: `DELETE FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(seqs)}) AND ${isSame}${counting(dialect)}`,
       values: [outbox, ...seqs, ...sameValues],
     }
   }
@@ -118,17 +118,21 @@ export function deleteRows(
   }
 }
 
+/** On Postgres, `changed` counts the returned rows. */
+const counting = (dialect: SqlDialect): string => (dialect === 'postgres' ? ' RETURNING 1' : '')
+
 const marks = (values: readonly SqlValue[]): string => values.map(() => '?').join(', ')
 
 /** Moves a row to the dead letters, or back. */
 export function moveRow(
+  dialect: SqlDialect,
   from: string,
   to: string,
   { seq, id, at }: RowKey,
   reason: string | null,
 ): PartStatement {
   return {
-    text: 'UPDATE holdfast_outbox SET outbox = ?, reason = ? WHERE outbox = ? AND seq = ? AND id = ? AND at = ?',
+    text: `UPDATE holdfast_outbox SET outbox = ?, reason = ? WHERE outbox = ? AND seq = ? AND id = ? AND at = ?${counting(dialect)}`,
     values: [to, reason, from, seq, id, at],
   }
 }

@@ -325,7 +325,8 @@ export function createOutbox(
       let count = 0
       for await (const row of deadLetters()) {
         if (selected !== undefined && !selected.has(row.id)) continue
-        count += (await database.run(moveRow(`${path}.dead`, path, row, null))).changed
+        count += (await database.run(moveRow(database.dialect, `${path}.dead`, path, row, null)))
+          .changed
       }
       if (count > 0) database.notify(path)
       return count

@@ -121,7 +121,7 @@ export function createRelay(
     const { target, id } = row
     const reason = formatReason(error)
     const stored = encryption.encrypt(reason, ['reason', path])
-    await database.run(moveRow(path, `${path}.dead`, row, stored))
+    await database.run(moveRow(database.dialect, path, `${path}.dead`, row, stored))
     observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
   }
 

@@ -184,7 +184,7 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
       const path = `${node.namespace}/${name}`
       const statementFor = (row: OutboxRow) =>
         action === 'retry'
-          ? moveRow(`${path}.dead`, path, row, null)
+          ? moveRow(database.dialect, `${path}.dead`, path, row, null)
           : deleteRows(database.dialect, `${path}.dead`, [row])
       async function apply(ids: readonly string[]): Promise<number> {
         // Rows are moved sequentially, so that the relay sees the rows of a key in order.

@@ -7,6 +7,7 @@ import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, workflow } from 'holdfast/jobs'
+import { outbox, queue } from 'holdfast/messaging'
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import type pg from 'pg'
@@ -79,6 +80,21 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
         await expect.poll(async () => (await mail.stats()).waiting).toBe(total)
       }
       await open.query('ROLLBACK')
+    })
+
+    test('redrive of an outbox counts its dead letters', async () => {
+      const { node } = nodeOn(engine, server.url)
+      const [events, orders] = [outbox(node, 'events'), queue(node, 'orders')]
+      const tx = await connect(engine, server.url)
+      expect(await events.redrive('all')).toBe(0)
+      await tx.query('BEGIN')
+      await events.send(tx, orders, 1)
+      const path = `${node.namespace}/events`
+      await tx.query(
+        `UPDATE holdfast_outbox SET outbox = '${path}.dead', reason = 'no' WHERE outbox = '${path}'`,
+      )
+      await tx.query('COMMIT')
+      expect(await events.redrive('all')).toBe(1)
     })
 
     test('a clone of a database has its own relay', async () => {
