@@ -67,8 +67,8 @@ type Engine = 'mariadb' | 'mysql'
 
 export interface JobsOnServer {
   readonly engine: Engine
-  /** The names `a` and `b` in a namespace of their own. */
-  open(options?: PoolOptions): ReturnType<typeof openJobs>
+  /** The names `a` and `b` in a namespace of their own. @param timeFactor stretches the driver's timeouts. */
+  open(options?: PoolOptions, timeFactor?: number): ReturnType<typeof openJobs>
   /** A session of the application. It is closed when the test ends. */
   connect(options?: PoolOptions): Promise<Connection>
 }
@@ -96,20 +96,27 @@ export function onBothServers(title: string, cases: (server: JobsOnServer) => vo
         onTestFinished(() => connection.end())
         return connection
       }
-      const open = (options: PoolOptions = {}) =>
-        openJobs(engine, `n${++count}`, { uri: urlOf(options.database), ...options })
+      const open = (options: PoolOptions = {}, timeFactor = 1) =>
+        openJobs(engine, `n${++count}`, { uri: urlOf(options.database), ...options }, timeFactor)
       cases({ engine, open, connect })
     })
   }
 }
 
-async function openJobs(engine: Engine, namespace: string, options: PoolOptions) {
-  const [runtime, pool] = [nodeRuntime(), createPool(options)]
+async function openJobs(
+  engine: Engine,
+  namespace: string,
+  options: PoolOptions,
+  timeFactor: number,
+) {
+  const [base, pool] = [nodeRuntime(), createPool(options)]
+  const schedule = (ms, ...rest) => base.timers.schedule(ms * timeFactor, ...rest)
+  const runtime = { ...base, timers: { ...base.timers, schedule } }
   const opened = await driverOn(engine)(pool).open({ runtime, namespace, observer: tellAll([]) })
   onTestFinished(async () => {
     await opened.close()
     await pool.end()
-    await runtime.close()
+    await base.close()
   })
   const store = opened.jobs
   for (const name of ['a', 'b']) await store.declare(name, 'job')

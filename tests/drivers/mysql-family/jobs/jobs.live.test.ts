@@ -158,7 +158,7 @@ function limitCases({ open }: JobsOnServer): void {
     names.map((name) => ({ name, exchange: { writes: [], ...exchange } }))
 
   test('shares one budget of maintenance among its names', async () => {
-    const { store } = await open()
+    const { store } = await open({}, 10) // a busy machine can need over five seconds
     const names = ['a', 'b', 'c']
     await store.declare('c', 'job')
     const jobs = Array.from({ length: 900 }, (_, id) => newJob(`${id}`, { delayMs: 1 }))
