@@ -54,7 +54,10 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await page.goto(`${shop.url}#/settings`)
     await page.getByRole('link', { name: 'label-printer' }).waitFor()
     await page.goto(`${shop.url}#/traces`)
-    await page.getByText('/api/orders').first().waitFor()
+    // The page opens on the slowest traces, which on a busy machine can all be jobs.
+    await page.getByRole('searchbox', { name: 'Search traces' }).fill('/api/orders')
+    await page.locator('.trace-search').getByRole('button').click()
+    await page.getByRole('cell', { name: '/api/orders' }).first().waitFor()
     await page.goto(`${shop.url}#/overview`)
     await page
       .getByText(/parcel-labels/)
