@@ -12,12 +12,12 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type {
   Joined,
-  PartStatement,
   PartTables,
   SqlDialect,
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import { deleteExpired } from '../../primitives/join/delete-expired.ts'
 import { join } from '../../primitives/join/join.ts'
 import { reportLongWait } from '../../primitives/leased-row/row-wait.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
@@ -64,8 +64,6 @@ const inboxNames = optionNames<InboxOptions>(
 )
 const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 const weekMs = 604_800_000
-/** The rows that one statement deletes: few enough not to block other transactions. */
-const deleteBatchMax = 1_000
 
 /**
  * Defines an inbox, which makes a consumer idempotent by recording message ids in the transaction of their effect.
@@ -112,8 +110,13 @@ function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox 
     }
     await repeatUntilStopped(node.runtime, loop, async () => {
       const beforeMs = Math.round(clock.wallMs()) - retainMs
-      const { changed } = await database.run(deleteExpired(database.dialect, path, beforeMs))
-      return changed === deleteBatchMax ? 0 : withJitterMs(everyMs, 0.2, random, 'inbox-forget')
+      const hasMore = await deleteExpired(database, {
+        table: 'holdfast_inbox',
+        primaryKey: ['inbox', 'id'],
+        condition: 'inbox = ? AND at < ?',
+        values: [path, beforeMs],
+      })
+      return hasMore ? 0 : withJitterMs(everyMs, 0.2, random, 'inbox-forget')
     })
   }
 
@@ -142,20 +145,5 @@ function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox 
       await ensureSchema(node, database, inboxSchema)
       tasks.spawn(`inbox ${name}`, () => cleanupLoop(database))
     },
-  }
-}
-
-function deleteExpired(
-  dialect: DatabaseStore['dialect'],
-  path: string,
-  beforeMs: number,
-): PartStatement {
-  const old = `FROM holdfast_inbox WHERE inbox = ? AND at < ?`
-  const values = [path, beforeMs]
-  if (dialect === 'mysql') return { text: `DELETE ${old} LIMIT ${deleteBatchMax}`, values }
-  return {
-    text: `DELETE FROM holdfast_inbox WHERE (inbox, id) IN
-      (SELECT inbox, id ${old} LIMIT ${deleteBatchMax}) RETURNING 1 AS gone`,
-    values,
   }
 }

@@ -12,6 +12,7 @@ import type {
   SqlDialect,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import { deleteExpired } from '../../primitives/join/delete-expired.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
@@ -74,8 +75,13 @@ export async function resolveLocalOutcome(
   const values = [id.sender, id.half, 'rolled-back', at]
   const tombstone = insertOnce(dialect, 'VALUES (?, ?, ?, ?)', values)
   if (isInserted(dialect, await database.run(tombstone))) {
-    // Each new tombstone deletes the expired ones, so that the table does not grow.
-    await database.run(deleteOldTombstones(id.sender, at - tombstoneRetainMs))
+    // Each new tombstone deletes expired ones, so that the table does not grow.
+    await deleteExpired(database, {
+      table: 'holdfast_half_message',
+      primaryKey: ['sender', 'half'],
+      condition: `sender = ? AND outcome = 'rolled-back' AND at < ?`,
+      values: [id.sender, at - tombstoneRetainMs],
+    })
     return 'rolled-back'
   }
   const decided = parseOutcome(await database.run(selectMarker(dialect, id)))
@@ -90,13 +96,6 @@ export function deleteMarker({ sender, half }: HalfId): PartStatement {
   return {
     text: 'DELETE FROM holdfast_half_message WHERE sender = ? AND half = ?',
     values: [sender, half],
-  }
-}
-
-function deleteOldTombstones(sender: string, beforeMs: number): PartStatement {
-  return {
-    text: `DELETE FROM holdfast_half_message WHERE sender = ? AND outcome = 'rolled-back' AND at < ?`,
-    values: [sender, beforeMs],
   }
 }
 

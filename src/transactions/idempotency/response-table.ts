@@ -14,6 +14,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import type { Serializer } from '../../ports/values/serializer.ts'
+import { deleteExpired } from '../../primitives/join/delete-expired.ts'
 import { joinLeased, locking } from '../../primitives/leased-row/leased-row.ts'
 import type { LeasedRow } from '../../primitives/leased-row/types.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
@@ -125,20 +126,15 @@ function* insertIfAbsent(
   return (yield locking(leased, { text, values })).rows.length === 1
 }
 
-/** The rows that one statement deletes: few enough not to block other transactions. */
-const deleteBatchMax = 1_000
-
 export async function deleteExpiredResponses(
   database: DatabaseStore,
   nowMs: number,
 ): Promise<void> {
-  const old = 'FROM holdfast_answer WHERE forget_at < ?'
-  const text =
-    database.dialect === 'mysql'
-      ? `DELETE ${old} LIMIT ${deleteBatchMax}`
-      : `DELETE FROM holdfast_answer WHERE (id, request) IN
-          (SELECT id, request ${old} LIMIT ${deleteBatchMax}) RETURNING 1 AS gone`
-  for (let deleted = deleteBatchMax; deleted === deleteBatchMax; ) {
-    deleted = (await database.run({ text, values: [Math.round(nowMs)] })).changed
+  const expired = {
+    table: 'holdfast_answer',
+    primaryKey: ['id', 'request'],
+    condition: 'forget_at < ?',
+    values: [Math.round(nowMs)],
   }
+  while (await deleteExpired(database, expired));
 }

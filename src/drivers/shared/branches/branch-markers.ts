@@ -11,6 +11,7 @@ import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { joinByKey } from '../../../runtime/text/mysql-key-join.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
@@ -82,7 +83,9 @@ export function createBranchMarkers(
         const ids = (await query(selectExpired, Math.round(beforeMs))).map(({ id }) => String(id))
         if (ids.length === 0) return
         await query(
-          `DELETE FROM holdfast_branch WHERE id IN (${ids.map(() => '?').join()})`,
+          dialect === 'mysql'
+            ? `DELETE holdfast_branch FROM ${joinByKey('holdfast_branch', ['id'], ids.length)}`
+            : `DELETE FROM holdfast_branch WHERE id IN (${ids.map(() => '?').join()})`,
           ...ids,
         )
       }

@@ -9,6 +9,7 @@ import { textOf } from '../../../primitives/join/runner.ts'
 import { locking } from '../../../primitives/leased-row/leased-row.ts'
 import type { LeasedRow } from '../../../primitives/leased-row/types.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import { joinByKey } from '../../../runtime/text/mysql-key-join.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
@@ -99,11 +100,20 @@ export function* listRowsBefore(
 
 /** @param renewedAtMs if given, the rows get this timestamp instead of being deleted. */
 export function* deleteOrRenewRows(
+  dialect: SqlDialect,
   scope: string,
   ids: readonly string[],
   renewedAtMs?: number,
 ): TransactionPart<void> {
   if (ids.length === 0) return
+  if (dialect === 'mysql') {
+    const rows = joinByKey('holdfast_workflow_step', ['scope', 'id'], ids.length)
+    const keys = ids.flatMap((id) => [scope, id])
+    yield renewedAtMs === undefined
+      ? { text: `DELETE holdfast_workflow_step FROM ${rows}`, values: keys }
+      : { text: `UPDATE ${rows} SET at_ms = ?`, values: [...keys, renewedAtMs] }
+    return
+  }
   const where = `WHERE scope = ? AND id IN (${ids.map(() => '?').join(', ')})`
   yield renewedAtMs === undefined
     ? { text: `DELETE FROM holdfast_workflow_step ${where}`, values: [scope, ...ids] }

@@ -107,7 +107,9 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
   }
 
   async function purge(database: Database<unknown>): Promise<void> {
-    const inTransaction = async <Result>(part: () => TransactionPart<Result>): Promise<Result> =>
+    const inTransaction = async <Result>(
+      part: (dialect: SqlDialect) => TransactionPart<Result>,
+    ): Promise<Result> =>
       (await database.transaction((tx) => join(tx as Transaction, part, database.schema))) as Result
     try {
       const old = await inTransaction(() =>
@@ -118,9 +120,9 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
       const open = new Set(jobs.flatMap(({ id, status }) => (status === 'completed' ? [] : [id])))
       const idsOf = (isOpen: boolean) =>
         old.flatMap(({ id, run }) => (open.has(run) === isOpen ? [id] : []))
-      await inTransaction(function* () {
-        yield* deleteOrRenewRows(scope, idsOf(false))
-        yield* deleteOrRenewRows(scope, idsOf(true), nowMs())
+      await inTransaction(function* (dialect) {
+        yield* deleteOrRenewRows(dialect, scope, idsOf(false))
+        yield* deleteOrRenewRows(dialect, scope, idsOf(true), nowMs())
       })
     } catch (error) {
       if (node.signal.aborted) return
