@@ -48,7 +48,7 @@ export const features = [
     'outbox-new-id',
     'outbox',
     `${outbox}/stored-message.ts`,
-    '{\n      ...others,\n      id: row.id,',
+    '{\n    ...others,\n    id: row.id,',
     '{ ...others,',
     'a message that is sent again has another id',
   ),

@@ -3,7 +3,8 @@
  * inserted there. Otherwise it goes through one outbox, which every started process that defines a job or workflow can relay.
  */
 
-import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
+import { CapabilityMissingError, ConfigurationError, UnavailableError } from '../../errors.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
@@ -13,7 +14,7 @@ import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
-import { findOutboxDatabase } from './outbox/aliases.ts'
+import { findOutboxDatabase, relayLeftovers } from './outbox/leftovers.ts'
 import type { OutboxSender } from './outbox/sender.ts'
 
 const loadOutbox = lazyModule(() => import('./outbox/sender.ts'))
@@ -39,7 +40,8 @@ export interface TransactionalProducer {
 }
 
 interface Route {
-  readonly store: JobStore
+  /** An error if the jobs' engine was down. The outbox works without it. */
+  readonly store: JobStore | UnavailableError
   /** Set if the node has a database, and the jobs are not in it. */
   readonly sender: OutboxSender | undefined
   /** Also set if the outbox has jobs from before a move into its database. */
@@ -53,15 +55,24 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
   const wakes = commitWakes(node.runtime.timers, () =>
     client.internals.storeIfOpen()?.notify?.(name),
   )
+  const mayUseOutbox = node.hasEngine('database') && !node.sharesDriver?.('jobs', 'database')
+  const openSender = async (database: DatabaseStore): Promise<OutboxSender> =>
+    (await loadOutbox()).openOutboxSender(node, database)
   const route = openOnce(async (): Promise<Route> => {
-    const store = await client.open()
+    const store = await client.open().catch((error: unknown) => {
+      if (mayUseOutbox && error instanceof UnavailableError) return error
+      throw error
+    })
+    if (store instanceof UnavailableError) {
+      const sender = await openSender(await node.port('database'))
+      return { store, relay: sender, sender }
+    }
     const database = await findOutboxDatabase(node, store)
-    const relay = database && (await (await loadOutbox()).openOutboxSender(node, database))
+    const relay = database && (await openSender(database))
     return { store, relay, sender: database === store.database ? undefined : relay }
   })
   // A node that is never started may call `beginIn` long after a deploy has replaced its files. `route` reports a failure.
-  if (node.hasEngine('database') && !node.sharesDriver?.('jobs', 'database'))
-    loadOutbox().catch(() => {})
+  if (mayUseOutbox) loadOutbox().catch(() => {})
 
   function write(
     tx: Transaction,
@@ -70,9 +81,14 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
     hasCustomId: boolean,
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
-    const { addIn } = store
-    requireOptionSupport(store, name, job)
-    if (addIn !== undefined && store.database?.dialect === dialect && sender?.dialect !== dialect) {
+    const isDown = store instanceof UnavailableError
+    if (isDown && sender?.dialect !== dialect) {
+      route.forget()
+      throw store
+    }
+    if (!isDown) requireOptionSupport(store, name, job)
+    const addIn = !isDown && store.database?.dialect === dialect ? store.addIn : undefined
+    if (addIn !== undefined && sender?.dialect !== dialect) {
       let wakeUp: Promise<void> | undefined
       const waitFor = (sending: Promise<void>): void => {
         wakeUp = sending
@@ -103,7 +119,14 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
 
   return {
     async start() {
-      await (await route()).relay?.startRelay()
+      const store = await client.open()
+      const { relay } = await route()
+      if (relay !== undefined) return relay.startRelay()
+      const { database } = store
+      // SQLite needs another file for the jobs if it is also the node's database.
+      if (!node.hasEngine('database') || database === undefined || database.dialect === 'sqlite')
+        return
+      relayLeftovers(node, store, database, async () => (await openSender(database)).startRelay())
     },
     beginIn(tx, job, hasCustomId) {
       const openRoute = route.current

@@ -15,6 +15,12 @@ export interface SenderInternals {
   checkOptions?(options: MessageOptions): void
   /** As `QueueStore.cancelledAgoMs`. Absent for a topic. */
   cancelledAgoMs?(id: string): Promise<number | undefined>
+  /**
+   * An outbox's relay calls it in place of `send`.
+   * @param group the same object for messages with one key that had all committed before the first of them was sent.
+   * @param ageMs the time since the message was written.
+   */
+  sendInGroup?(payload: unknown, group: object, ageMs: number): Promise<unknown>
 }
 
 /** By the queue or topic, and not by its `send`, which tests and instrumentation replace. */

@@ -14,7 +14,7 @@ import { statements as postgresBaseline } from './migrations/001-baseline.postgr
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
 
 // `seq` grows in the order of sending wherever one transaction waits for the other. A failover that loses commits
-// reuses their numbers, so a row is changed only by its `RowKey`. `at` is the sender's wall clock. Dead letters are rows of `NAME.dead`
+// reuses their numbers, so a row is changed only by its `RowKey`. `at` is the time of writing: see `insertRow`. Dead letters are rows of `NAME.dead`
 // with a `reason`, which tells them from the waiting messages of an outbox that has that name.
 /** The `CREATE` statements of the outbox for each SQL dialect. `holdfast migrate` applies them. */
 export const outboxTables: PartTables = {
@@ -40,19 +40,39 @@ export interface OutboxRow {
 
 export type RowKey = Pick<OutboxRow, 'seq' | 'id' | 'at'>
 
-/** @param identity the id of the relay's database. In any other database, nothing is inserted. */
+/** Milliseconds since the epoch. SQLite has none, because its processes share the clock of their machine. */
+const serverClocks: Partial<Record<SqlDialect, string>> = {
+  postgres: "CAST(floor(date_part('epoch', clock_timestamp()) * 1000) AS bigint)",
+  mysql: "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000",
+}
+
+/**
+ * @param identity the id of the relay's database. In any other database, nothing is inserted.
+ * @param dialect if given, the server's clock replaces `at`, so that a row's age does not depend on two machines' clocks.
+ * Releases up to 0.4 always write `at`.
+ */
 export function insertRow(
   outbox: string,
   { target, id, message, at }: Omit<OutboxRow, 'seq' | 'reason'>,
   identity: string | undefined,
+  dialect?: SqlDialect,
 ): PartStatement {
   const insert = 'INSERT INTO holdfast_outbox (outbox, target, id, message, at)'
-  const values = [outbox, target, id, message, at]
-  if (identity === undefined) return { text: `${insert} VALUES (?, ?, ?, ?, ?)`, values }
+  const clock = dialect && serverClocks[dialect]
+  const row = `?, ?, ?, ?, ${clock ?? '?'}`
+  const values = [outbox, target, id, message, ...(clock === undefined ? [at] : [])]
+  if (identity === undefined) return { text: `${insert} VALUES (${row})`, values }
   return {
-    text: `${insert} SELECT ?, ?, ?, ?, ? FROM holdfast_database WHERE one = 1 AND id = ?`,
+    text: `${insert} SELECT ${row} FROM holdfast_database WHERE one = 1 AND id = ?`,
     values: [...values, identity],
   }
+}
+
+/** Adds the column `now_ms`, on the clock that `insertRow` uses for this dialect. */
+export function withServerTime(dialect: SqlDialect, select: PartStatement): PartStatement {
+  const clock = serverClocks[dialect]
+  if (clock === undefined) return select
+  return { ...select, text: select.text.replace('SELECT ', `SELECT ${clock} AS now_ms, `) }
 }
 
 /** Selects the oldest rows, except those for `paused` targets. */

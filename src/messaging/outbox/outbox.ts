@@ -270,8 +270,11 @@ export function createOutbox(
       }
       let wakeUp: Promise<void> | undefined
       function* write(dialect: SqlDialect): TransactionPart<void> {
+        if (dialect === 'postgres' && row.id.includes('\0')) {
+          throw new InvalidArgumentError(`id of ${sendSubject} has a NUL character; expected none`)
+        }
         const expected = identity
-        const insert = insertRow(path, row, expected?.id)
+        const insert = insertRow(path, row, expected?.id, dialect)
         const notifies = dialect === 'postgres' && stream === undefined
         const { changed, rows } = yield notifies ? withWakeUp(insert) : insert
         if (expected !== undefined && changed === 0) {

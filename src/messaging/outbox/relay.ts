@@ -21,9 +21,10 @@ import {
   parseRow,
   selectBySeq,
   selectOldest,
+  withServerTime,
 } from './outbox-table.ts'
 import { trackRowFaults } from './row-faults.ts'
-import { parseOrderKey, sendStored } from './stored-message.ts'
+import { parseOrderKey, type StoredRow, sendStored } from './stored-message.ts'
 
 /** The maximum number of rows in one poll. */
 export const batchMax = 256
@@ -51,6 +52,15 @@ export interface Relay {
 
 interface ReadableRow extends OutboxRow {
   readonly key: string | undefined
+}
+
+/** The rows that one statement has read. */
+interface Round {
+  isHeld(): boolean
+  readonly sent: OutboxRow[]
+  readonly mayRepeat: boolean
+  /** How far this process's wall clock is ahead of the database's. */
+  readonly offsetMs: number
 }
 
 interface Pause {
@@ -98,12 +108,13 @@ export function createRelay(
   /** @returns `done` if it was sent, `parked` if it was dead-lettered, and `blocked` if later rows must wait. */
   async function sendRow(
     row: OutboxRow,
+    message: StoredRow,
     mayRepeat: boolean,
   ): Promise<'done' | 'parked' | 'blocked'> {
     try {
       const targetOutage = getOutage(row.target)
       await targetOutage.watch(
-        sendStored(node, resolveDestination(node, row.target), row, mayRepeat),
+        sendStored(node, resolveDestination(node, row.target), message, mayRepeat),
       )
       faults.onAccepted(row)
       return 'done'
@@ -152,13 +163,13 @@ export function createRelay(
 
   async function sendInOrder(
     rows: readonly OutboxRow[],
-    isHeld: () => boolean,
-    sent: OutboxRow[],
-    mayRepeat: boolean,
+    { isHeld, sent, mayRepeat, offsetMs }: Round,
   ): Promise<void> {
+    const group = {}
     for (const row of rows) {
       if (!isHeld()) return
-      const result = await sendRow(row, mayRepeat || pauses.has(row.target))
+      const isRepeat = mayRepeat || pauses.has(row.target)
+      const result = await sendRow(row, { ...row, at: row.at + offsetMs, group }, isRepeat)
       if (result === 'blocked') return
       if (result === 'done') sent.push(row)
     }
@@ -170,16 +181,20 @@ export function createRelay(
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
       const targets = paused.flatMap(([target]) => orderedWith(target))
       if (remoteTarget !== undefined) targets.push(remoteTarget)
-      const { rows: rawRows } = await database.run(
-        seqs ? selectBySeq(path, seqs) : selectOldest(path, targets, { limit: batchMax }),
-      )
+      const select = seqs
+        ? selectBySeq(path, seqs)
+        : selectOldest(path, targets, { limit: batchMax })
+      const { rows: rawRows } = await database.run(withServerTime(database.dialect, select))
+      const serverMs = rawRows[0]?.now_ms
+      // It includes the time of the response, so a row can only seem younger than it is.
+      const offsetMs = serverMs === undefined ? 0 : clock.wallMs() - Number(serverMs)
       const mayRepeat = mayHaveSentRows
       mayHaveSentRows = true
       const rows = rawRows.map(parseRow).filter(({ target }) => target !== remoteTarget)
       const sent: OutboxRow[] = []
       const groups = [...groupByKey(await decryptRows(rows)).values()]
       const results = await Promise.allSettled(
-        groups.map((group) => sendInOrder(group, isHeld, sent, mayRepeat)),
+        groups.map((group) => sendInOrder(group, { isHeld, sent, mayRepeat, offsetMs })),
       )
       // If this fails they are sent again, under the same ids.
       if (sent.length > 0) await database.run(deleteRows(database.dialect, path, sent))

@@ -1,6 +1,7 @@
 /**
  * A message that is stored now and sent later, by an outbox or as a transactional message.
  */
+
 import { CorruptDataError, SchemaMismatchError } from '../../errors.ts'
 import {
   childSpanOptions,
@@ -11,6 +12,7 @@ import { requireLength, requireOptions } from '../../ports/arguments.ts'
 import { encryptedBodyBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import { type SenderInternals, senders } from '../dispatch/senders.ts'
 import { checkMessage } from '../queue/message-options.ts'
 import { versionHeader } from '../queue/payloads.ts'
@@ -22,6 +24,16 @@ export interface StoredMessage {
   readonly trace?: TraceHeaders
   /** The payload's version and codec, as in the header of a message. Absent in 0.2. */
   readonly form?: string
+}
+
+export interface StoredRow {
+  readonly id: string
+  /** JSON of a `StoredMessage`. */
+  readonly message: string
+  /** When it was written, on this process's wall clock. */
+  readonly at: number
+  /** As in `SenderInternals.sendInGroup`. */
+  readonly group?: object
 }
 
 export interface PreparedMessage {
@@ -126,6 +138,25 @@ export async function decodeStoredPayload(
   )
 }
 
+/** A queue that is down must not delay the caller's work for long. */
+const cancelCheckMs = 250
+
+/** Whether the id may have been cancelled already. A queue that does not answer counts as yes; the delivery reports its failure. */
+export async function mayBeCancelled(
+  { runtime }: HoldfastNode,
+  to: Destination<never, never>,
+  id: string,
+): Promise<boolean> {
+  const check = internalsOf(to).cancelledAgoMs?.(id)
+  if (check === undefined) return false
+  let isCancelled = true
+  const answer = check.then((agoMs) => {
+    isCancelled = agoMs !== undefined
+  })
+  await settledWithin(runtime.timers, cancelCheckMs, answer)
+  return isCancelled
+}
+
 /**
  * Sends it in the trace of the transaction that wrote it. A delay counts from the call of `send`, not from here.
  * @param mayRepeat it may have been sent before. The queue drops such a repeat, unless `cancel` has freed the id since.
@@ -133,10 +164,10 @@ export async function decodeStoredPayload(
 export async function sendStored(
   { runtime, observer }: HoldfastNode,
   to: Destination<unknown>,
-  row: { readonly id: string; readonly message: string; readonly at: number },
+  row: StoredRow,
   mayRepeat: boolean,
 ): Promise<void> {
-  const { payloads, cancelledAgoMs } = internalsOf(to)
+  const { payloads, cancelledAgoMs, sendInGroup } = internalsOf(to)
   const ageMs = Math.max(0, runtime.clock.wallMs() - row.at)
   const agoMs = mayRepeat ? await cancelledAgoMs?.(row.id) : undefined
   // Both times are whole milliseconds. If they are too close to order, the message is sent.
@@ -155,11 +186,12 @@ export async function sendStored(
   const { delayMs = 0, ...others } = knownOptions(to, options)
   const remainingMs = Math.max(0, Math.round(delayMs - ageMs))
   const span = childSpanOptions(trace, 'consumer', { 'messaging.message.id': row.id })
+  const sendOptions = {
+    ...others,
+    id: row.id,
+    ...(remainingMs === 0 ? {} : { delayMs: remainingMs }),
+  }
   await observer.span(`relay ${to.name}`, span, () =>
-    to.send(sent, {
-      ...others,
-      id: row.id,
-      ...(remainingMs === 0 ? {} : { delayMs: remainingMs }),
-    }),
+    sendInGroup && row.group ? sendInGroup(sent, row.group, ageMs) : to.send(sent, sendOptions),
   )
 }

@@ -26,6 +26,8 @@ export interface HalfState {
   readonly message: string
   /** Wall clock. */
   readonly atMs: number
+  /** A cancellation of the id may precede this message. Two machines' clocks cannot tell it from a later one, so none counts. */
+  readonly followsCancel?: true
   readonly failures: number
   /** Known to be committed: its evidence is needed no more. */
   readonly isCommitted?: true
@@ -86,10 +88,10 @@ const unclaimedMax = 1_000
 /** Safe to repeat: its destination remembers the id, and when it was cancelled. */
 export async function publish(
   { node, to }: SenderContext,
-  { id, message, atMs }: HalfState,
+  { id, message, atMs, followsCancel }: HalfState,
   mayRepeat: boolean,
 ): Promise<void> {
-  await sendStored(node, to, { id, message, at: atMs }, mayRepeat)
+  await sendStored(node, to, { id, message, at: atMs }, mayRepeat && !followsCancel)
 }
 
 /** Waits briefly for a delivery to a service, and then leaves it running. It must report its own failures. */

@@ -31,7 +31,11 @@ import { checkPage } from '../dispatch/dead-letter-page.ts'
 import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
 import { remoteDestination } from '../outbox/remote-destination.ts'
-import { checkDeferredSendOptions, prepareMessage } from '../outbox/stored-message.ts'
+import {
+  checkDeferredSendOptions,
+  mayBeCancelled,
+  prepareMessage,
+} from '../outbox/stored-message.ts'
 import type { SendOptions } from '../queue/queue.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { requireKeyName } from '../webhook/destination-url.ts'
@@ -280,9 +284,11 @@ function createSender(
       if (checking !== undefined) await checking
       if (lifecycle.signal.aborted) throw lifecycle.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
-      const sent = open().then(({ halves }) =>
-        halves.send({ id, message, atMs, failures: 0 }, work as (message: unknown) => unknown),
-      )
+      const sent = open().then(async ({ halves }) => {
+        const followsCancel = await mayBeCancelled(node, to, id)
+        const state = { id, message, atMs, failures: 0, ...(followsCancel && { followsCancel }) }
+        await halves.send(state, work as (message: unknown) => unknown)
+      })
       running.add(sent)
       await sent.finally(() => running.delete(sent))
     },

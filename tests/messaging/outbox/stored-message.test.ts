@@ -118,6 +118,27 @@ it(
 )
 
 it(
+  'a check-back sends a message under a cancelled id, although the clock of its sender is behind',
+  withDatabase(async ({ node, database, pass }) => {
+    const orders = queue(node, 'orders')
+    const send = variants['transactional message'](node, database, orders)
+    const payloads = received(orders)
+    await node.start()
+    await orders.send('old', { id: 'a', delayMs: 86_400_000 })
+    expect(await orders.cancel('a')).toBe(true)
+    vi.spyOn(orders, 'send').mockRejectedValueOnce(new UnavailableError('down'))
+    const { clock } = node.runtime
+    const behindMs = clock.wallMs() - 200
+    const skew = vi.spyOn(clock, 'wallMs').mockReturnValue(behindMs)
+    const sent = send('new', { id: 'a' })
+    skew.mockRestore()
+    await sent
+    await pass(120_000)
+    expect(payloads).toEqual(['new'])
+  }),
+)
+
+it(
   'a relay of a newer version keeps the version of a row',
   withDatabase(async ({ node, another, database, pass }) => {
     const next = another()

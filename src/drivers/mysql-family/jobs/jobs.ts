@@ -73,7 +73,7 @@ export function mysqlJobs(
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
   const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
-  const ownDatabase = createOwnDatabase(namespace, (name) =>
+  const ownDatabase = createOwnDatabase(context, (name) =>
     declare(name, kinds.get(name) ?? 'job', null),
   )
   const locate = openOnce(async () => {

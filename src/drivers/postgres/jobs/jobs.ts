@@ -186,7 +186,7 @@ export function postgresJobs(
 
   const { clock } = context.runtime
   const beginScan = createScanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
-  const ownDatabase = createOwnDatabase(namespace, (name) => declare(name))
+  const ownDatabase = createOwnDatabase(context, (name) => declare(name))
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */

@@ -5,7 +5,9 @@
  * A location is the driver's description of a server and a database. Comparing it reads no table, so it takes no lock and does
  * not depend on the transaction's snapshot. An unknown location, as after a failover, is accepted if it has the job's name.
  */
+
 import { ConfigurationError } from '../../../errors.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
 
 export interface OwnDatabase {
@@ -17,9 +19,9 @@ export interface OwnDatabase {
 
 const locationsMax = 1_000
 
-/** @param declare stores a name on the store's own connection. Only a store whose location can change needs it. */
+/** @param declare stores a name on the store's own connection, in the background. Only a store whose location can change needs it. */
 export function createOwnDatabase(
-  namespace: string,
+  { namespace, observer }: Pick<DriverContext, 'namespace'> & Partial<DriverContext>,
   declare?: (name: string) => Promise<unknown>,
 ): OwnDatabase {
   const own = new Set<string>()
@@ -33,8 +35,10 @@ export function createOwnDatabase(
         values: [namespace, name],
       }
       if (rows.length === 0) {
-        // The tables may have been emptied. If this fails, the caller's retry gets the same error and starts it again.
-        declare?.(name).catch(() => {})
+        // The tables may have been emptied.
+        declare?.(name).catch((error: unknown) => {
+          observer?.event('taskFailed', { task: `declaring "${name}" again`, error })
+        })
         throw new ConfigurationError(
           `beginIn() of "${name}" got a transaction of a database that does not store its jobs, so the job would never run; give the node that database as its option database. On shards, use a transaction of pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase. If the tables were just created or emptied, try again`,
         )

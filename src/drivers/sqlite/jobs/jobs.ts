@@ -109,7 +109,7 @@ export function sqliteJobs(
     return true
   }
 
-  const ownDatabase = createOwnDatabase(namespace)
+  const ownDatabase = createOwnDatabase({ namespace })
   const locate = openOnce(async () => {
     const { results } = await file.run({ statements: [{ sql: LOCATION }], mode: 'read' })
     ownDatabase.remember(results[0]?.rows[0]?.file)

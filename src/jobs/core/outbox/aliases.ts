@@ -5,15 +5,12 @@
 
 import { errorFields } from '../../../errors/describe-error.ts'
 import { isHoldfastError } from '../../../errors.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { JobClient } from '../internal-types.ts'
 import { isInvalidId } from '../options.ts'
-import { hasOutboxRows } from './pending-rows.ts'
+import { findOutboxDatabase } from './leftovers.ts'
 
 /** Stored format. */
 interface Alias {
@@ -38,24 +35,6 @@ export const isAliasId = (id: string): boolean => id.startsWith(idPrefix)
 /** `false` if the records would be in the default file of this machine, while the jobs are elsewhere. */
 export const canStoreAliases = (node: HoldfastNode): boolean =>
   node.hasEngine('records') || !node.hasEngine('jobs')
-
-const leftoverChecks = processWide(
-  'aliases.leftoverChecks',
-  () => new WeakMap<HoldfastNode, () => Promise<boolean>>(),
-)
-
-/** The node's database, if the jobs are not in it, or were moved into it while its outbox had some. */
-export async function findOutboxDatabase(
-  node: HoldfastNode,
-  store: JobStore,
-): Promise<DatabaseStore | undefined> {
-  const database = node.hasEngine('database') ? await node.port('database') : undefined
-  if (database === undefined || database !== store.database) return database
-  if (!store.wasMoved) return undefined
-  const check = leftoverChecks.get(node) ?? openOnce(() => hasOutboxRows(node, database))
-  leftoverChecks.set(node, check)
-  return (await check()) ? database : undefined
-}
 
 const aliasKey = (name: string, id: string): string => `${name.length}:${name}:${id}`
 const parseAlias = ({ value }: StoredRecord): Alias => JSON.parse(value)

@@ -19,7 +19,8 @@ import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { NameClient } from '../store/store-client.ts'
 import { parseMeta } from '../values.ts'
-import { findOutboxDatabase, isAliasId } from './aliases.ts'
+import { isAliasId } from './aliases.ts'
+import { findOutboxDatabase, hasFoundLeftovers } from './leftovers.ts'
 import {
   findPendingRows,
   listPendingRows,
@@ -262,7 +263,8 @@ export function withDeliveryWait(
   function mayHaveOutbox(): boolean {
     if (!node.hasEngine('database')) return false
     const store = storeIfOpen()
-    return store === undefined || store.wasMoved || !node.sharesDriver?.('jobs', 'database')
+    if (store === undefined || store.wasMoved || hasFoundLeftovers(node)) return true
+    return !node.sharesDriver?.('jobs', 'database')
   }
 
   return async (change: JobWrite): Promise<WriteResult> => {

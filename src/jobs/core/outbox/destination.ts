@@ -30,7 +30,8 @@ export interface RelayedJob {
 
 export interface JobDestination extends Part {
   readonly name: string
-  send(relayed: RelayedJob): Promise<{ readonly id: string }>
+  /** As `SenderInternals.sendInGroup`. */
+  send(relayed: RelayedJob, group?: object, ageMs?: number): Promise<{ readonly id: string }>
 }
 
 /** How far the search for an interrupted delivery goes. */
@@ -42,21 +43,21 @@ export function getDestination(node: HoldfastNode): JobDestination {
     const aliases = createAliasWriter(node)
     const close = (reason: Error): unknown =>
       Promise.all([...clients.values()].map((client) => client.close(reason)))
+    const send: JobDestination['send'] = (relayed, group, ageMs = 0) => {
+      const { name, kind, job } = relayed
+      const client = clients.get(name) ?? createJobClient({ node, name, kind })
+      clients.set(name, client)
+      if (job.debounce !== undefined) return addDeduplicated(client, aliases, relayed)
+      // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
+      const due = { ...job, delayMs: Math.max(0, Math.round(job.delayMs - ageMs)) }
+      return job.unique
+        ? addDeduplicated(client, aliases, { ...relayed, job: due }, group)
+        : addOnce(client, { ...relayed, job: due })
+    }
     return registerDestination(node, {
       name: outboxName,
       ...createLifecycle('the relay of jobs', { close }).running,
-      send(relayed) {
-        const { name, kind, job, atMs } = relayed
-        const client = clients.get(name) ?? createJobClient({ node, name, kind })
-        clients.set(name, client)
-        if (job.debounce !== undefined) return addDeduplicated(client, aliases, relayed)
-        // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
-        const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
-        const due = { ...job, delayMs: Math.max(0, job.delayMs - ageMs) }
-        return job.unique
-          ? addDeduplicated(client, aliases, { ...relayed, job: due })
-          : addOnce(client, { ...relayed, job: due })
-      },
+      send,
     })
   })
 }
@@ -77,6 +78,7 @@ function registerDestination(node: HoldfastNode, destination: JobDestination): J
   senders.set(destination, {
     payloads: createPayloads(node, 'a job in the outbox', {}),
     optionNames: messageOptionNames,
+    sendInGroup: (relayed, group, ageMs) => destination.send(relayed as RelayedJob, group, ageMs),
   })
   return destination
 }
@@ -102,6 +104,12 @@ async function addOnce(
 }
 
 /**
+ * The unique job that a group has added. Its later jobs had committed by then, so they join that one, even if it has ended
+ * since.
+ */
+const uniqueJobs = new WeakMap<object, string>()
+
+/**
  * Adds a debounced or unique job. If the job was merged into another, the store cannot recognize a redelivery, which would
  * restore an old input or run the job again. The alias therefore also serves as the delivery's idempotency record: it is
  * reserved before the job is added, and completed afterwards.
@@ -110,11 +118,19 @@ async function addDeduplicated(
   client: JobClient,
   aliases: AliasWriter,
   { name, job, atMs, delivery }: RelayedJob,
+  group?: object,
 ): Promise<{ readonly id: string }> {
   const { node } = client.options
   const hasAliases = canStoreAliases(node)
+  async function add(added: NewJob): Promise<string> {
+    const earlier = group && uniqueJobs.get(group)
+    if (earlier !== undefined) return earlier
+    const { id, isNew } = await client.add(added)
+    if (group !== undefined && isNew) uniqueJobs.set(group, id)
+    return id
+  }
   if (delivery === undefined || !hasAliases) {
-    const { id } = await client.add(job)
+    const id = await add(job)
     if (id === job.id) return { id }
     if (hasAliases) await aliases.set(name, job.id, id)
     else node.observer.event('jobAliasNotStored', { name, id: job.id, into: id })
@@ -124,7 +140,7 @@ async function addDeduplicated(
   if (earlier?.to !== undefined) return { id: earlier.to }
   const id =
     (earlier && (await findDelivered(client, delivery, atMs))) ??
-    (await client.add(withDelivery(job, delivery))).id
+    (await add(withDelivery(job, delivery)))
   if (job.id !== delivery && job.id !== id) await aliases.set(name, job.id, id)
   await aliases.set(name, delivery, id, version)
   return { id }

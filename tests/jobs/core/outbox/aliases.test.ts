@@ -288,3 +288,34 @@ test('cancelAll finds a job by the tags of a committed duplicate', async ({
   begin(indexing, 'second', { tags })
   expect(await indexing.cancelAll({ tags })).toBe(1)
 })
+
+test('one unique key that a transaction begins five times runs once, however fast its job ends', async ({
+  node,
+  database,
+  pass,
+}) => {
+  const { indexing, inputs } = await consuming(node)
+  replace(await node.port('records'), 'put', Boolean, (put) => pass(500).then(put))
+  const begin = (tx, input) => indexing.beginIn(tx, input, { unique: { key: 'soap' } }).id
+  const ids = database.transact((tx) => [1, 2, 3, 4, 5].map((input) => begin(tx, input)))
+  await pass(20_000)
+  for (const id of ids) expect(await indexing.wait(id)).toMatchObject({ result: 1 })
+  database.transact((tx) => begin(tx, 6))
+  await pass(20_000)
+  expect(inputs).toEqual([1, 6])
+})
+
+test('a unique job does not join the ended job whose id an earlier one has reused', async ({
+  node,
+  database,
+  pass,
+}) => {
+  const { indexing, inputs } = await consuming(node)
+  await indexing.run(1, { id: 'a' })
+  database.transact((tx) => {
+    indexing.beginIn(tx, 1, { id: 'a', unique: { key: 'soap' } })
+    indexing.beginIn(tx, 2, { unique: { key: 'soap' } })
+  })
+  await pass(20_000)
+  expect(inputs).toEqual([1, 2])
+})

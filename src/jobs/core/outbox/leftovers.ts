@@ -1,0 +1,81 @@
+/**
+ * Finds jobs in the outbox of a database that also stores the jobs. They come from before a move into that database, or from
+ * a process that reaches it through two drivers, and so takes it for two databases.
+ */
+
+import { outcomeOf } from '../../../errors.ts'
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
+import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { hasOutboxRows, outboxName } from './pending-rows.ts'
+
+const pollEveryMs = 10_000
+
+const checksAfterMove = processWide(
+  'aliases.leftoverChecks',
+  () => new WeakMap<HoldfastNode, () => Promise<boolean>>(),
+)
+const watches = processWide(
+  'leftovers.watches',
+  () => new WeakMap<HoldfastNode, { hasFound: boolean }>(),
+)
+
+export const hasFoundLeftovers = (node: HoldfastNode): boolean =>
+  watches.get(node)?.hasFound === true
+
+/** The node's database, if the jobs are not in it, or its outbox has had some nevertheless. */
+export async function findOutboxDatabase(
+  node: HoldfastNode,
+  store: JobStore,
+): Promise<DatabaseStore | undefined> {
+  const database = node.hasEngine('database') ? await node.port('database') : undefined
+  if (database === undefined || database !== store.database || hasFoundLeftovers(node))
+    return database
+  if (!store.wasMoved) return undefined
+  const check = checksAfterMove.get(node) ?? openOnce(() => hasOutboxRows(node, database))
+  checksAfterMove.set(node, check)
+  return (await check()) ? database : undefined
+}
+
+/** Polls the outbox until it has a job, and then starts the relay. A node has one such poll for all names. */
+export function relayLeftovers(
+  node: HoldfastNode,
+  store: JobStore,
+  database: DatabaseStore,
+  startRelay: () => Promise<void>,
+): void {
+  if (watches.has(node)) return
+  const watch = { hasFound: false }
+  watches.set(node, watch)
+  const { signal, runtime } = node
+  const task = `the search for jobs in the outbox "${outboxName}"`
+  const outage = trackOutage(node, { task, signal })
+  const everyMs = Math.max(pollEveryMs, store.pollMs)
+  let isCreated = false
+
+  /** @returns whether to poll again. */
+  async function poll(): Promise<boolean> {
+    try {
+      // A query of a missing table would fill the server's log.
+      isCreated ||= await hasTable(database, 'holdfast_outbox')
+      watch.hasFound ||= isCreated && (await hasOutboxRows(node, database))
+      if (watch.hasFound) await startRelay()
+      outage.recovered()
+      return !watch.hasFound
+    } catch (error) {
+      outage.failed(error)
+      // The role may have no right to read the table.
+      return watch.hasFound || outcomeOf(error) !== 'invalid'
+    }
+  }
+
+  runtime.tasks.spawn('job-outbox-leftovers', async () => {
+    while (!signal.aborted && (await poll()))
+      await sleep(runtime.timers, everyMs, { signal, background: true }).catch(() => {})
+  })
+}
