@@ -113,8 +113,15 @@ const stepsOf = {
     ]),
 }
 
-/** The soaks are paced and mostly wait, so all run at once. */
-const concurrencyOf = { simulations: 2, slow: 2, engines: 2, soak: Object.keys(soaks).length }
+/** Many live tests mostly wait, and the soaks are paced. What needs only processor time fills the gaps. */
+const schedulingOf = {
+  simulations: { isBackground: true, concurrency: 2 },
+  seeds: { isBackground: true },
+  mutants: { isBackground: true },
+  slow: { concurrency: 2, concurrencyMax: 6 },
+  engines: { concurrency: 2, concurrencyMax: 6 },
+  soak: { concurrency: Object.keys(soaks).length },
+}
 
 const unknown = asked.find((name) => !Object.hasOwn(stepsOf, name))
 if (unknown !== undefined) {
@@ -127,7 +134,7 @@ const chosen =
 const parts = chosen.map((name) => ({
   name,
   steps: stepsOf[name](),
-  concurrency: concurrencyOf[name],
+  ...schedulingOf[name],
 }))
 
 console.log(`The seed is ${seed}. Results and logs are in ${record.folder}`)
