@@ -256,15 +256,15 @@ export function productionCases(engine: MysqlEngine, { isShort = false } = {}): 
     })
 
     test('a worker continues after the tables of jobs were dropped', async () => {
-      const { url, onEachTable } = await newDatabase()
+      const { name, url, tables } = await newDatabase()
       const { node, named } = serviceOn(engine, url)
       const echo = job(node, 'echo')
       echo.consume((value) => value, { concurrency: 1 })
       await node.start()
       await echo.wait((await echo.begin('old')).id)
-      await onEachTable((table) =>
-        table.includes('.holdfast_job') ? `drop table ${table}` : 'do 0',
-      )
+      // In one statement, because the worker would create the first tables again before the last are dropped.
+      const dropped = (await tables()).filter((table) => table.startsWith('holdfast_job'))
+      await root.query(`drop table ${dropped.map((table) => `${name}.${table}`).join(', ')}`)
       expect(await echo.wait((await echo.begin('new')).id)).toMatchObject({ result: 'new' })
       expect(named('storeEmptied')).not.toEqual([])
     })
