@@ -110,3 +110,19 @@ it('lists skips with their reasons, and fails a file that cannot be loaded', asy
   expect(text).toMatch(/SKIPPED .* 0 passed, 0 failed, 3 skipped/)
   expect((await invoke([vitest('broken')])).text).toMatch(/Error: broken.*0 passed, 1 failed/s)
 })
+
+it('runs a background part beside the others, at the lowest priority', async () => {
+  const record = openRecord(checkout)
+  const awaiting = (name: string) =>
+    `for try in $(seq 600); do grep -qx ${name} out/started && break; sleep 0.1; done; grep -qx ${name} out/started`
+  const parts = [
+    {
+      name: 'back',
+      isBackground: true,
+      steps: [shell('a', `${awaiting('b')} && [ $(nice) = 19 ]`)],
+    },
+    { name: 'front', steps: [shell('b', awaiting('a'))] },
+  ]
+  await resume(record, parts, { print() {} })
+  expect(summarize(record, parts).hasPassed).toBe(true)
+})
