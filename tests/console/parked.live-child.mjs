@@ -12,7 +12,7 @@ await serviceProcess(async ({ dataFolder, observer, onStop, allowOperator }) => 
   allowOperator(node)
   const parked = new Set()
   node.on('transactionParked', ({ name, id }) => parked.add(`${name}/${id}/post`))
-  const post = (_, { id }) => parked.has(id) || refuse('the post is closed')
+  const post = (_, { id }) => parked.has(id.split('~')[0]) || refuse('the post is closed')
   const protocols = [
     saga(node, 'card', { version: 1 })
       .step('write', { run() {}, pivot: true })
