@@ -6,11 +6,11 @@
  *   --summary       prints the recorded results, and runs nothing
  */
 import { execFileSync } from 'node:child_process'
-import { relative } from 'node:path'
+import { dirname, relative } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { root } from '../sources.mjs'
-import { node, npmRun, npx } from '../steps.mjs'
+import { node, npmRun } from '../steps.mjs'
 import { openRecord } from './resumable/record.mjs'
 import { reporterFlags, resume } from './resumable/resume.mjs'
 import { summarize } from './resumable/summary.mjs'
@@ -42,22 +42,31 @@ const seedsOf = {
 
 const chaos = (flags) => node('build/shop/load/chaos.js', ...flags.split(' '))
 
-/** One step for each test file, so that an interruption loses little. The steps share Vitest's cache of transformed sources. */
-function eachFile(projects, command) {
-  const [file, ...list] = npx(
-    'vitest',
+const vitest = (...parameters) => node('node_modules/vitest/vitest.mjs', ...parameters)
+
+/**
+ * One step for each test file or group of them, so that an interruption loses little. The steps share Vitest's cache of
+ * transformed sources.
+ */
+function stepsFor(projects, command, groupOf = (path) => path) {
+  const [file, ...list] = vitest(
     'list',
     '--filesOnly',
     '--json',
     ...projects.map((name) => `--project=${name}`),
   )
-  return JSON.parse(execFileSync(file, list, { cwd: root, encoding: 'utf8' }))
+  const paths = JSON.parse(execFileSync(file, list, { cwd: root, encoding: 'utf8' }))
     .map((test) => relative(root, test.file))
     .sort()
-    .map((path) => [
-      path,
-      [...command, ...reporterFlags, '--experimental.fsModuleCache=true', path],
-    ])
+  return [...new Set(paths.map((path) => groupOf(path)))].map((group) => [
+    group,
+    [
+      ...command,
+      ...reporterFlags,
+      '--experimental.fsModuleCache=true',
+      ...paths.filter((path) => groupOf(path) === group),
+    ],
+  ])
 }
 
 const live = (...parameters) => node('scripts/tests/test-live.mjs', ...parameters)
@@ -76,7 +85,8 @@ const soaks = {
 delete process.env.HOLDFAST_SOAK_MINUTES
 
 const stepsOf = {
-  simulations: () => eachFile(['trials'], [...npmRun('test:trials'), '--']),
+  simulations: () =>
+    stepsFor(['trials'], vitest('run', '--project=trials', '--maxWorkers=1'), dirname),
   seeds: () => [
     ...Object.entries(seedsOf).map(([name, seeds]) => [
       `${name} from seed ${seed}`,
@@ -103,8 +113,8 @@ const stepsOf = {
       { HOLDFAST_SHOP_BUG: 'lost-compensation' },
     ],
   ],
-  slow: () => eachFile(['long'], live('--long')),
-  engines: () => eachFile(['live', 'long'], live('--all')),
+  slow: () => stepsFor(['long'], live('--long')),
+  engines: () => stepsFor(['live', 'long'], live('--all')),
   soak: () =>
     Object.entries(soaks).map(([name, parameters]) => [
       `${name} for ${soakMinutes} minutes`,

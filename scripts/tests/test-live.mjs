@@ -21,10 +21,10 @@ if (at >= 0) {
   env.HOLDFAST_TEST_ENGINES = named.replace(/^--engines=?/, '')
 }
 const command = [
-  '--no-install',
-  'vitest',
+  'node_modules/vitest/vitest.mjs',
   'run',
   ...projects.map((name) => `--project=${name}`),
   ...parameters,
 ]
-process.exitCode = spawnSync('npx', command, { cwd: root, env, stdio: 'inherit' }).status ?? 1
+process.exitCode =
+  spawnSync(process.execPath, command, { cwd: root, env, stdio: 'inherit' }).status ?? 1
