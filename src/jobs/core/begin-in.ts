@@ -14,7 +14,7 @@ import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
-import { findOutboxDatabase, relayLeftovers } from './outbox/leftovers.ts'
+import { findOutboxDatabase, isDatabaseOf, relayLeftovers } from './outbox/leftovers.ts'
 import type { OutboxSender } from './outbox/sender.ts'
 
 const loadOutbox = lazyModule(() => import('./outbox/sender.ts'))
@@ -56,8 +56,8 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
     client.internals.storeIfOpen()?.notify?.(name),
   )
   const mayUseOutbox = node.hasEngine('database') && !node.sharesDriver?.('jobs', 'database')
-  const openSender = async (database: DatabaseStore): Promise<OutboxSender> =>
-    (await loadOutbox()).openOutboxSender(node, database)
+  const openSender = async (database: DatabaseStore, isLocal = false): Promise<OutboxSender> =>
+    (await loadOutbox()).openOutboxSender(node, database, isLocal)
   const route = openOnce(async (): Promise<Route> => {
     const store = await client.open().catch((error: unknown) => {
       if (mayUseOutbox && error instanceof UnavailableError) return error
@@ -68,7 +68,7 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       return { store, relay: sender, sender }
     }
     const database = await findOutboxDatabase(node, store)
-    const relay = database && (await openSender(database))
+    const relay = database && (await openSender(database, await isDatabaseOf(store, database)))
     return { store, relay, sender: database === store.database ? undefined : relay }
   })
   // A node that is never started may call `beginIn` long after a deploy has replaced its files. `route` reports a failure.

@@ -1,12 +1,13 @@
 /**
  * Finds jobs in the outbox of a database that also stores the jobs. They come from before a move into that database, or from
- * a process that reaches it through two drivers, and so takes it for two databases.
+ * a process that reaches it through two drivers. That process marks its rows, because others may be for jobs on another engine.
  */
 
 import { outcomeOf } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import type { SqlDialect } from '../../../ports/transaction.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
@@ -37,9 +38,24 @@ export async function findOutboxDatabase(
   if (database === undefined || database !== store.database || hasFoundLeftovers(node))
     return database
   if (!store.wasMoved) return undefined
-  const check = checksAfterMove.get(node) ?? openOnce(() => hasOutboxRows(node, database))
+  const check = checksAfterMove.get(node) ?? openOnce(() => hasOutboxRows(node, database, 'any'))
   checksAfterMove.set(node, check)
   return (await check()) ? database : undefined
+}
+
+const locations: Partial<Record<SqlDialect, string>> = {
+  postgres: "concat(date_part('epoch', pg_postmaster_start_time()), ' ', current_database())",
+  mysql: "concat_ws(' ', @@hostname, @@port, @@datadir, database())",
+}
+
+/** Whether another driver reaches the database of the jobs. */
+export async function isDatabaseOf(store: JobStore, database: DatabaseStore): Promise<boolean> {
+  const location = locations[database.dialect]
+  if (location === undefined || store.database?.dialect !== database.dialect) return false
+  if (store.database.schema !== database.schema) return false
+  const select = { text: `SELECT ${location} AS location`, values: [] }
+  const [one, other] = await Promise.all([database.run(select), store.database.run(select)])
+  return String(one.rows[0]?.location) === String(other.rows[0]?.location)
 }
 
 /** Polls the outbox until it has a job, and then starts the relay. A node has one such poll for all names. */
@@ -63,7 +79,7 @@ export function relayLeftovers(
     try {
       // A query of a missing table would fill the server's log.
       isCreated ||= await hasTable(database, 'holdfast_outbox')
-      watch.hasFound ||= isCreated && (await hasOutboxRows(node, database))
+      watch.hasFound ||= isCreated && (await hasOutboxRows(node, database, 'local'))
       if (watch.hasFound) await startRelay()
       outage.recovered()
       return !watch.hasFound

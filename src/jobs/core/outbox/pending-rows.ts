@@ -33,6 +33,8 @@ type LookupResult = readonly PendingRow[] | undefined
 
 /** Stored format. The row ids of release 0.3 are hexadecimal. */
 const marker = 'job-'
+/** Stored format: replaces the first random digits. */
+const localMarker = 'own'
 const prefixLength = 24
 const hashKey = new Uint8Array(32)
 const batchMax = 64
@@ -49,8 +51,14 @@ export const toPrefix = ({ runtime }: HoldfastNode, name: string, id: string): s
 const toNameDigest = ({ runtime }: HoldfastNode, name: string): string =>
   runtime.cryptography.hmac(hashKey, name).slice(0, 8)
 
-export function newRowId(node: HoldfastNode, name: string, id: string, hasKey = false): string {
-  const random = node.runtime.random.id('message').slice(0, 16)
+/** @param isLocal the job is for the store in the outbox's own database. */
+export function newRowId(
+  node: HoldfastNode,
+  name: string,
+  id: string,
+  { hasKey, isLocal }: { readonly hasKey: boolean; readonly isLocal: boolean },
+): string {
+  const random = `${isLocal ? localMarker : ''}${node.runtime.random.id('message')}`.slice(0, 16)
   return `${toPrefix(node, name, id)}-${random}-${toNameDigest(node, name)}${hasKey ? 'k' : 'n'}`
 }
 
@@ -139,9 +147,14 @@ async function selectRows(
 }
 
 /** Dead letters count, because an operator may retry them. */
-export async function hasOutboxRows(node: HoldfastNode, database: DatabaseStore): Promise<boolean> {
-  const text = 'SELECT seq FROM holdfast_outbox WHERE outbox IN (?, ?) LIMIT 1'
-  const values = [outboxPath(node), `${outboxPath(node)}.dead`]
+export async function hasOutboxRows(
+  node: HoldfastNode,
+  database: DatabaseStore,
+  which: 'any' | 'local',
+): Promise<boolean> {
+  const text = 'SELECT seq FROM holdfast_outbox WHERE outbox IN (?, ?) AND id LIKE ? LIMIT 1'
+  const pattern = which === 'local' ? `%-${localMarker}%` : '%'
+  const values = [outboxPath(node), `${outboxPath(node)}.dead`, pattern]
   try {
     return (await database.run({ text, values, allowsDirtyRead: true })).rows.length > 0
   } catch (cause) {

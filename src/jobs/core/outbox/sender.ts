@@ -16,18 +16,27 @@ import { newRowId, outboxName } from './pending-rows.ts'
 
 export interface OutboxSender {
   readonly dialect: DatabaseStore['dialect']
-  readonly send: typeof sendThroughOutbox
+  /** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
+  send(
+    client: JobClient,
+    tx: Transaction,
+    job: NewJob,
+    hasCustomId: boolean,
+  ): readonly [string, unknown]
   startRelay(): Promise<void>
 }
 
+/** @param isLocal the jobs are stored in `database` too. */
 export async function openOutboxSender(
   node: HoldfastNode,
   database: DatabaseStore,
+  isLocal: boolean,
 ): Promise<OutboxSender> {
   await ensureSchema(node, database, outboxSchema)
   return {
     dialect: database.dialect,
-    send: sendThroughOutbox,
+    send: (client, tx, job, hasCustomId) =>
+      sendThroughOutbox(client, tx, job, hasCustomId, isLocal),
     async startRelay() {
       getDestination(node)
       getExtendedDestination(node)
@@ -41,12 +50,12 @@ const getOutbox = (node: HoldfastNode): Outbox =>
 
 const hashKey = new Uint8Array(32)
 
-/** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
 function sendThroughOutbox(
   client: JobClient,
   tx: Transaction,
   job: NewJob,
   hasCustomId: boolean,
+  isLocal: boolean,
 ): readonly [string, unknown] {
   const { node, name, kind } = client.options
   const { clock, cryptography } = node.runtime
@@ -55,11 +64,10 @@ function sendThroughOutbox(
   const destination =
     (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
   const deduplication = job.debounce ?? job.unique
+  const rowId = (id: string): string =>
+    newRowId(node, name, id, { hasKey: deduplication !== undefined, isLocal })
   if (deduplication === undefined)
-    return [
-      job.id,
-      getOutbox(node).send(tx, destination, message, { id: newRowId(node, name, job.id) }),
-    ]
+    return [job.id, getOutbox(node).send(tx, destination, message, { id: rowId(job.id) })]
   const id = hasCustomId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
   const input = job.unique
@@ -68,8 +76,5 @@ function sendThroughOutbox(
   // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
   const aliased: RelayedJob = { ...message, job: { ...job, id, input } }
-  return [
-    id,
-    getOutbox(node).send(tx, destination, aliased, { key, id: newRowId(node, name, id, true) }),
-  ]
+  return [id, getOutbox(node).send(tx, destination, aliased, { key, id: rowId(id) })]
 }

@@ -1,4 +1,7 @@
 /** The outbox and its relatives in the user's database: clocks, drivers, outages and cleanups beside open transactions. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { setTimeout } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { job } from 'holdfast/jobs'
 import { inbox, outbox, queue } from 'holdfast/messaging'
@@ -66,6 +69,21 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       mail.consume(() => 'sent')
       await worker.start()
       await expect.poll(() => mail.find(id)).toMatchObject({ result: 'sent' })
+    })
+
+    test('a worker leaves the jobs of a sender that stores them on another engine', async () => {
+      const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
+      onTestFinished(() => rmSync(folder, { recursive: true }))
+      const otherwise = drivers.sqlite(`${folder}/jobs.db`)
+      const sender = nodeWith({ database: drivers[engine](server.url), otherwise })
+      const mail = job(sender, 'mail')
+      const { id } = await commit((tx) => mail.beginIn(tx, 1))
+      const worker = nodeOn(engine, server.url, sender.namespace).node
+      job(worker, 'mail')
+      await worker.start()
+      await setTimeout(1_000)
+      await sender.start()
+      expect(await mail.find(id)).toMatchObject({ status: 'waiting' })
     })
 
     test("an inbox's cleanup does not wait for an open transaction", async () => {
