@@ -3,6 +3,7 @@ import { schedule } from 'holdfast/compute'
 import { job, schedules } from 'holdfast/jobs'
 import { decadesMs } from '../0.3/shared.mjs'
 import { all, until, yearMs } from '../waiting.mjs'
+import { onSqlServer } from './shared.mjs'
 
 const kept = { retainMs: decadesMs }
 
@@ -32,6 +33,27 @@ export const kinds = {
             isEndAsBefore: Math.abs(pausedUntilMs - facts.untilMs) < 60_000,
             results,
           }
+        },
+      }
+    },
+  },
+  'a job of a sender with two drivers for one database': {
+    ...onSqlServer,
+    expected: { status: 'completed', result: 'read' },
+    define({ newNode, mode, reopen }) {
+      const namespace = 'two-drivers'
+      const mail = mode === 'read' ? job(newNode({ namespace }), 'mail', kept) : undefined
+      mail?.consume(() => mode)
+      return {
+        // Its node is not started, so the job stays in the outbox.
+        async write() {
+          const { database } = (await reopen()).own
+          const sending = job(newNode({ namespace, database }), 'mail', kept)
+          await database.transaction((tx) => sending.beginIn(tx, null, { id: 'left' }))
+        },
+        async read() {
+          await until(() => mail.find('left'))
+          return mail.wait('left')
         },
       }
     },

@@ -3,7 +3,7 @@
 import { createHmac } from 'node:crypto'
 import { createServer } from 'node:http'
 import { text as bodyOf } from 'node:stream/consumers'
-import { outbox, transactionalMessage, webhook } from 'holdfast/messaging'
+import { outbox, queue, transactionalMessage, webhook } from 'holdfast/messaging'
 import { leaveInOutbox, text } from '../0.3/shared.mjs'
 import { all, until } from '../waiting.mjs'
 import { recordingBranch } from './shared.mjs'
@@ -56,6 +56,27 @@ export const kinds = {
           await until(() => keys().length === 2)
           return { parked: ids, areKeysAsBefore: `${keys()}` === `${facts.keys}` }
         },
+      }
+    },
+  },
+  'a half message under a cancelled id': {
+    needs: ['records', 'queues'],
+    not: ['etcd', 'zookeeper', 'cluster'],
+    expected: { text },
+    define({ newNode }) {
+      const node = newNode({ namespace: 'reminders' })
+      const due = queue(node, 'due')
+      const options = { to: due, timeoutMs: 5_000, checkBack: () => 'commit' }
+      const moved = transactionalMessage(node, 'moved', options)
+      return {
+        async write() {
+          await due.send('old', { id: 'a', delayMs: 86_400_000 })
+          await due.cancel('a')
+          // Its work never ends.
+          await new Promise((began) => moved.send({ text }, () => new Promise(began), { id: 'a' }))
+          await node.stop({ drainMs: 0 })
+        },
+        read: () => new Promise((resolve) => due.consume(resolve, { concurrency: 1 })),
       }
     },
   },

@@ -36,7 +36,10 @@ export const kinds = {
         async write() {
           await insert(1)
           const { resharding } = open(context, 'growing', { app_old, app_new })
-          await resharding.begin({ databases: ['app_new'] }, { id: 'move' })
+          await resharding.begin(
+            { databases: ['app_new'], ignoreUnknownStandbys: true },
+            { id: 'move' },
+          )
         },
         async read() {
           const { status } = await accounts.resharding.wait('move')
