@@ -26,7 +26,7 @@ const shown = (rows: readonly unknown[]): string[] =>
 
 const failure = (error: unknown): string[] => [errorText(error)]
 /** The pool refuses some uses of the types that MySQL's literals and unions lose. */
-const refusals = /in one expression with an aggregate|An ENUM or SET column loses/
+const refusals = /in one expression with an aggregate|(An ENUM or SET|A ZEROFILL) column loses/
 
 /** `HOLDFAST_SEEDS` sets the number of schemas. */
 export const schemaSeeds = (count: number): number[] =>
