@@ -104,9 +104,15 @@ for (const kind of kinds) {
         }
         const before = await measure(calls)
         await fill(engine, records)
-        const after = await measure(calls)
+        // The other engines are being filled meanwhile. A call that scans stays slow when they are done.
+        const isFast = (ms, name) => ms < 5 * before[name] + 25
+        let after = await measure(calls)
+        for (let round = 0; round < 60; round += 1) {
+          if (Object.keys(calls).every((name) => isFast(after[name], name))) break
+          after = await sleep(2_000).then(() => measure(calls))
+        }
         process.stdout.write(`${kind}: ${JSON.stringify({ before, after })}\n`)
-        for (const name in calls) expect(after[name], name).toBeLessThan(5 * before[name] + 25)
+        expect(Object.keys(calls).filter((name) => !isFast(after[name], name))).toEqual([])
       })
       expect(await countStored(kind, engine)).toBe(total + 100)
       await withNode(engine, (node) => store(node, 'codes').set('short-lived process', 1))
