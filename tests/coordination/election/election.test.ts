@@ -115,8 +115,10 @@ describe('election', () => {
         )
         world.invariant('two-leaders', () => {
           for (const [name, { alive }] of processes) {
+            // A process that restarts is alive before its code runs, and a reboot resets the clock of its old lease.
+            if (!alive) believed.delete(name)
             const right = believed.get(name)
-            if (alive && right && right.token < newest && right.isHeld()) {
+            if (right && right.token < newest && right.isHeld()) {
               return `${name} leads under ${right.token}, but ${newest} was elected`
             }
           }
