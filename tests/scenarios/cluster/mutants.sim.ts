@@ -117,9 +117,11 @@ export const mutants: readonly Mutant[] = [
     name: 'the answers are missing from snapshots',
     verdicts: ['linearizable(record)'],
     seeds: 150,
-    ...alone,
+    // The member must die after it has applied a command and taken a snapshot, and its reply must be lost.
+    faults: ['one-way-partition', 'kill'],
     setup: {
       ...alone.setup,
+      snapshotEveryEntries: 1,
       parts: ['records'],
       setup: restoredThrough((line) =>
         without(line, 'client', (client: object) => ({ ...client, answers: [] })),
