@@ -46,13 +46,18 @@ export async function expectProgramsGoOn(
     await move(route[at], next, { replace: true })
   }
   const last = via.at(-1) ?? from
-  const { code, stdout, stderr } = await command(wordsOf(last, to))
+  const first = await command(wordsOf(last, to))
+  // A dump of a SQL server has unsent messages in the user's database, so the move asks to leave that behind.
+  const ports = release && /has unsent .* add --ports (\S+)/.exec(first.stderr)?.[1]
+  const { code, stdout, stderr } = ports
+    ? await command([...wordsOf(last, to), '--ports', ports])
+    : first
   expect(code, stderr).toBe(0)
   expect(stdout).toContain('Both sides are equal')
   const transfer = await transferOf(from)
   const namespaces = await transfer.namespaces().finally(transfer.close)
   for (const namespace of namespaces.filter((one) => one !== 'shop')) {
-    await move(from, to, { namespace }).catch((error) =>
+    await move(from, to, { namespace, ports: ports?.split(',') }).catch((error) =>
       expect(error.message).toContain('has no jobs'),
     )
   }
