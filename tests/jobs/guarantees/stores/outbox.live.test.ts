@@ -1,4 +1,5 @@
 /** The outbox and its relatives in the user's database: clocks, drivers, outages and cleanups beside open transactions. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { setTimeout } from 'node:timers/promises'
@@ -8,10 +9,19 @@ import { inbox, outbox, queue } from 'holdfast/messaging'
 import { engineSuiteWith, redisServer } from 'holdfast/testing/engines'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import {
+  deleteOrRenewRows,
+  workflowStepSchema,
+} from '../../../../src/jobs/workflow/transactions/step-table.ts'
+import {
   halfMessageTables,
   resolveLocalOutcome,
 } from '../../../../src/messaging/transactional-message/commit-marker.ts'
+import { join } from '../../../../src/primitives/join/join.ts'
 import { nodeRuntime } from '../../../../src/runtime/nodejs/node-runtime.ts'
+import {
+  deleteExpiredResponses,
+  responseTables,
+} from '../../../../src/transactions/idempotency/response-table.ts'
 import { range } from '../helpers.ts'
 import { connect, drivers, newNamespace, nodeOn, serverOf } from './servers.ts'
 
@@ -125,6 +135,40 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       const { rows } = await database.run({ text, values: [] })
       expect(rows.map(({ half }) => String(half))).toEqual(['b', 'c', 'd'])
     }, 30_000)
+
+    test('the cleanups of steps and responses change their own rows beside an open transaction', async () => {
+      const database = await nodeOn(engine, server.url).node.port('database')
+      const { dialect } = database
+      const open = await connect(engine, server.url)
+      for (const statement of [...workflowStepSchema.baseline[dialect], ...responseTables[dialect]])
+        await open.query(statement)
+      async function insert(id: string, atMs: number) {
+        await open.query(`INSERT INTO holdfast_workflow_step VALUES ('s', '${id}', 'r', 0, '', 1)`)
+        await open.query(`INSERT INTO holdfast_answer VALUES ('${id}', 'r', '', ${atMs})`)
+      }
+      const old = range(600).map((index) => `ä${index}`)
+      await open.query('BEGIN')
+      for (const id of old) await insert(id, 1)
+      await insert('kept', 9)
+      await open.query('COMMIT')
+      await open.query('BEGIN')
+      await insert('open', 6)
+
+      await deleteExpiredResponses(database, 5)
+      await commit((tx) =>
+        join(tx, function* () {
+          yield* deleteOrRenewRows(dialect, 's', old)
+          yield* deleteOrRenewRows(dialect, 's', ['kept'], 7)
+        }),
+      )
+      await open.query('COMMIT')
+      const times = async (text: string) =>
+        (await database.run({ text, values: [] })).rows.map(({ ms }) => Number(ms))
+      expect(await times('SELECT at_ms AS ms FROM holdfast_workflow_step ORDER BY id')).toEqual([
+        7, 1,
+      ])
+      expect(await times('SELECT forget_at AS ms FROM holdfast_answer ORDER BY id')).toEqual([9, 6])
+    }, 45_000)
 
     if (engine !== 'postgres') return
 
