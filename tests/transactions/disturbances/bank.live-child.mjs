@@ -122,9 +122,12 @@ else {
   if (settings.version > 1) senders = await defineMessages()
 }
 
-const server = createServer((request, response) =>
-  defined[request.url.split(/[/?]/)[2]].handle(request, response),
-)
+const server = createServer((request, response) => {
+  const target = defined[request.url.split(/[/?]/)[2]]
+  // A request to join can reach a coordinator of 0.4, which has no such route.
+  if (target?.handle === undefined) return response.writeHead(404).end()
+  return target.handle(request, response)
+})
 await once(server.listen(0, '127.0.0.1'), 'listening')
 
 const commands = {
