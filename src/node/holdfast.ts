@@ -111,6 +111,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
     port: ports.port,
     hasEngine: ports.hasEngine,
     sharesDriver: ports.sharesDriver,
+    engineOf: ports.engineOf,
     sharedPort: ports.sharedPort,
     nameClaims: ports.claims,
     databaseSchema: (options.database ?? options.otherwise ?? options.leases)?.schema,

@@ -99,6 +99,8 @@ export interface HoldfastNode extends Running {
   hasEngine(name: Port): boolean
   /** Whether the same driver is configured for both ports. It opens nothing. */
   sharesDriver?(one: Port, other: Port): boolean
+  /** The name of the port's driver, such as `postgres`, if `hasEngine`. It opens nothing. */
+  engineOf?(name: Port): string | undefined
   /**
    * The store behind a port, if all processes that share the registry share it too: it is on the registry's engine, or on a
    * server. Otherwise `undefined`, and nothing is opened or reported.

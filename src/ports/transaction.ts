@@ -42,6 +42,10 @@ export type Joined<Tx, Result> = Tx extends SyncTransaction ? Result : Promise<R
 /** `mysql` is MariaDB, too. */
 export type SqlDialect = 'postgres' | 'mysql' | 'sqlite'
 
+/** The drivers `mysql` and `mariadb` reach the same servers. For an SQL engine, the result is its dialect. */
+export const engineFamily = (engine: string | undefined): string | undefined =>
+  engine === 'mariadb' ? 'mysql' : engine
+
 /** A generator that yields statements, receives the result of each, and returns its own result. */
 export type TransactionPart<Result> = Generator<PartStatement, Result, PartAnswer>
 

@@ -256,6 +256,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
     'node.emit': row(node.emit, () => [any('a'), any({})]),
     'node.hasEngine': row(node.hasEngine, () => [any('queues')]),
     'node.sharesDriver': row(node.sharesDriver, () => [any('jobs'), any('database')]),
+    'node.engineOf': row(node.engineOf, () => [any('jobs')]),
     'node.hadPart': row(node.hadPart, () => [any('queue'), any('orders')]),
     'node.findPart': row(node.findPart, () => [any('queue'), any('orders')]),
     'node.ask': row(node.ask, () => [

@@ -6,7 +6,12 @@
 import { CapabilityMissingError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
-import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import {
+  engineFamily,
+  type Joined,
+  type Transaction,
+  type TransactionPart,
+} from '../../ports/transaction.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
@@ -64,7 +69,10 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       throw error
     })
     if (store instanceof UnavailableError) {
-      const sender = await openSender(await node.port('database'))
+      const database = await node.port('database')
+      // Rows need a mark if the jobs are in this very database, and only their driver can tell.
+      if (engineFamily(node.engineOf?.('jobs')) === database.dialect) throw store
+      const sender = await openSender(database)
       return { store, relay: sender, sender }
     }
     const database = await findOutboxDatabase(node, store)

@@ -9,6 +9,7 @@ import type { Port, Stores } from '../../../ports/driver.ts'
 import type { LogStore } from '../../../ports/log-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueStore } from '../../../ports/queue-store.ts'
+import { engineFamily } from '../../../ports/transaction.ts'
 import type { PortMark } from '../../../ports/transfer/move-mark.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
@@ -107,17 +108,14 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
 
 function isOnOtherEngine(keys: NodeKeyring, { kind, engine }: Usage): boolean {
   const port = portOfKind.get(kind)
-  return port !== undefined && familyOf(engine) !== familyOf(keys.engineOf(port))
+  return port !== undefined && engineFamily(engine) !== engineFamily(keys.engineOf(port))
 }
 
 /** Whether `holdfast move` has brought the data of that engine to this store. The default file has no name. */
 function cameFrom(store: object | undefined, engine: string): boolean {
   const { earlierEngines = [] }: Pick<PortMark, 'earlierEngines'> = store ?? {}
-  return earlierEngines.map(familyOf).includes(familyOf(engine || 'sqlite'))
+  return earlierEngines.map(engineFamily).includes(engineFamily(engine || 'sqlite'))
 }
-
-/** A URL with `mysql://` also names MariaDB, and both drivers use the same tables. */
-const familyOf = (engine: string | undefined) => (engine === 'mariadb' ? 'mysql' : engine)
 
 /** @param tableKinds maps each kind whose table exists to whether it has values. */
 function whyUnchecked(

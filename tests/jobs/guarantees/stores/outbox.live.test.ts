@@ -18,6 +18,7 @@ import {
 } from '../../../../src/messaging/transactional-message/commit-marker.ts'
 import { join } from '../../../../src/primitives/join/join.ts'
 import { nodeRuntime } from '../../../../src/runtime/nodejs/node-runtime.ts'
+import { freePort } from '../../../../src/testing/engines/ports.ts'
 import {
   deleteExpiredResponses,
   responseTables,
@@ -79,6 +80,15 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       mail.consume(() => 'sent')
       await worker.start()
       await expect.poll(() => mail.find(id)).toMatchObject({ result: 'sent' })
+    })
+
+    test("a sender with two drivers of one engine is refused while the jobs' driver is down", async () => {
+      const down = Object.assign(new URL(server.url), { port: await freePort() })
+      const [database, otherwise] = [server.url, down.href].map((url) => drivers[engine](url))
+      const mail = job(nodeWith({ database, otherwise }), 'mail')
+      await expect(commit((tx) => mail.beginIn(tx, 1))).rejects.toMatchObject({
+        outcome: 'not-applied',
+      })
     })
 
     test('a worker leaves the jobs of a sender that stores them on another engine', async () => {
