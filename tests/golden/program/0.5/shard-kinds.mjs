@@ -12,8 +12,8 @@ import {
 
 const createTable = 'CREATE TABLE account (id INT PRIMARY KEY)'
 const tables = { account: 'id' }
-const idsIn = async (context, name) =>
-  (await runAlone(context, `SELECT id FROM ${name}.account ORDER BY id`)).map(({ id }) => id)
+const idsIn = async (context, name, table = 'account') =>
+  (await runAlone(context, `SELECT id FROM ${name}.${table} ORDER BY id`)).map(({ id }) => id)
 
 /** Defines shards on a new node. One that is defined inside `write` is not started. */
 const open = ({ newNode }, namespace, databases, placement = byHash({ buckets: 4 })) =>
@@ -85,6 +85,46 @@ export const kinds = {
           await Promise.race([migrate(), until(async () => commits > 1 && (await count()) === 1)])
         },
         read: () => migrate().then(async () => ({ before, after: await count() })),
+      }
+    },
+  },
+  // A process that lacks the new table must not write it in the default database.
+  'a table that is being added to shards': {
+    ...onSqlServer,
+    expected: { withoutTable: 'invalid', rows: [[1], [200]] },
+    async define(context) {
+      const names = ['app_default', 'app_other']
+      const databases = await openDatabases(context, names)
+      const openWith = (added) =>
+        shards(context.newNode({ namespace: 'adding' }), 'accounts', {
+          databases,
+          defaultDatabase: 'app_default',
+          placement: byRange({ app_default: ['', '100'], app_other: ['100', ''] }),
+          tables: { ...tables, ...added },
+        })
+      const insert = (added, id) =>
+        openWith(added).pool().query(`INSERT INTO invoice (id) VALUES (${id})`)
+      if (context.mode === 'write') {
+        await openWith({}).migrate(createTable, { id: '001' })
+        for (const name of names)
+          await runAlone(context, `CREATE TABLE ${name}.invoice (id INT PRIMARY KEY)`)
+      }
+      return {
+        async write() {
+          let isWaiting = false
+          interrupt(context, (text) => {
+            const isLock = /invoice.*IN SHARE MODE/s.test(text)
+            isWaiting ||= isLock
+            return isLock
+          })
+          await Promise.race([insert({ invoice: 'id' }, 2), until(() => isWaiting)])
+        },
+        async read() {
+          const withoutTable = await insert({}, 201).catch(({ outcome }) => outcome)
+          for (const id of [1, 200]) await insert({ invoice: 'id' }, id)
+          const rows = await Promise.all(names.map((name) => idsIn(context, name, 'invoice')))
+          return { withoutTable, rows }
+        },
       }
     },
   },
