@@ -19,9 +19,13 @@ async function compare(shop: PoolFixture, seed: number, limit: () => number, isA
     // MySQL forbids a subquery on the changed table, but not one on another physical table.
     const explain = () => shop.twin.query(`EXPLAIN ${text}`, values).catch(({ errno }) => errno)
     if (isWrite && shop.engine === 'mysql' && (await explain()) === 1093) continue
-    const [actual] = await Promise.allSettled([
-      shop.run(isAtomic ? shop.atomic : shop.pool, text, values),
-    ])
+    const send = () => shop.run(isAtomic ? shop.atomic : shop.pool, text, values)
+    // A transaction can deadlock with a schema change, and the manual says to retry it.
+    const retry = (error) =>
+      !isAtRest && ['40P01', 'ER_LOCK_DEADLOCK'].includes(error.code)
+        ? send()
+        : Promise.reject(error)
+    const [actual] = await Promise.allSettled([send().catch(retry)])
     if (actual.reason?.outcome === 'invalid') {
       counts.refused++
       continue
