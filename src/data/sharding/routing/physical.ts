@@ -15,7 +15,14 @@ import { matchesOf } from './analysis/relevance.ts'
 import { qualifierOf } from './analysis/scope.ts'
 import type { Plan } from './plan.ts'
 import { amongSql, literalSql } from './schema.ts'
-import { aliasOf, groupingEdits, moveLocks, orderEdits, unionColumns } from './unions.ts'
+import {
+  aliasOf,
+  groupingEdits,
+  moveLocks,
+  orderEdits,
+  semijoinHints,
+  unionColumns,
+} from './unions.ts'
 import { type Keys, shardKeysOf, tableKeysOf, tablesOf } from './values.ts'
 
 /** The physical tables of each reference to a sharded table. */
@@ -211,6 +218,8 @@ export function tableEdits(plan: Plan, naming: Naming): Edit[] {
       edits.push(replace(constraint, schema.quote(physicalName(constraint.name, table, physical))))
   }
   if (!schema.isPostgres) edits.push(...outputAliases(plan))
+  if (!schema.isPostgres && (unions.size > 0 || naming.view?.isMoving))
+    edits.push(...semijoinHints(plan))
   if (unions.size === 0) return edits
   if (matchesOf(plan).some(({ table }) => table && unions.has(table)))
     throw unsupportedSql(

@@ -190,3 +190,28 @@ export function orderEdits(plan: Plan, unions: Unions, values: readonly unknown[
   }
   return edits
 }
+
+/** The SELECT keyword, unless the user has put a hint after it. */
+const selectKeyword = /^[\s(]*select(?!\s*\/\*\+)/i
+
+/**
+ * MySQL can repeat or invent rows if it turns a subquery inside an outer join into a semijoin (its bugs 105637, 112911 and 113059).
+ * It prefers those plans for derived tables, which have no unique index.
+ */
+export function semijoinHints({ statement: { tree, text } }: Plan): Edit[] {
+  const all = descendants(tree)
+  const joins = all.filter((node) => node.kind === 'join' && node.type !== 'inner')
+  if (joins.length === 0) return []
+  const commonTables = all.flatMap((node) => ('with' in node && node.with?.tables) || [])
+  const inside = new Set([...joins, ...commonTables.map(({ body }) => body)].flatMap(descendants))
+  return [...inside]
+    .flatMap((node) => (node.kind === 'operation' ? node.operands : []))
+    .flatMap((operand) => {
+      if (operand.kind !== 'subquery' || operand.query.kind !== 'select') return []
+      const start = operand.query.with?.end ?? operand.query.start
+      const [keyword] = selectKeyword.exec(text.slice(start)) ?? []
+      if (keyword === undefined) return []
+      const at = start + keyword.length
+      return { start: at, end: at, text: ' /*+ NO_SEMIJOIN() */ ' }
+    })
+}
