@@ -8,6 +8,7 @@ import { type Catalog, readCatalog } from '../sharding/catalog.ts'
 import type { Statement } from '../sharding/dialects.ts'
 import {
   addBuckets,
+  bucketsByKey,
   completeMove,
   incrementVersion,
   type Move,
@@ -129,7 +130,7 @@ async function moveGroup(
   const { pauseMaxMs, signal } = mover
   const { clock, timers } = mover.node.runtime
   const markArriving = target.sql(
-    `UPDATE holdfast_shard_bucket SET state = 'arriving', peer = ?, move_id = ?
+    `UPDATE ${bucketsByKey(target)} SET state = 'arriving', peer = ?, move_id = ?
      WHERE scope = ? AND bucket IN (${buckets}) AND state = 'left'`,
     source.name,
     move.moveId,

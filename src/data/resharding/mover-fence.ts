@@ -4,7 +4,7 @@
  */
 import { LeaseLostError, LimitExceededError } from '../../errors.ts'
 import { advisoryKey, preparedScope } from '../sharding/fenced-transaction.ts'
-import { type Bucket, selectHead } from '../sharding/ownership.ts'
+import { type Bucket, bucketsByKey, selectHead } from '../sharding/ownership.ts'
 import { isContention, type Shard, type Steps } from '../sharding/shard.ts'
 
 /** The attempt was abandoned because writes would have waited longer than `pauseMaxMs`. */
@@ -82,18 +82,18 @@ export async function transition(
     if (dialect.name === 'mysql') {
       // MariaDB runs the first comment. MySQL reads the second, and can limit only a SELECT.
       const select = `/*M! SET STATEMENT max_statement_time = ${pauseMaxMs / 1_000} FOR */
-        SELECT /*+ MAX_EXECUTION_TIME(${pauseMaxMs}) */ bucket FROM`
+        SELECT /*+ MAX_EXECUTION_TIME(${pauseMaxMs}) */`
       yield sql(
-        `${select} holdfast_shard_bucket WHERE scope = ? AND bucket IN (${buckets}) FOR UPDATE`,
+        `${select} state FROM ${bucketsByKey(shard)} WHERE scope = ? AND bucket IN (${buckets}) FOR UPDATE`,
         scope,
       )
       if (from !== 'frozen')
         yield sql(
-          `${select} holdfast_shard_copied WHERE scope = ? FOR UPDATE`,
+          `${select} bucket FROM holdfast_shard_copied WHERE scope = ? FOR UPDATE`,
           preparedScope(shard),
         )
     }
-    const update = `UPDATE holdfast_shard_bucket SET state = ?, peer = ?, move_id = ?, pause_ms = ${pauseMaxMs}
+    const update = `UPDATE ${bucketsByKey(shard)} SET state = ?, peer = ?, move_id = ?, pause_ms = ${pauseMaxMs}
       WHERE scope = ? AND bucket IN (${buckets}) AND state = ?`
     const { changed } = yield sql(update, state, peer, moveId, scope, from)
     if (changed !== buckets.length) throw exceededError('the final copy blocked a write')

@@ -7,6 +7,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import { type Catalog, keysPerPage, readKeys } from '../sharding/catalog.ts'
 import type { Statement } from '../sharding/dialects.ts'
 import {
+  bucketsByKey,
   completeMove,
   incrementVersion,
   isHeld,
@@ -172,7 +173,7 @@ async function discardAbandoned(mover: Mover, target: Shard): Promise<void> {
         atSource.get(bucket)?.state === 'owned' || atSource.get(bucket)?.peer === splitPeer,
     )
     if (abandoned.length === 0) continue
-    const text = `UPDATE holdfast_shard_bucket SET state = 'left', move_id = ''
+    const text = `UPDATE ${bucketsByKey(target)} SET state = 'left', move_id = ''
       WHERE scope = ? AND bucket IN (${abandoned}) AND state = 'arriving' AND move_id = ?`
     await target.write(statements(target.sql(text, target.scope, moveId), incrementVersion(target)))
   }

@@ -14,6 +14,7 @@ import type { PartTables } from '../../ports/transaction.ts'
 import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
 import type { Row, Statement } from './dialects.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
@@ -62,6 +63,13 @@ export async function ensureShardTables(
 
 export const isHeld = (bucket: Pick<Bucket, 'state'> | undefined): boolean =>
   bucket !== undefined && bucket.state !== 'left' && bucket.state !== 'arriving'
+
+/**
+ * The table of buckets, for a statement that locks some of them. InnoDB would scan it, and wait for the transactions on all
+ * buckets. A SELECT must also read `state`, or it scans the index.
+ */
+export const bucketsByKey = ({ dialect }: Shard): string =>
+  `holdfast_shard_bucket${dialect.name === 'mysql' ? ' FORCE INDEX (PRIMARY)' : ''}`
 
 export const selectHead = ({ sql, scope }: Shard): Statement =>
   sql('SELECT version, token, scanned FROM holdfast_shard WHERE scope = ?', scope)
@@ -134,16 +142,16 @@ export function* completeMove(
 ): Steps<void> {
   // The head is always locked before the buckets.
   yield target.sql('UPDATE holdfast_shard SET version = version WHERE scope = ?', target.scope)
-  const text = `UPDATE holdfast_shard_bucket SET state = 'owned'
+  const text = `UPDATE ${bucketsByKey(target)} SET state = 'owned'
     WHERE scope = ? AND bucket IN (${buckets}) AND state = 'arriving' AND move_id = ?`
   const { changed } = yield target.sql(text, target.scope, moveId)
   if (changed > 0) yield incrementVersion(target)
 }
 
-export function* unfreeze({ sql, scope }: Shard, buckets: readonly number[]): Steps<void> {
-  yield sql(
-    `UPDATE holdfast_shard_bucket SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`,
-    scope,
+export function* unfreeze(shard: Shard, buckets: readonly number[]): Steps<void> {
+  yield shard.sql(
+    `UPDATE ${bucketsByKey(shard)} SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`,
+    shard.scope,
   )
 }
 
@@ -172,6 +180,13 @@ export function logWrite(
   const rows = `(?, ${bucket}, ?), (?, ${~bucket}, '${Math.floor(wallMs)}')`
   const text = `INSERT INTO holdfast_shard_change (scope, bucket, shard_key) VALUES ${rows}`
   return sql(text, scope, key, scope)
+}
+
+/** Deletes entries of the change log, without waiting for those of open transactions. */
+export function deleteChanges({ sql, dialect }: Shard, ids: readonly unknown[]): Statement {
+  const table = 'holdfast_shard_change'
+  if (dialect.name !== 'mysql') return sql(`DELETE FROM ${table} WHERE id IN (${ids})`)
+  return sql(`DELETE ${table} FROM ${joinByKey(table, ['id'], ids.length, 'SIGNED')}`, ...ids)
 }
 
 /** Buckets that share their peer and their move. */

@@ -8,6 +8,7 @@
 import type { PartStatement, PartTables, SqlDialect } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
+import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
 import { commitTriggerMigration } from './commit-trigger.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
@@ -129,11 +130,9 @@ export function deleteRows(
       values: [outbox, ...seqs, ...sameValues],
     }
   }
-  // InnoDB would scan a small table, and wait for every uncommitted row. A join reads each row by its key.
-  const sent = seqs.map(() => 'SELECT CAST(? AS SIGNED) AS number').join(' UNION ALL ')
+  const sent = joinByKey('holdfast_outbox', ['seq'], seqs.length, 'SIGNED')
   return {
-    text: `DELETE holdfast_outbox FROM (${sent}) AS sent STRAIGHT_JOIN holdfast_outbox FORCE INDEX (PRIMARY)
-      ON outbox = ? AND seq = number WHERE ${isSame}`,
+    text: `DELETE holdfast_outbox FROM ${sent} WHERE outbox = ? AND ${isSame}`,
     values: [...seqs, outbox, ...sameValues],
   }
 }

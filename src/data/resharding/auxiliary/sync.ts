@@ -2,8 +2,10 @@
  * Synchronizes the auxiliary data that must follow moved rows: deduplication markers, pending outbox messages and the
  * positions of sequences.
  */
+
 import type { Runtime } from '../../../runtime/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
+import { deleteChanges } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { type CopyContext, read } from '../rows/copy.ts'
 import { createMissing, type FeatureTable, listPresentTables } from './feature-tables.ts'
@@ -19,13 +21,16 @@ const slackMs = 2_000
 const timesMax = 5_000
 
 /** Deletes and returns a page of the logged times. A new attempt copies all markers, so a crash after this loses nothing. */
-function* takeTimes({ sql, scope }: Shard, buckets: readonly number[]): Steps<number[]> {
-  const { rows } = yield sql(
+function* takeTimes(shard: Shard, buckets: readonly number[]): Steps<number[]> {
+  const { rows } = yield shard.sql(
     `SELECT id, shard_key FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${buckets.map((bucket) => ~bucket)}) LIMIT ${timesMax}`,
-    scope,
+    shard.scope,
   )
   if (rows.length > 0)
-    yield sql(`DELETE FROM holdfast_shard_change WHERE id IN (${rows.map(({ id }) => id)})`)
+    yield deleteChanges(
+      shard,
+      rows.map(({ id }) => id),
+    )
   return rows.map((row) => Number(row.shard_key))
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
-import { logKeys } from '../../sharding/ownership.ts'
+import { deleteChanges, logKeys } from '../../sharding/ownership.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { query } from '../schema/engine.ts'
 import {
@@ -137,8 +137,7 @@ function* acknowledge(
   yield logKeys(source, 'copied', keys)
   yield* saveCounts(source, [...keys.keys()], counts)
   if (digests?.size) yield logKeys({ ...source, scope: digestScope(source) }, 'copied', digests)
-  if (changeIds.length > 0)
-    yield source.sql(`DELETE FROM holdfast_shard_change WHERE id IN (${changeIds})`)
+  if (changeIds.length > 0) yield deleteChanges(source, changeIds)
 }
 
 /** Commits only if the target has the count and checksum of the source in each table. */
@@ -252,16 +251,19 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
 }
 
 /** Deletes one page of the logged times, or of the keys of moves that were given up. @returns whether that was all. */
-export function* dropChanges({ sql, scope }: Shard, what: 'keys' | 'times'): Steps<boolean> {
+export function* dropChanges(shard: Shard, what: 'keys' | 'times'): Steps<boolean> {
   const from =
     what === 'times'
       ? 'WHERE scope = ? AND bucket < 0'
       : "JOIN holdfast_shard_bucket USING (scope, bucket) WHERE scope = ? AND state = 'owned'"
-  const { rows } = yield sql(
+  const { rows } = yield shard.sql(
     `SELECT id FROM holdfast_shard_change ${from} LIMIT ${pageChangesMax}`,
-    scope,
+    shard.scope,
   )
   if (rows.length > 0)
-    yield sql(`DELETE FROM holdfast_shard_change WHERE id IN (${rows.map(({ id }) => id)})`)
+    yield deleteChanges(
+      shard,
+      rows.map(({ id }) => id),
+    )
   return rows.length < pageChangesMax
 }

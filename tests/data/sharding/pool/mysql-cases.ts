@@ -1,5 +1,10 @@
 import { expect, it } from 'vitest'
-import type { PoolFixture } from './fixture.ts'
+import { byHash } from '../../../../src/data/index.ts'
+import { dropChanges } from '../../../../src/data/resharding/rows/row-copy.ts'
+import { dialects } from '../../../../src/data/sharding/dialects.ts'
+import { runSteps } from '../../../../src/data/sharding/shard.ts'
+import { type PoolFixture, range, rowsOf } from './fixture.ts'
+import { layouts } from './generated-cases.ts'
 
 const tickets = (name: string) =>
   `CREATE TABLE ${name} (id int PRIMARY KEY, user_id int NOT NULL, state enum('open', 'closed'), urgent boolean,
@@ -23,6 +28,44 @@ export function mysqlCases(fixture: PoolFixture): void {
     'SELECT (SELECT max(cents) FROM orders)',
   ])('answers %s', async (text) => {
     expect(await fixture.same(text)).toHaveProperty('rows')
+  })
+
+  it('repeats no rows for a subquery inside an outer join', async () => {
+    const { same } = await fixture.open(layouts['tables by user'])
+    const hasItems = 'SELECT o2.id FROM order_items i2 JOIN orders o2 ON i2.order_id = o2.id'
+    for (const condition of [`o.id IN (${hasItems})`, `EXISTS (${hasItems} WHERE o2.id = o.id)`]) {
+      const answer = await same(`SELECT i.id FROM orders o
+        LEFT JOIN order_items i ON o.id = i.order_id AND ${condition} WHERE o.cents > 1 ORDER BY 1`)
+      expect(answer.count).toBe(42)
+    }
+  })
+
+  it('moves buckets beside an open transaction on one that stays', async () => {
+    const { shop, usersIn, expectSameTables } = await fixture.open({
+      shards: { placement: byHash({ buckets: 32 }), timeoutMs: 10_000 },
+    })
+    const move = (databases) => shop.resharding.run({ databases }, { id: `to-${databases}` })
+    await shop.shard(usersIn.a[0]).transaction(async () => {
+      expect(await move(['a'])).toMatchObject({ status: 'committed' })
+    })
+    await expectSameTables()
+  })
+
+  it('deletes from the change log beside the entry of an open transaction', async () => {
+    const { real, withConnection } = await fixture.open()
+    const insert = 'INSERT INTO holdfast_shard_change (scope, bucket, shard_key) VALUES'
+    await real.a.query(`${insert} ${range(900).map(() => "('s', -1, '1')")}`)
+    const dialect = dialects.mysql
+    const shard = { dialect, scope: 's', sql: (text, ...values) => ({ text, values }) }
+    await withConnection(real.a, async (open) => {
+      await open.query('BEGIN')
+      await open.query(`${insert} ('s', 0, '1')`)
+      await runSteps(dialect, real.a, dropChanges(shard, 'times'))
+      await open.query('COMMIT')
+    })
+    expect(await rowsOf(real.a, 'SELECT bucket FROM holdfast_shard_change')).toEqual([
+      { bucket: 0 },
+    ])
   })
 
   it('refuses sql_select_limit', () => fixture.refused('SET sql_select_limit = 2', /Use LIMIT/))

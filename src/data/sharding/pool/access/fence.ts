@@ -7,7 +7,7 @@ import { textLiteral } from '../../../resharding/rows/row-sql.ts'
 import type { Row } from '../../dialects.ts'
 import { advisoryKey, createPause } from '../../fenced-transaction.ts'
 import { guardSettings } from '../../guard/settings.ts'
-import { isHeld, logWrite, unfreeze } from '../../ownership.ts'
+import { bucketsByKey, isHeld, logWrite, unfreeze } from '../../ownership.ts'
 import type { Router } from '../../router.ts'
 import { isContention, runSteps, type Shard } from '../../shard.ts'
 import { type CanonicalKey, keyText } from '../../shard-key.ts'
@@ -29,7 +29,7 @@ export function lockBucketsSql(
 ): string {
   const from =
     shard.dialect.name === 'mysql'
-      ? `holdfast_shard_bucket FORCE INDEX (PRIMARY) WHERE bucket IN (${buckets})`
+      ? `${bucketsByKey(shard)} WHERE bucket IN (${buckets})`
       : `(SELECT count(pg_advisory_xact_lock_shared(${advisoryKey}, n)) FROM unnest(ARRAY[${buckets}]) n) locks,
         holdfast_shard_bucket b WHERE locks.count > 0 AND bucket IN (${buckets})`
   const lock = shard.dialect.name === 'mysql' ? 'LOCK IN SHARE MODE' : 'FOR SHARE OF b'
