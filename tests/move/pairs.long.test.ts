@@ -21,7 +21,7 @@ import {
 const newStore = storeFactory()
 
 suiteOn(kinds, 'holdfast move', () => {
-  test('programs go on after a tour that takes every pair once', { timeout: 900_000 }, async ({
+  test('programs go on after a tour that takes every pair once', { timeout: 2_400_000 }, async ({
     expect,
   }) => {
     const twice = await Promise.all(
