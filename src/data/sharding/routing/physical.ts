@@ -22,6 +22,7 @@ import {
   orderEdits,
   semijoinHints,
   unionColumns,
+  widensExtremes,
 } from './unions.ts'
 import { type Keys, shardKeysOf, tableKeysOf, tablesOf } from './values.ts'
 
@@ -172,7 +173,10 @@ function referenceEdits(
     if (!lock) return select
     return isPostgres ? `SELECT * FROM (${select} ${lock}) AS ${alias}` : `(${select} ${lock})`
   })
-  return [replace(wholeSpan(reference), `(${branches.join(' UNION ALL ')}) AS ${alias}`)]
+  // This keeps MySQL from merging the derived table, and still lets it push conditions down. MariaDB skips the comment.
+  const having =
+    names.length === 1 && !lock && widensExtremes(plan, table) ? ' /*!80000 HAVING true */' : ''
+  return [replace(wholeSpan(reference), `(${branches.join(' UNION ALL ')}${having}) AS ${alias}`)]
 }
 
 /** MySQL names an output by its text, which the other edits change. The client would take a `?` in an alias for a parameter. */

@@ -38,6 +38,21 @@ export function unionColumns({ schema, columns: named }: Plan, table: string): Q
   )
 }
 
+const widenedTypes = /^(float|(tiny|small|medium)?int|year|bit)\b/
+
+/** Over a derived table that MySQL merges into its query, `min` and `max` turn a FLOAT into a DOUBLE, and an INT into a BIGINT. */
+export function widensExtremes(plan: Plan, table: string): boolean {
+  const { isPostgres, fold } = plan.schema
+  if (isPostgres || plan.locking.length > 0) return false
+  const names = descendants(plan.statement.tree)
+    .filter((node) => node.kind === 'call' && ['min', 'max'].includes(node.name))
+    .flatMap(descendants)
+    .flatMap((node) => (node.kind === 'column' ? fold(node.path.at(-1)?.name ?? '') : []))
+  return unionColumns(plan, table).some(
+    ({ name, type }) => widenedTypes.test(type) && names.includes(fold(name)),
+  )
+}
+
 const lockForm =
   /^(for\s+(?:no\s+key\s+|key\s+)?(?:update|share)|lock\s+in\s+share\s+mode)(?:\s+of\s+((?:["`]?[\w$>-]+["`]?\s*,\s*)*["`]?[\w$>-]+["`]?))?$/i
 

@@ -1,7 +1,9 @@
+import { setTimeout } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { byHash } from '../../../../src/data/index.ts'
 import { dropChanges } from '../../../../src/data/resharding/rows/row-copy.ts'
 import { dialects } from '../../../../src/data/sharding/dialects.ts'
+import { readLeaseMs } from '../../../../src/data/sharding/ownership.ts'
 import { runSteps } from '../../../../src/data/sharding/shard.ts'
 import { type PoolFixture, range, rowsOf } from './fixture.ts'
 import { layouts } from './generated-cases.ts'
@@ -38,6 +40,22 @@ export function mysqlCases(fixture: PoolFixture): void {
         LEFT JOIN order_items i ON o.id = i.order_id AND ${condition} WHERE o.cents > 1 ORDER BY 1`)
       expect(answer.count).toBe(42)
     }
+  })
+
+  it('keeps the types of min and max during a resharding', async () => {
+    const { same, real } = await fixture.open({
+      schema: ['CREATE TABLE parcels (user_id int PRIMARY KEY, weight float, pieces int)'],
+      client: { supportBigNumbers: true, bigNumberStrings: true },
+      shards: { tables: { parcels: 'user_id' } },
+    })
+    for (const user of range(8))
+      await same(`INSERT INTO parcels VALUES (${user}, 0.${user}, ${user})`)
+    for (const pool of [real.a, real.b])
+      await pool.query('UPDATE holdfast_shard SET version = version + 1, moving = 1')
+    await setTimeout(readLeaseMs + 50)
+    const { rows } = await same('SELECT min(weight) AS least, max(pieces) AS most FROM parcels')
+    expect(rows).toEqual([{ least: 0.1, most: 8 }])
+    await same('SELECT max(weight) FROM parcels WHERE user_id = 1 GROUP BY weight')
   })
 
   it('moves buckets beside an open transaction on one that stays', async () => {
