@@ -46,7 +46,8 @@ const onlyInTrials = [
  */
 const inVirtualTime = {
   isolate: false,
-  testTimeout: 300_000,
+  // `test:long` runs these at the lowest priority.
+  testTimeout: process.env.HOLDFAST_LONG_SEED ? 3_600_000 : 300_000,
   setupFiles,
 }
 

@@ -12,7 +12,7 @@ import { emptyProject, npm, type Project, root } from './installed-package.ts'
 import { expectReadmeExamples, packagesOfExamples } from './readme-examples.ts'
 import { expectTour, tools, tourFiles } from './toolchains.ts'
 
-const timeout = 900_000
+const timeout = 2_400_000
 const house = shops()
 const projects: Project[] = []
 

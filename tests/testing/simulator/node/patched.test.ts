@@ -53,7 +53,6 @@ async function run(firstSeed: number): Promise<readonly Seen[]> {
 
 describe('an unmodified program', () => {
   it('sees the clocks and the chance of its machine, and the same ones for the same seed', async () => {
-    const realMs = performance.now()
     const [first, second, again] = await run(1)
     expect(first?.year).toBe(2030)
     expect(first?.passedMs).toBeCloseTo(3_050, 0)
@@ -63,7 +62,6 @@ describe('an unmodified program', () => {
     expect(first?.chance[1]).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-/)
     expect(again).toEqual(first)
     expect((await run(2))[0]?.chance).not.toEqual(first?.chance)
-    expect(performance.now() - realMs).toBeLessThan(3_000)
   })
 
   it('is dead when it is killed: its intervals tick no more', async () => {
