@@ -42,6 +42,9 @@ function entries(folder) {
 /** What a test runner runs, and what only it needs. The simulator's scenarios count as any other code. */
 export const isTest = (path) => /^tests\/(?!scenarios\/)/.test(path)
 
+/** These tests submit work at a fixed rate. Beside other tests, a server gets too little CPU time to keep up, and leases expire. */
+export const needsIdleMachine = (path) => path.includes('/disturbances/')
+
 export const read = (path) => readFileSync(join(root, path), 'utf8')
 
 export function parse(path) {

@@ -9,7 +9,7 @@ import { execFileSync } from 'node:child_process'
 import { dirname, relative } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { root } from '../sources.mjs'
+import { needsIdleMachine, root } from '../sources.mjs'
 import { node, npmRun } from '../steps.mjs'
 import { openRecord } from './resumable/record.mjs'
 import { reporterFlags, resume } from './resumable/resume.mjs'
@@ -70,6 +70,7 @@ function stepsFor(projects, command, groupOf = (path) => path) {
 }
 
 const live = (...parameters) => node('scripts/tests/test-live.mjs', ...parameters)
+const liveSteps = () => stepsFor(['live', 'long'], live('--all'))
 
 const soakMinutes = process.env.HOLDFAST_SOAK_MINUTES ?? '60'
 const soaks = {
@@ -81,7 +82,7 @@ const soaks = {
     'tests/drivers/cluster/namespaces/faults.long.test.ts',
   ],
 }
-// Otherwise the part `engines` would run the soaks too.
+// Otherwise the part `disturbances` would run the soaks too.
 delete process.env.HOLDFAST_SOAK_MINUTES
 
 const stepsOf = {
@@ -113,8 +114,9 @@ const stepsOf = {
       { HOLDFAST_SHOP_BUG: 'lost-compensation' },
     ],
   ],
+  disturbances: () => liveSteps().filter(([path]) => needsIdleMachine(path)),
   slow: () => stepsFor(['long'], live('--long')),
-  engines: () => stepsFor(['live', 'long'], live('--all')),
+  engines: () => liveSteps().filter(([path]) => !needsIdleMachine(path)),
   soak: () =>
     Object.entries(soaks).map(([name, parameters]) => [
       `${name} for ${soakMinutes} minutes`,
@@ -128,8 +130,8 @@ const schedulingOf = {
   simulations: { isBackground: true, concurrency: 2 },
   seeds: { isBackground: true },
   mutants: { isBackground: true },
-  slow: { concurrency: 2, concurrencyMax: 6 },
-  engines: { concurrency: 2, concurrencyMax: 6 },
+  slow: { concurrency: 2, concurrencyMax: 4 },
+  engines: { concurrency: 2, concurrencyMax: 4 },
   soak: { concurrency: Object.keys(soaks).length },
 }
 
@@ -138,7 +140,7 @@ if (unknown !== undefined) {
   console.error(`"${unknown}" is not a part; expected some of: ${Object.keys(stepsOf).join(', ')}`)
   process.exit(2)
 }
-// `engines` includes `slow`.
+// `disturbances` and `engines` include `slow`.
 const chosen =
   asked.length > 0 ? [...new Set(asked)] : Object.keys(stepsOf).filter((name) => name !== 'slow')
 const parts = chosen.map((name) => ({

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { build, checks } from '../checks/checks.mjs'
-import { root, sourceFiles } from '../sources.mjs'
+import { needsIdleMachine, root, sourceFiles } from '../sources.mjs'
 import { node, npmRun, report, step } from '../steps.mjs'
 
 const timesPath = 'out/test-times.tsv'
@@ -19,9 +19,6 @@ const hasShortTimeouts = (path) =>
   /^tests\/(coordination|drivers|messaging|primitives|protocol-hosts|resilience|runtime|services|transactions)\//.test(
     path,
   )
-
-/** These submit work at a fixed rate. Beside other tests, a server gets too little CPU time to keep up, and leases expire. */
-const needsIdleMachine = (path) => path.includes('/disturbances/')
 
 async function prepare() {
   // It puts faulty files among the sources, so nothing that reads them runs beside it.
