@@ -11,10 +11,8 @@ import mysql from 'mysql2/promise'
 import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
-import { statements as mariadbQueueTables } from '../../../src/drivers/mysql-family/migrations/001-baseline-queues.mariadb.sql'
-import { statements as verifiedProcedures } from '../../../src/drivers/mysql-family/migrations/003-detect-reset.mariadb.sql'
-import { statements as adminProcedures } from '../../../src/drivers/mysql-family/migrations/004-queue-pause-and-discard.mariadb.sql'
 import { mysqlQueues } from '../../../src/drivers/mysql-family/queues.ts'
+import { mariadbStoreSchema } from '../../../src/drivers/mysql-family/schema.ts'
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
 import { postgresQueues } from '../../../src/drivers/postgres/queues.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
@@ -62,7 +60,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     start: () => mariadbServer(),
     async open(url) {
       const pool = mysql.createPool(url)
-      const tables = [...mariadbQueueTables, ...verifiedProcedures, ...adminProcedures]
+      const tables = schemaStatements(mariadbStoreSchema, 'mysql')
       const connection = createMysqlConnection(pool, { runtime, tables })
       const store = mysqlQueues(connection, { runtime, namespace: 'test' })
       await store.declare(queue, {})
