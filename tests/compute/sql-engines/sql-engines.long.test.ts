@@ -1,4 +1,5 @@
 /** SQL jobs on the real DuckDB and Spark. One file, so that one Spark runs at a time. */
+import { register } from 'node:module'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { duckdb, spark } from '../../../src/compute/index.ts'
 import {
@@ -13,6 +14,7 @@ import { guideCases } from './guide.ts'
 import { duckdbInstance, install } from './install.mjs'
 import { mapReduceCases } from './map-reduce-cases.ts'
 
+register('./resolve-arrow.mjs', import.meta.url)
 beforeAll(install, 600_000)
 
 describe('DuckDB', () => {
