@@ -35,7 +35,7 @@ const capabilities: RecordCapabilities = {
   sharesUserTransaction: false,
   forgets: 'on-failover',
   notes:
-    'A failover can lose the last writes. A power cut loses those since the last sync: up to a second with ' +
+    'A failover can lose the last writes. So can a power cut or a crash: up to two seconds with ' +
     '`appendfsync everysec`, none with `always`. Needs `maxmemory-policy noeviction`.',
 }
 

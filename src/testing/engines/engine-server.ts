@@ -49,6 +49,8 @@ export interface ServerCommand {
   readonly stopSignal?: NodeJS.Signals
   /** A readiness probe in the server's own protocol. */
   isReady(): Promise<boolean>
+  /** Called before `kill`, if the server is running and not paused. */
+  beforeKill?(): Promise<void>
   /** Should be generous, to allow for a busy machine. Default: 60 seconds. */
   readonly startWithinMs?: number
 }
@@ -83,7 +85,12 @@ export async function startServer(command: ServerCommand): Promise<EngineServer>
     host: '127.0.0.1',
     port: command.port,
     controlled: true,
-    kill,
+    async kill() {
+      if (command.beforeKill && paused.length === 0 && !hasEnded(running.pid)) {
+        await command.beforeKill()
+      }
+      await kill()
+    },
     async restart() {
       resume()
       await running.end(command.stopSignal ?? 'SIGTERM')

@@ -164,7 +164,7 @@ function syncFinding(found: string, { isThorough }: ServerUse): ServerFinding {
   }
   const problem: Problem = [
     'warning',
-    'a power cut loses the acknowledged writes of about the last second',
+    'a power cut or a crash can lose the acknowledged writes of the last two seconds',
     'set appendfsync always if that is too much',
   ]
   return finding('appendfsync', found, found === 'everysec' && isThorough && problem)

@@ -1,5 +1,5 @@
 /**
- * A single Redis or Valkey server. Every acknowledged write survives `kill`, by its append-only file.
+ * A single Redis or Valkey server. Acknowledged writes survive `kill`, by its append-only file.
  */
 import { enginePath } from '../availability.ts'
 import { type EngineServer, externalServer, startServer } from '../engine-server.ts'
@@ -53,5 +53,15 @@ export function startRedis(
     args: Object.entries(settings).flatMap(([name, value]) => [`--${name}`, ...value.split(' ')]),
     // A server that still loads its data answers with an error.
     isReady: async () => (await redisCommand(port, 'PING')) === 'PONG',
+    beforeKill: () => writeBeforeReplying(port),
   })
+}
+
+/**
+ * With `everysec`, Redis keeps acknowledged writes in memory for up to two seconds while a sync is running. With `no`, it
+ * passes them to the kernel before each reply. A restart restores the setting.
+ */
+async function writeBeforeReplying(port: number): Promise<void> {
+  // A server that refuses `CONFIG` must still be killed.
+  await redisCommand(port, 'CONFIG', 'SET', 'appendfsync', 'no').catch(() => undefined)
 }

@@ -36,6 +36,24 @@ engineSuite('redis', 'a Redis server', () => {
     expect(stored).toBeGreaterThanOrEqual(acknowledged)
   })
 
+  test('a write that was acknowledged during a sync is there after kill -9', async () => {
+    const server = await startRedis({ settings: { 'auto-aof-rewrite-percentage': '0' } })
+    const large = 'x'.repeat(2_000_000)
+    const hasUnwritten = async () =>
+      !String(await redisCommand(server.port, 'INFO', 'persistence')).includes(
+        'aof_buffer_length:0',
+      )
+    // Large values make the sync slow. On a disk without delay, no write is ever held back.
+    let acknowledged = 0
+    do {
+      await redisCommands(server.port, ['SET', 'large', large], ['INCR', 'count'])
+      acknowledged += 1
+    } while (acknowledged < 300 && !(await hasUnwritten()))
+    await server.kill()
+    await server.restart()
+    expect(await redisCommand(server.port, 'GET', 'count')).toBe(String(acknowledged))
+  })
+
   test('paused, it takes connections and does not answer; resumed, it does what it was sent', async () => {
     const server = await startRedis()
     await server.pause()
