@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { byHash } from '../../../../src/data/index.ts'
+import { byHash, byRange } from '../../../../src/data/index.ts'
 import { dropChanges } from '../../../../src/data/resharding/rows/row-copy.ts'
 import { dialects } from '../../../../src/data/sharding/dialects.ts'
 import { readLeaseMs } from '../../../../src/data/sharding/ownership.ts'
@@ -56,6 +56,9 @@ export function mysqlCases(fixture: PoolFixture): void {
     const { rows } = await same('SELECT min(weight) AS least, max(pieces) AS most FROM parcels')
     expect(rows).toEqual([{ least: 0.1, most: 8 }])
     await same('SELECT max(weight) FROM parcels WHERE user_id = 1 GROUP BY weight')
+    await same('WITH p (n) AS (SELECT pieces FROM parcels) SELECT max(n) AS most FROM p')
+    await same('SELECT max(w) FROM (SELECT weight AS w FROM parcels WHERE user_id = 1) AS p')
+    await same('SELECT min(weight) AS least FROM parcels WHERE user_id = 1 FOR UPDATE')
   })
 
   it('moves buckets beside an open transaction on one that stays', async () => {
@@ -65,6 +68,27 @@ export function mysqlCases(fixture: PoolFixture): void {
     const move = (databases) => shop.resharding.run({ databases }, { id: `to-${databases}` })
     await shop.shard(usersIn.a[0]).transaction(async () => {
       expect(await move(['a'])).toMatchObject({ status: 'committed' })
+    })
+    await expectSameTables()
+  })
+
+  it('splits a range beside an open transaction on another one', async () => {
+    const { shop, same, expectSameTables } = await fixture.open({
+      schema: ['CREATE TABLE parcels (id int PRIMARY KEY)'],
+      shards: {
+        tables: { parcels: 'id' },
+        placement: byRange({ a: ['', '50'], b: ['50', ''] }),
+        timeoutMs: 5_000,
+      },
+    })
+    for (const id of [1, 30, 60, 90]) await same(`INSERT INTO parcels VALUES (${id})`)
+    const placement = byRange({ a: ['', '20'], b: ['20', ''] })
+    await shop.shard(90).transaction(async () => {
+      const result = await shop.resharding.run(
+        { databases: ['a', 'b'], placement },
+        { id: 'split' },
+      )
+      expect(result).toMatchObject({ status: 'committed' })
     })
     await expectSameTables()
   })
