@@ -12,13 +12,16 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 /** `vi.doMock` reaches only modules that Vitest loads. */
 const mocked = /^protocol-hosts.wal/
 
+/** The Spark client imports these too, and compares their exports with what the test passes. */
+const importedByBuild = /sql-engines\/(functions|sums)\.mjs$/
+
 export function builtModules(): Plugin {
   return {
     name: 'built-modules',
     enforce: 'pre',
     // Watch mode must see each edit, and builds only once.
     apply: () => process.argv.includes('run'),
-    config: () => ({ test: { server: { deps: { external: [/\/dist\//] } } } }),
+    config: () => ({ test: { server: { deps: { external: [/\/dist\//, importedByBuild] } } } }),
     resolveId(specifier, importer) {
       if (importer === undefined || !specifier.endsWith('.ts')) return undefined
       const path = relative(join(root, 'src'), resolve(dirname(importer), specifier))
