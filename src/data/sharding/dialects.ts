@@ -7,6 +7,7 @@
 import type { SqlDialect } from '../../ports/transaction.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
+import { withoutSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
 import {
   type Caller,
   type MergeColumns,
@@ -29,6 +30,8 @@ export interface Statement {
   /** In place of `literals`, for a merge on MariaDB or MySQL. */
   readonly merge?: MergeColumns
   readonly caller?: Caller
+  /** On MariaDB, it may lock rows that are newer than the snapshot of a user's transaction. */
+  readonly readsLatest?: boolean
 }
 
 export interface QueryResult {
@@ -139,7 +142,7 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     keyText: (columns) =>
       `CONVERT(CONCAT_WS('${keySeparator}', ${columns}) USING utf8mb4) COLLATE utf8mb4_bin`,
     insertMissing: (into) => `INSERT IGNORE INTO ${into}`,
-    async run(tx, { text: sql, values, literals, merge, caller = {} }) {
+    async run(tx, { text: sql, values, literals, merge, caller = {}, readsLatest }) {
       if (merge !== undefined) {
         const { rows, ...rest } = await queryMergeRows(
           tx as Mysql2Client,
@@ -152,7 +155,12 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
       }
       if (literals !== undefined)
         return { rows: await queryLiterals(tx as Mysql2Client, sql, values), changed: 0 }
-      const [result] = await sendAs(tx as Mysql2Client, caller, { sql, values, rowsAsArray: false })
+      const client = tx as Mysql2Client
+      const run = (text: string) =>
+        sendAs(client, caller, { sql: text, values, rowsAsArray: false })
+      const [result] = await (readsLatest
+        ? withoutSnapshotCheck(sql, { run, set: (text) => client.query({ sql: text }) })
+        : run(sql))
       if (Array.isArray(result)) return { rows: result, changed: 0 }
       return { rows: [], changed: (result as { affectedRows: number }).affectedRows }
     },

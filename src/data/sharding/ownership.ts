@@ -149,10 +149,8 @@ export function* completeMove(
 }
 
 export function* unfreeze(shard: Shard, buckets: readonly number[]): Steps<void> {
-  yield shard.sql(
-    `UPDATE ${bucketsByKey(shard)} SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`,
-    shard.scope,
-  )
+  const text = `UPDATE ${bucketsByKey(shard)} SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`
+  yield { ...shard.sql(text, shard.scope), readsLatest: true }
 }
 
 /** Adds keys to the change log, or to the list of those that are in two databases. */

@@ -22,7 +22,7 @@ const encodeLists = ({ members, tables }: BroadcastState): string =>
 export function* readState(shard: Shard, isLocking = false): Steps<BroadcastState | undefined> {
   const lock = isLocking && shard.dialect.name !== 'sqlite' ? ' FOR UPDATE' : ''
   const text = `SELECT version, name, scanned FROM holdfast_shard WHERE scope = ?${lock}`
-  const [row] = (yield shard.sql(text, scopeOf(shard))).rows
+  const [row] = (yield { ...shard.sql(text, scopeOf(shard)), readsLatest: isLocking }).rows
   if (row === undefined) return undefined
   const { members, tables } = JSON.parse(String(row.scanned))
   return { version: Number(row.version), source: String(row.name), members, tables }
@@ -45,10 +45,12 @@ export function* lockState(shard: Shard, initial: BroadcastState): Steps<Broadca
   return (yield* readState(shard, true)) ?? initial
 }
 
-export const writeState = (shard: Shard, state: BroadcastState): Statement =>
-  shard.sql(
+export const writeState = (shard: Shard, state: BroadcastState): Statement => ({
+  ...shard.sql(
     `UPDATE holdfast_shard SET version = ${state.version}, name = ?, scanned = ? WHERE scope = ?`,
     state.source,
     encodeLists(state),
     scopeOf(shard),
-  )
+  ),
+  readsLatest: true,
+})

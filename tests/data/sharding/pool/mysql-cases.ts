@@ -93,6 +93,51 @@ export function mysqlCases(fixture: PoolFixture): void {
     await expectSameTables()
   })
 
+  it('writes a broadcast table after another row was written since its snapshot', async () => {
+    const { same, withConnection } = await fixture.open()
+    await same((pool) =>
+      withConnection(pool, async (open) => {
+        await open.query('BEGIN')
+        await open.query('SELECT count(*) FROM orders')
+        await pool.query('UPDATE products SET price = 7 WHERE id = 2')
+        await open.query('UPDATE products SET price = 8 WHERE id = 1')
+        await open.query('COMMIT')
+      }),
+    )
+  })
+
+  it('writes a key whose bucket has changed since its snapshot', async () => {
+    const { same, withConnection, real, usersIn } = await fixture.open()
+    await same((pool) =>
+      withConnection(pool, async (open) => {
+        await open.query('BEGIN')
+        await open.query('SELECT count(*) FROM orders')
+        await real.a.query('UPDATE holdfast_shard_bucket SET pause_ms = pause_ms + 1')
+        await open.query("UPDATE users SET name = 'late' WHERE id = ?", [usersIn.a[0]])
+        await open.query('COMMIT')
+      }),
+    )
+  })
+
+  it('does not hide the rows of a key that has arrived since its snapshot', async () => {
+    const { shop, pool, withConnection, usersIn, expectSameTables } = await fixture.open()
+    await withConnection(pool, async (open) => {
+      await open.query('BEGIN')
+      await open.query('SELECT name FROM users WHERE id = ?', [usersIn.a[0]])
+      await shop.resharding.run({ databases: ['a'] }, { id: 'to-a' })
+      const write = async () => {
+        await open.query('INSERT INTO orders (id, user_id, cents) VALUES (9001, ?, 1)', [
+          usersIn.b[0],
+        ])
+        return (await open.query('SELECT name FROM users WHERE id = ?', [usersIn.b[0]]))[0]
+      }
+      // MariaDB's own check of the foreign key comes first.
+      await expect(write()).rejects.toMatchObject({ errno: expect.toBeOneOf([1213, 1020]) })
+      await open.query('ROLLBACK')
+    })
+    await expectSameTables()
+  })
+
   it('deletes from the change log beside the entry of an open transaction', async () => {
     const { real, withConnection } = await fixture.open()
     const insert = 'INSERT INTO holdfast_shard_change (scope, bucket, shard_key) VALUES'

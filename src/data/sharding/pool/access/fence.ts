@@ -3,6 +3,7 @@
  * database already, and then cannot simply begin again.
  */
 import { DeadlineExceededError } from '../../../../errors.ts'
+import { withoutSnapshotCheck } from '../../../../runtime/text/snapshot-check.ts'
 import { textLiteral } from '../../../resharding/rows/row-sql.ts'
 import type { Row } from '../../dialects.ts'
 import { advisoryKey, createPause } from '../../fenced-transaction.ts'
@@ -117,7 +118,8 @@ function createFence(
   const buckets = [...new Set(placed.map(({ bucket }) => bucket))].sort((a, b) => a - b)
   return {
     buckets,
-    lock(): Promise<readonly Row[]> {
+    /** @param mayHaveSnapshot the transaction has already run a statement in this database. */
+    lock(mayHaveSnapshot = false): Promise<readonly Row[]> {
       const earlier = [...transaction.progress.keys.values()].filter((one) => one.local === local)
       const guard = guardSettings(
         set,
@@ -126,7 +128,11 @@ function createFence(
         true,
       )
       local.hasGuard = guard.length > 0
-      return local.run(lockBucketsSql(shard, buckets, guard))
+      const text = lockBucketsSql(shard, buckets, guard)
+      const run = (sql: string) => local.run(sql)
+      return mayHaveSnapshot && shard.dialect.name === 'mysql'
+        ? withoutSnapshotCheck(text, { run, set: run })
+        : run(text)
     },
     async accept(rows: readonly Row[]): Promise<undefined> {
       const states = statesOf(rows)
@@ -174,7 +180,7 @@ const fenceOpen: Fence = async (transaction, router, shard, keys) => {
   }
   return local.asOwner(async () => {
     if (canUnlock) await local.defer('SAVEPOINT holdfast_fence')
-    const rows = await lock()
+    const rows = await lock(true)
     // The database holds them all, so this snapshot is older than their arrival.
     if (rows.length < buckets.length) throw movedError(transaction.context)
     const closed = findClosed(buckets, rows)
