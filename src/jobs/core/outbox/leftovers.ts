@@ -90,8 +90,12 @@ export function relayLeftovers(
     }
   }
 
-  runtime.tasks.spawn('job-outbox-leftovers', async () => {
-    while (!signal.aborted && (await poll()))
-      await sleep(runtime.timers, everyMs, { signal, background: true }).catch(() => {})
-  })
+  // Each poll is a task of its own, because a stopping node waits for its tasks before it aborts its signal.
+  function spawnPoll(): void {
+    runtime.tasks.spawn('job-outbox-leftovers', async () => {
+      if (!(await poll())) return
+      sleep(runtime.timers, everyMs, { signal, background: true }).then(spawnPoll, () => {})
+    })
+  }
+  spawnPoll()
 }

@@ -82,6 +82,13 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       await expect.poll(() => mail.find(id)).toMatchObject({ result: 'sent' })
     })
 
+    test('an idle worker stops without waiting for drainMs', async () => {
+      const node = nodeWith({ otherwise: drivers[engine](server.url) })
+      job(node, 'mail').consume(() => {})
+      await node.start()
+      await expect(node.stop({ drainMs: 3_600_000 })).resolves.toBeUndefined()
+    })
+
     test("a sender with two drivers of one engine is refused while the jobs' driver is down", async () => {
       const down = Object.assign(new URL(server.url), { port: await freePort() })
       const [database, otherwise] = [server.url, down.href].map((url) => drivers[engine](url))
