@@ -95,7 +95,7 @@ In each test, process A holds a lease, a fault is injected, and process B asks f
 | fault | what happens |
 | --- | --- |
 | kill, pause, partition | A gets SIGKILL or SIGSTOP, or all its traffic is dropped. \`ttlMs\` is ${ttlMs.holder}. |
-| restart | All servers get SIGKILL and restart with their files. This does not simulate a power cut. \`ttlMs\` is ${ttlMs.engine}. |
+| restart | All servers get SIGKILL and restart with their files. This does not simulate a power cut, or what Redis [can lose in a crash](redis.md#server-settings). \`ttlMs\` is ${ttlMs.engine}. |
 | failover | See [the deployments](#deployments). \`ttlMs\` is ${ttlMs.engine}. |
 
 | verdict | meaning |
