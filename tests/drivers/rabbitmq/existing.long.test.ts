@@ -95,11 +95,14 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
       const attempts: number[] = []
       queue(node, name).consume((_, { attempt, signal }) => {
         attempts.push(attempt)
+        // Like a crash, this leaves no time for an acknowledgement that is still due.
+        void proxy.close()
         return new Promise((_, reject) => signal.addEventListener('abort', reject))
       }, limits)
       await node.start()
-      await expect.poll(() => attempts, patience).toEqual([expected])
-      await proxy.close()
+      await expect.poll(() => attempts, patience).not.toEqual([])
+      await expect.poll(() => count(name), patience).not.toBe(0)
+      expect({ attempts, left: await count(name) }).toEqual({ attempts: [expected], left: 1 })
     }
     const { node } = open(options)
     const poison = queue(node, name)
@@ -108,6 +111,23 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     await untilDead(poison, 1)
     expect(await lettersOf(poison)).toMatchObject([{ id: 'p-1', payload: 'poison' }])
     expect(await count(name)).toBe(0)
+  })
+
+  test('crashes do not multiply the other messages in flight in a classic queue', async () => {
+    await plain().assertQueue('batch')
+    for (let index = 0; index < 5; index++) plain().sendToQueue('batch', json(index))
+    await plain().waitForConfirms()
+    for (const _ of [1, 2, 3]) {
+      const proxy = await cutter(urlOf('guest'))
+      const { node } = open({ existing: { batch: 'batch' } }, proxy.url)
+      const crashed = new Promise((resolve) => {
+        queue(node, 'batch').consume(() => resolve(proxy.close()), { concurrency: 10 })
+      })
+      await node.start()
+      await crashed
+      const state = () => plain().checkQueue('batch')
+      await expect.poll(state, patience).toMatchObject({ consumerCount: 0, messageCount: 5 })
+    }
   })
 
   test('equal messages without an id get different ids, which they keep', async () => {

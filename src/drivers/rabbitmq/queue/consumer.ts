@@ -56,6 +56,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   let waiting: PendingDelivery[] = []
   /** Those whose copy could not be stored at once. The server sends others in their place. */
   const held = new Set<PendingDelivery>()
+  /**
+   * Redeliveries that a copy is replacing. No handler starts meanwhile: a copy can arrive before its original is
+   * acknowledged, and a handler that crashed then would leave both in the queue.
+   */
+  const replacing = new Set<PendingDelivery>()
   let unfinished = 0
   const changed = notifier(timers)
   // Each held message listens to it.
@@ -80,6 +85,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
     hold(entry) {
       held.add(entry)
+      replacing.delete(entry)
       topUp()
     },
     redeliver(entry) {
@@ -96,9 +102,14 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     unfinished += 1
     // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
     const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
+    if (needsCopy) replacing.add(entry)
     if (over.aborted || needsCopy) void settle(entry, uncountedRetry)
-    else if (waiting.length > 0 || delivered.size >= inFlightMax) waiting.push(entry)
+    else if (waiting.length > 0 || !canDeliver()) waiting.push(entry)
     else deliver(entry)
+  }
+
+  function canDeliver(): boolean {
+    return delivered.size < inFlightMax && replacing.size === 0
   }
 
   function deliver(entry: PendingDelivery): void {
@@ -112,10 +123,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     unfinished -= 1
     options.addInFlight(-1)
     changed.notify()
-    if (held.delete(entry)) topUp()
+    if (held.delete(entry) || replacing.delete(entry)) topUp()
   }
 
   function lose(from: Subscription): void {
+    replacing.clear()
     for (const entry of waiting.filter((other) => other.from === from)) finish(entry)
     waiting = waiting.filter((other) => other.from !== from)
     for (const [receipt, entry] of delivered) {
@@ -131,7 +143,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     isTopUpDeferred = true
     timers.defer(() => {
       isTopUpDeferred = false
-      while (!over.aborted && waiting.length > 0 && delivered.size < inFlightMax) {
+      while (!over.aborted && waiting.length > 0 && canDeliver()) {
         deliver(waiting.shift() as PendingDelivery)
       }
       if (over.aborted || current === undefined) return
