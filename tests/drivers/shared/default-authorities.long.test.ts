@@ -1,12 +1,11 @@
 /** Node reads its default authorities at start-up, so each client runs in a process of its own. */
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createServer } from 'node:tls'
-import { promisify } from 'node:util'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { certificateAuthority } from '../../../src/testing/engines/index.ts'
 
@@ -25,11 +24,10 @@ const program = `
   const { name, url, tls } = JSON.parse(process.env.CASE)
   const driver = (await import('holdfast/drivers/' + name))[name](url, { tls })
   const node = holdfast({ namespace: 'shop', otherwise: sqlite(':memory:'), [name === 'kafka' ? 'logs' : 'leases']: driver })
-  setTimeout(() => process.exit(), 2_000)
-  await (name === 'kafka' ? topic(node, 'a').send(1) : lock(node, 'a', { ttlMs: 10_000 }).run('b', () => {})).catch(console.log)
-  process.exit()`
+  setInterval(() => {}, 1_000)
+  await (name === 'kafka' ? topic(node, 'a').send(1) : lock(node, 'a', { ttlMs: 10_000 }).run('b', () => {})).catch(() => {})`
 
-/** @returns for each request that a server received over TLS, whether its client was authenticated. */
+/** @returns for the request on the first connection, if TLS let it through, whether its client was authenticated. */
 async function requests(
   name: string,
   scheme: string,
@@ -44,17 +42,23 @@ async function requests(
   }
   const server = createServer(options, (socket) => {
     socket.on('error', () => {}) // the client reports it
+    socket.on('close', () => child.kill('SIGKILL'))
     socket.once('data', () => {
       seen.push(socket.authorized)
       socket.destroy()
     })
   })
+  server.on('tlsClientError', () => child.kill('SIGKILL'))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
   const url = `${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`
-  await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], {
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
     env: { ...process.env, ...env, CASE: JSON.stringify({ name, url, tls }) },
+    stdio: ['ignore', 'ignore', 'inherit'],
   })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const [, signal] = await once(child, 'exit')
+  expect(signal, 'the client connected').toBe('SIGKILL')
   return [...new Set(seen)]
 }
 
