@@ -95,6 +95,33 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
     await expect.poll(() => orders.stats(), patience).toMatchObject({ waiting: 0, dead: 0 })
   })
 
+  test.each([
+    ['a delayed message', 100, 1],
+    ['a retry that does not count', 0, 2],
+  ])('a handler that crashes at once does not duplicate %s', async (_, delayMs, crashAt) => {
+    const server = await started()
+    const proxy = await cutter(server.url)
+    const store = await queuesAt(server.url)
+    await store.publish('orders', { id: 'poison', body: '', delayMs })
+    const crashing = await queuesAt(proxy.url)
+    await new Promise((resolve) => {
+      let deliveries = 0
+      const source = crashing.receive(
+        'orders',
+        { inFlightMax: 2, ttlMs: 2_000 },
+        {
+          delivered({ receipt }) {
+            if (++deliveries === crashAt) resolve(proxy.close())
+            else void source.settle(receipt, { outcome: 'retry', delayMs: 0, counts: false })
+          },
+          lost() {},
+        },
+      )
+    })
+    const stored = ({ ready, delayed, inFlight }) => ready + delayed + inFlight
+    await expect.poll(() => store.stats('orders').then(stored)).toBe(1)
+  })
+
   test('QU-5: neither a lower limit nor a full store drops a message, and the error says why', async () => {
     const store = await queuesAt((await started({ jetstream: { max_file_store: 1_000_000 } })).url)
     let stored = 0

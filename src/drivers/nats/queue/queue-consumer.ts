@@ -55,6 +55,11 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
   )
   /** Receipts that the receiver has not seen. */
   const unseen = new Set<string>()
+  /**
+   * By message id, the settlements that store a copy. The copy can arrive before its original is acknowledged, and a handler
+   * that crashed then would leave both in the queue.
+   */
+  const replacing = new Map<string, Promise<unknown>>()
   let mover: StreamConsumer | undefined
   let isStopping = false
   let hasManaged = external === undefined
@@ -120,12 +125,37 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
       otherwiseInMs: Math.max(delayMs, redeliveryMinMs),
     }
   }
-  const settle: Inflow['settle'] = (receipt, settlement) =>
-    consumer.end(receipt, (pulled) => toAckAction(pulled, settlement))
+
+  function trackReplacement<T>(original: PulledMessage, settling: Promise<T>): Promise<T> {
+    const { id } = decode(original).message
+    replacing.set(id, settling)
+    return settling.finally(() => replacing.get(id) === settling && replacing.delete(id))
+  }
+
+  const settle: Inflow['settle'] = (receipt, settlement) => {
+    let original: PulledMessage | undefined
+    const settling = consumer.end(receipt, (pulled) => {
+      const action = toAckAction(pulled, settlement)
+      if ('copy' in action) original = pulled
+      return action
+    })
+    return original === undefined ? settling : trackReplacement(original, settling)
+  }
 
   function deliver(receipt: string, pulled: PulledMessage): void {
     const { message, attempts, publishedAtMs } = decode(pulled)
     receiver.delivered({ message, receipt, attempt: attempts + pulled.deliveries, publishedAtMs })
+  }
+
+  async function deliverAfter(
+    settling: Promise<unknown>,
+    receipt: string,
+    pulled: PulledMessage,
+  ): Promise<void> {
+    unseen.add(receipt)
+    await settling
+    if (unseen.delete(receipt) && !isStopping) deliver(receipt, pulled)
+    else await settle(receipt, uncountedRetry)
   }
 
   /** A crash during the last delivery would strand the message, so a copy is handled instead. */
@@ -159,7 +189,7 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
       runtime,
       stream: managed.delayed,
       prepare: async () => ({ main: await managedSource(managed.delayed, moverOptions.ttlMs) }),
-      delivered: (receipt) => void moving.end(receipt, move),
+      delivered: (receipt, pulled) => void trackReplacement(pulled, moving.end(receipt, move)),
       lost() {},
     })
     return moving
@@ -172,10 +202,12 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
     stream,
     prepare,
     delivered(receipt, pulled, isWanted) {
+      const replacement = replacing.size > 0 && replacing.get(decode(pulled).message.id)
       if (!isWanted) void settle(receipt, uncountedRetry)
       // In our own stream with `max_deliver: 1`, the copy would be at its last delivery too.
       else if (isLastDelivery(pulled) && (isExternal(pulled) || pulled.deliveries > 1))
-        void rescue(receipt, pulled)
+        void trackReplacement(pulled, rescue(receipt, pulled))
+      else if (replacement) void deliverAfter(replacement, receipt, pulled)
       else deliver(receipt, pulled)
     },
     lost(receipt) {
