@@ -206,8 +206,8 @@ export function orderEdits(plan: Plan, unions: Unions, values: readonly unknown[
   return edits
 }
 
-/** The SELECT keyword, unless the user has put a hint after it. */
-const selectKeyword = /^[\s(]*select(?!\s*\/\*\+)/i
+/** The text up to the SELECT keyword, and the start of the user's hints if any follow. */
+const selectKeyword = /^(?:[\s(]|(?:--|#)[^\n]*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*select(\s*\/\*\+)?/i
 
 /**
  * MySQL can repeat or invent rows if it turns a subquery inside an outer join into a semijoin (its bugs 105637, 112911 and 113059).
@@ -224,9 +224,10 @@ export function semijoinHints({ statement: { tree, text } }: Plan): Edit[] {
     .flatMap((operand) => {
       if (operand.kind !== 'subquery' || operand.query.kind !== 'select') return []
       const start = operand.query.with?.end ?? operand.query.start
-      const [keyword] = selectKeyword.exec(text.slice(start)) ?? []
+      const [keyword, hasHints] = selectKeyword.exec(text.slice(start)) ?? []
       if (keyword === undefined) return []
       const at = start + keyword.length
-      return { start: at, end: at, text: ' /*+ NO_SEMIJOIN() */ ' }
+      // MySQL reads one comment of hints, and obeys the first of those that conflict.
+      return { start: at, end: at, text: hasHints ? ' NO_SEMIJOIN() ' : ' /*+ NO_SEMIJOIN() */ ' }
     })
 }
