@@ -108,4 +108,23 @@ export function postgresSqlCases(fixture: PoolFixture): void {
     await same("INSERT INTO cards VALUES (8, '2024-01-03') ON CONFLICT DO NOTHING")
     await same('SELECT id, c.* FROM users LEFT JOIN cards c ON user_id = id ORDER BY id')
   })
+
+  it('asks for a retry of a broadcast if another has committed since its snapshot', async () => {
+    const { pool, real, withConnection } = await fixture.open()
+    await withConnection(pool, async (open) => {
+      const write = () => open.query('UPDATE products SET price = 8 WHERE id = 1')
+      await open.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
+      await open.query('SELECT count(*) FROM orders')
+      await pool.query('UPDATE products SET price = 7 WHERE id = 2')
+      await expect(write()).rejects.toMatchObject({ code: '40001' })
+      await open.query('ROLLBACK')
+      await open.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
+      await write()
+      await open.query('COMMIT')
+    })
+    for (const database of [real.a, real.b]) {
+      const { rows } = await database.query('SELECT price::int FROM products ORDER BY id LIMIT 2')
+      expect(rows).toEqual([{ price: 8 }, { price: 7 }])
+    }
+  })
 }
