@@ -16,6 +16,9 @@
 export interface RateStore {
   readonly capabilities: RateCapabilities
 
+  /** Creates the tables that the first call would otherwise create within its time limit. */
+  prepare?(): Promise<void>
+
   /**
    * Consumes from all these limits, or from none. Calls in one tick of the event loop are batched.
    * @param requests 1 to 20, with different keys.

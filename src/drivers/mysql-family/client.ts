@@ -77,6 +77,8 @@ export interface MysqlConnection extends MysqlStatements {
   readonly connections: CheckedConnections
   /** Reads the server's settings once, and reports those that are unsafe. */
   settings(): Promise<ServerSettings>
+  /** Brings the schema up to date, as the first statement would. */
+  prepare(): Promise<void>
   /**
    * Registers a schema that only some services need. The returned function runs `prepare` once, and it is rerun if tables
    * disappear.
@@ -200,6 +202,7 @@ export function createMysqlConnection(
       context?.observer.event('storeBatchRefused', { driver, error }),
     ),
     outages,
+    prepare: async () => void (await ensureReady()),
     prepareLater: (step) =>
       openOnce(async () => {
         await step(await ensureReady())

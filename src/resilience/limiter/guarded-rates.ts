@@ -64,7 +64,11 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   let failure: { readonly end: 'away' | 'overloaded'; retryAtMs: number } | undefined
 
   async function open(): Promise<RateStore> {
-    store ??= await openTimeout.execute(() => node.port('rates'))
+    store ??= await openTimeout.execute(async () => {
+      const opened = await node.port('rates')
+      await opened.prepare?.().catch(() => {}) // the first call repeats it, and reports the failure
+      return opened
+    })
     return store
   }
 

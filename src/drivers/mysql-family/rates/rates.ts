@@ -61,5 +61,5 @@ export function mysqlRates(
       return lastResults(requests, (index) => results[index])
     }),
   }
-  return rateStore(engine, timers)
+  return { ...rateStore(engine, timers), prepare: connection.prepare }
 }

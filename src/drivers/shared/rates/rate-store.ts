@@ -30,7 +30,10 @@ export interface RateTakeResult {
 
 const batchMax = 100
 
-export function rateStore(engine: RateEngine, timers: Timers): Required<RateStore> {
+export function rateStore(
+  engine: RateEngine,
+  timers: Timers,
+): Required<Omit<RateStore, 'prepare'>> {
   const take = createBatcher<readonly RateAsk[], RateAnswer>({
     defer: timers.defer,
     sizeMax: batchMax,
