@@ -46,8 +46,10 @@ const onlyInTrials = [
  */
 const inVirtualTime = {
   isolate: false,
-  // `test:long` runs these at the lowest priority.
+  // `test:long` runs these at the lowest priority, so a test must not set a timeout of its own.
   testTimeout: process.env.HOLDFAST_LONG_SEED ? 3_600_000 : 300_000,
+  hookTimeout: 300_000,
+  expect: { poll: { timeout: 30_000 } },
   setupFiles,
 }
 
@@ -127,7 +129,7 @@ const config: ViteUserConfig = defineConfig({
           exclude: [withRealTime, ...elsewhere],
           env: { HOLDFAST_TRIALS: 'long' },
           ...inVirtualTime,
-          testTimeout: 1_800_000,
+          testTimeout: 3_600_000,
         },
       },
       {

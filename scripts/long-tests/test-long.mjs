@@ -87,7 +87,11 @@ delete process.env.HOLDFAST_SOAK_MINUTES
 
 const stepsOf = {
   simulations: () =>
-    stepsFor(['trials'], vitest('run', '--project=trials', '--maxWorkers=1'), dirname),
+    // Unlike `--maxWorkers`, the variable overrides a project's own value.
+    stepsFor(['trials'], vitest('run', '--project=trials'), dirname).map((step) => [
+      ...step,
+      { VITEST_MAX_WORKERS: '1' },
+    ]),
   seeds: () => [
     ...Object.entries(seedsOf).map(([name, seeds]) => [
       `${name} from seed ${seed}`,

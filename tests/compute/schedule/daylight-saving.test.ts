@@ -102,7 +102,7 @@ it('due times across daylight saving equal those of a clock that is watched', ()
     },
   )
   fc.assert(property, { seed: 25, numRuns: 200 })
-}, 30_000)
+})
 
 it('a transition months ahead counts as one tomorrow does', () => {
   const next = (cron) => new Date(dueTimes(cron, 'Europe/Berlin', 0).next(Date.parse('2031-01-01')))

@@ -11,7 +11,8 @@ import {
 } from '../../scenarios/lock/lock.sim.ts'
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 
-const simulationTest = simulationTestWith(it)
+// The project's timeout allows for a low priority.
+const simulationTest = simulationTestWith((name, _, body) => it(name, body))
 const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
 const options = { faults, durationMs: 3_000, livenessMs: 60_000 }
 

@@ -3,7 +3,8 @@ import { simulationTestWith } from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import { options, shopTrial } from '../../../examples/shop/simulation/scenario.ts'
 
-const simulationTest = simulationTestWith(it)
+// The project's timeout allows for a low priority.
+const simulationTest = simulationTestWith((name, _, body) => it(name, body))
 const isLong = env.HOLDFAST_TRIALS === 'long'
 /** Each on seeds of its own: the same seed would strike the same blows. */
 const some = { seeds: isLong ? 8 : 4, countingMin: 1 }

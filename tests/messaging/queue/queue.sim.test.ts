@@ -43,11 +43,11 @@ describe('mutants are found', () => {
   it('the acknowledgement before the effect', async () => {
     const { failures } = await found({ ackFirst: true })
     expect(['no-loss', 'order', 'no-progress', 'silent-loss']).toContain(failures[0]?.name)
-  }, 180_000)
+  })
 
   it('the effect without its note', async () => {
     expect((await found({ noNote: true })).failures[0]?.name).toMatch(/once|order/)
-  }, 180_000)
+  })
 
   it('a store that ends what it delivers: at most once instead of at least once', async () => {
     const breakStore = (store: QueueStore): QueueStore => ({
@@ -65,7 +65,7 @@ describe('mutants are found', () => {
     })
     const { failures } = await found({ breakStore })
     expect(['no-loss', 'order', 'no-progress', 'silent-loss']).toContain(failures[0]?.name)
-  }, 180_000)
+  })
 
   it('a store that cuts delays short', async () => {
     const breakStore = (store: QueueStore): QueueStore => ({
@@ -79,7 +79,7 @@ describe('mutants are found', () => {
       scenario,
     )
     expect(report.failures[0]?.name).toBe('early')
-  }, 180_000)
+  })
 
   it('a store that forgets a settlement', async () => {
     const breakStore = (store: QueueStore): QueueStore => ({
@@ -96,5 +96,5 @@ describe('mutants are found', () => {
       },
     })
     expect((await found({ breakStore })).failures[0]?.name).toBe('doubled')
-  }, 180_000)
+  })
 })

@@ -52,11 +52,11 @@ describe('mutants are found', () => {
 
   it('a handler that returns before its effect', async () => {
     expect(await found({ returnsFirst: true })).toBe('ahead')
-  }, 180_000)
+  })
 
   it('an effect without its note', async () => {
     expect(await found({ noNote: true })).toMatch(/once|order/)
-  }, 180_000)
+  })
 
   it('a store that commits what it has only shown', async () => {
     const breakStore = brokenParts((part) => ({
@@ -67,7 +67,7 @@ describe('mutants are found', () => {
       },
     }))
     expect(await found({ breakStore })).toMatch(/no-loss|order|no-progress/)
-  }, 180_000)
+  })
 
   it('a store that passes an entry over', async () => {
     const breakStore = brokenParts((part) => ({
@@ -77,5 +77,5 @@ describe('mutants are found', () => {
       },
     }))
     expect(await found({ breakStore })).toMatch(/no-loss|order|no-progress/)
-  }, 180_000)
+  })
 })

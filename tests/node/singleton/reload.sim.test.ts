@@ -316,7 +316,6 @@ function countTimers(base: Runtime): { runtime: Runtime; pending: Set<unknown> }
 
 it(
   'after a hundred reloads the first handles run the last code, and no timer is left over',
-  { timeout: 120_000 },
   withNode(async ({ node: other, another }) => {
     const { runtime, pending } = countTimers(other.runtime)
     const log: string[] = []

@@ -13,7 +13,7 @@ const seeds = seedBudget({ short: 4, long: 25 })
 const options = { faults: 'all', durationMs: storeFaultsMs, livenessMs: 300_000, seeds } as const
 const snapshots = mvcc({ isolation: 'snapshot' })
 
-describe('the transactional store under faults', { timeout: 60_000 + seeds * 1_000 }, () => {
+describe('the transactional store under faults', () => {
   for (const control of [twoPhaseLocking(), timestampOrdering(), optimistic(), mvcc()]) {
     it(`IS-5: strictly serializable with ${control.control}`, async () => {
       const report = await simulate(options, storeScenario(control))
