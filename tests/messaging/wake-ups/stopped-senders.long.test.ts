@@ -40,7 +40,7 @@ const cases = {
 engineSuiteWith(describe, { controlled: true })(['postgres', 'redis'], 'stopped senders', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-wake-ups-'))
   const servers = []
-  const places = { sqlite: { url: join(folder, 'shop.db') } }
+  const places = {}
   let count = 0
   beforeAll(async () => {
     for (const slots of ['0', '5'])
@@ -58,7 +58,14 @@ engineSuiteWith(describe, { controlled: true })(['postgres', 'redis'], 'stopped 
 
   for (const [place, all] of Object.entries(cases)) {
     it.each(all)(`${place}: %j`, { timeout: 30_000 }, async (sending) => {
-      const given = { namespace: `n${++count}`, ...places[place], ...sending }
+      const namespace = `n${++count}`
+      // In a shared file, the sender could freeze with the write lock while it deletes the address of a killed process.
+      const given = {
+        namespace,
+        url: join(folder, `${namespace}.db`),
+        ...places[place],
+        ...sending,
+      }
       const node = await openNode(given)
       onTestFinished(() => node.stop())
       let handledAtMs: number | undefined

@@ -230,6 +230,17 @@ describe('hints', () => {
     expect(heard).toEqual(['one', 'two', 'two'])
   })
 
+  it('leave no address behind when the file is closed', async () => {
+    const statements = [{ sql: 'SELECT address FROM holdfast_peer' }]
+    const peers = async (file: SqlFile) =>
+      (await file.run({ mode: 'read', statements })).results[0]?.rows
+    const file = await open()
+    await new Promise<void>((resolve) => file.listen('a', resolve))
+    expect(await peers(file)).toHaveLength(1)
+    await file.close()
+    expect(await peers(await open())).toEqual([])
+  })
+
   it('of a batch that was refused wake nobody', async () => {
     const file = await open()
     let heard = 0

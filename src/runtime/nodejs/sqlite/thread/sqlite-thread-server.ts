@@ -34,6 +34,8 @@ export function sqliteThreadServer(
   let topics: ReadonlySet<string> = new Set()
   /** The most migrations that any handle of this process knows. Another process may apply more at any time. */
   let migrationsKnown = 0
+  /** Once set, commits no longer register this process, which would undo its removal. */
+  let isClosing = false
   const peers = notificationPeers(bootId, process.pid)
   const wal = walCheckpointer(path, () => requireOpen(queue, path).database)
 
@@ -108,7 +110,8 @@ export function sqliteThreadServer(
         return fresh
       },
       afterBegin: (current) => void readVersion(current, path, migrationsKnown),
-      beforeCommit: (current, hasTopics) => peers.addresses(current, sockets.address, hasTopics),
+      beforeCommit: (current, hasTopics) =>
+        peers.addresses(current, isClosing ? undefined : sockets.address, hasTopics),
       notify: (addresses, changed) => sockets.send(addresses, changed),
       onCommit: wal.onCommit,
     })
@@ -133,6 +136,7 @@ export function sqliteThreadServer(
 
   async function close(id: number): Promise<void> {
     await opening?.catch(() => {})
+    isClosing = true
     if (sockets.address !== undefined) updatePeers(peers.removal(sockets.address), deregisterBusyMs)
     await queue?.drained()
     sockets.close()
