@@ -6,26 +6,42 @@ import { callsOn, texts } from './sample.ts'
 import { pagesOf, type Side, serverOf } from './sides.ts'
 
 const count = Number(process.env.HOLDFAST_MOVED_JOBS ?? 1_000_000)
+const itemCount = 1 + count + count / 10
 const median = (values: number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-/** @returns the number of items. */
-async function timedCopy(title: string, source: Side, target: Side): Promise<number> {
-  const [readMs, writeMs] = [[], []] as number[][]
-  let [state, items, heapBytesMax, sinceMs] = [undefined, 0, 0, performance.now()]
+/** Copies a page for each step, and yields its size and times. */
+async function* copyPages(source: Side, target: Side) {
+  let [state, sinceMs] = [undefined, performance.now()]
   for await (const page of pagesOf(source, 'mail')) {
     const readAtMs = performance.now()
     state = await target.jobs.write('mail', page, state)
-    readMs.push(readAtMs - sinceMs)
+    yield { items: page.length, read: readAtMs - sinceMs, write: performance.now() - readAtMs }
     sinceMs = performance.now()
-    writeMs.push(sinceMs - readAtMs)
-    items += page.length
-    heapBytesMax = Math.max(heapBytesMax, process.memoryUsage().heapUsed)
   }
-  for (const [verb, times] of Object.entries({ read: readMs, write: writeMs })) {
-    const [first, last] = [median(times.slice(0, 50)), median(times.slice(-50))]
-    const seconds = times.reduce((sum, ms) => sum + ms) / 1_000
+}
+
+/**
+ * The last pages alternate with the first pages of a second copy, so that both meet the same load on the machine.
+ * @returns the number of items.
+ */
+async function timedCopy(title: string, source: Side, target: Side, spare: Side): Promise<number> {
+  const secondCopy = copyPages(source, spare)
+  const [firstPages, lastPages] = [[], []]
+  let [items, heapBytesMax] = [0, 0]
+  for await (const page of copyPages(source, target)) {
+    items += page.items
+    heapBytesMax = Math.max(heapBytesMax, process.memoryUsage().heapUsed)
+    if (items < 0.95 * itemCount) continue
+    lastPages.push(page)
+    firstPages.push((await secondCopy.next()).value)
+  }
+  await secondCopy.return()
+  for (const verb of ['read', 'write']) {
+    const [first, last] = [firstPages, lastPages].map((pages) =>
+      median(pages.map((page) => page[verb])),
+    )
     process.stdout.write(
-      `${title}: ${verb} ${seconds.toFixed(1)} s; a page ${first.toFixed(0)} ms at first, ${last.toFixed(0)} ms at last; heap ${heapBytesMax >> 20} MB\n`,
+      `${title}: ${verb} a page ${first.toFixed(0)} ms at first, ${last.toFixed(0)} ms at last; heap ${heapBytesMax >> 20} MB\n`,
     )
     expect.soft(Math.max(first, last) / Math.min(first, last)).toBeLessThan(5)
   }
@@ -38,7 +54,7 @@ for (const [from, to] of [
   ['postgres', 'sqlite'],
 ]) {
   engineSuiteWith(describe)('postgres', `a million jobs from ${from} to ${to}`, () => {
-    const [first, second] = [serverOf(from), serverOf(to)]
+    const [first, second, spare] = [serverOf(from), serverOf(to), serverOf(to)]
 
     test('move in flat memory, and the last page costs about what the first does', async () => {
       const [source, target] = [await first.side(), await second.side()]
@@ -55,7 +71,9 @@ for (const [from, to] of [
           })),
         )
       }
-      expect(await timedCopy(`${from} to ${to}`, source, target)).toBe(1 + count + count / 10)
+      expect(await timedCopy(`${from} to ${to}`, source, target, await spare.side())).toBe(
+        itemCount,
+      )
       expect((await target.store.counts('mail')).statuses).toEqual({ waiting: count })
       expect(await callsOn(target.store, 'mail').take(1_000)).toEqual(oldest)
     }, 1_800_000)
