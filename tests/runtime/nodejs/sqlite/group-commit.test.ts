@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import {
   type GroupCommit,
   groupCommit,
@@ -46,6 +46,8 @@ function open(): SyncDatabase {
 }
 
 beforeEach(() => {
+  // A group also ends after some time, so a pause of the process would split it.
+  vi.useFakeTimers({ toFake: ['hrtime'] })
   folder = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   planted = undefined
   opened = 0
@@ -61,6 +63,7 @@ beforeEach(() => {
   })
 })
 afterEach(() => {
+  vi.useRealTimers()
   queue.database.close()
   rmSync(folder, { recursive: true })
 })
@@ -114,6 +117,13 @@ describe('what waits together', () => {
     await Promise.all(Array.from({ length: 2_000 }, (_, value) => insert(value)))
     expect(commits).toBeGreaterThanOrEqual(4) // fewer would be a longer hold of the lock
     expect(commits).toBeLessThan(200)
+  })
+
+  it('is split when it holds the lock for too long', async () => {
+    const slow = vi.spyOn(process.hrtime, 'bigint')
+    slow.mockImplementation(() => BigInt(slow.mock.calls.length) * 100_000_000n)
+    await Promise.all([insert(1), insert(2), insert(3)])
+    expect(commits).toBe(3)
   })
 
   it('is drained when all of it has been answered', async () => {
