@@ -66,7 +66,11 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   async function open(): Promise<RateStore> {
     store ??= await openTimeout.execute(async () => {
       const opened = await node.port('rates')
-      await opened.prepare?.().catch(() => {}) // the first call repeats it, and reports the failure
+      await opened.prepare?.().catch((error: unknown) => {
+        if (outcomeOf(error) !== 'invalid') throw error
+        // A wrong password or a missing privilege fails each call, but not the start of the node.
+        health.failed(error)
+      })
       return opened
     })
     return store
