@@ -130,6 +130,30 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     }
   })
 
+  test('a handler that crashes at once does not duplicate a retry that does not count', async () => {
+    await plain().assertQueue('released')
+    plain().sendToQueue('released', json(1))
+    await plain().waitForConfirms()
+    const proxy = await cutter(urlOf('guest'))
+    const store = await open({ existing: { released: 'released' } }, proxy.url).node.port('queues')
+    await new Promise((resolve) => {
+      let deliveries = 0
+      const source = store.receive(
+        'released',
+        { inFlightMax: 2, ttlMs: 30_000 },
+        {
+          delivered({ receipt }) {
+            if (++deliveries === 2) resolve(proxy.close())
+            else void source.settle(receipt, { outcome: 'retry', delayMs: 0, counts: false })
+          },
+          lost() {},
+        },
+      )
+    })
+    const state = () => plain().checkQueue('released')
+    await expect.poll(state).toMatchObject({ consumerCount: 0, messageCount: 1 })
+  })
+
   test('equal messages without an id get different ids, which they keep', async () => {
     const { node } = open()
     const ids: string[] = []

@@ -8,6 +8,7 @@ import type {
   QueueCapabilities,
   ReceiveOptions,
   Receiver,
+  Settlement,
 } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
@@ -45,6 +46,9 @@ export interface Consumer extends Inflow {
 const heldMax = 100
 const uncountedRetry = { outcome: 'retry', delayMs: 0, counts: false } as const
 
+const isUncountedRetry = (how: Settlement): boolean =>
+  how.outcome === 'retry' && how.delayMs === 0 && how.counts === false
+
 export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   requireReceive(options, options.capabilities)
   const { runtime, inFlightMax, receiver, closed, queue } = options
@@ -57,7 +61,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   /** Those whose copy could not be stored at once. The server sends others in their place. */
   const held = new Set<PendingDelivery>()
   /**
-   * Redeliveries that a copy is replacing. No handler starts meanwhile: a copy can arrive before its original is
+   * Messages that a copy without a delay is replacing. No handler starts meanwhile: a copy can arrive before its original is
    * acknowledged, and a handler that crashed then would leave both in the queue.
    */
   const replacing = new Set<PendingDelivery>()
@@ -123,7 +127,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     unfinished -= 1
     options.addInFlight(-1)
     changed.notify()
-    if (held.delete(entry) || replacing.delete(entry)) topUp()
+    if (held.delete(entry)) topUp()
+    if (replacing.delete(entry)) topUp()
   }
 
   function lose(from: Subscription): void {
@@ -204,6 +209,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       const entry = delivered.get(receipt)
       if (entry === undefined) return 'lost'
       delivered.delete(receipt)
+      if (isUncountedRetry(settlement)) replacing.add(entry)
       if (waiting.length > 0 || entry.from !== current) topUp()
       return settle(entry, settlement)
     },
