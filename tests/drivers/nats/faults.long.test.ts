@@ -1,4 +1,5 @@
 /** NATS under faults: pauses, a leader that dies, a full store, refused users, and what other programs do to streams. */
+import { jetstreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { nats } from '../../../src/drivers/nats/driver.ts'
@@ -96,13 +97,18 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
   })
 
   test.each([
-    ['a delayed message', 100, 1],
-    ['a retry that does not count', 0, 2],
-  ])('a handler that crashes at once does not duplicate %s', async (_, delayMs, crashAt) => {
+    ['a delayed message', { delayMs: 100, crashAt: 1 }],
+    ['a retry that does not count', { counts: false }],
+    ['a last permitted delivery', { max_deliver: 2 }],
+  ])('a handler that crashes at once does not duplicate %s', async (_, options) => {
+    const { delayMs = 0, crashAt = 2, counts = true, max_deliver = -1 } = options
     const server = await started()
     const proxy = await cutter(server.url)
     const store = await queuesAt(server.url)
     await store.publish('orders', { id: 'poison', body: '', delayMs })
+    const { consumers, streams } = await jetstreamManager(await natsConnection(server.url))
+    const ready = 'holdfast__test__orders__ready'
+    await consumers.add(ready, { durable_name: 'holdfast', ack_policy: 'explicit', max_deliver })
     const crashing = await queuesAt(proxy.url)
     await new Promise((resolve) => {
       let deliveries = 0
@@ -112,14 +118,15 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
         {
           delivered({ receipt }) {
             if (++deliveries === crashAt) resolve(proxy.close())
-            else void source.settle(receipt, { outcome: 'retry', delayMs: 0, counts: false })
+            else void source.settle(receipt, { outcome: 'retry', delayMs: 0, counts })
           },
           lost() {},
         },
       )
     })
-    const stored = ({ ready, delayed, inFlight }) => ready + delayed + inFlight
-    await expect.poll(() => store.stats('orders').then(stored)).toBe(1)
+    const stored = async () =>
+      (await streams.list().next()).reduce((sum, { state }) => sum + state.messages, 0)
+    await expect.poll(stored).toBe(1)
   })
 
   test('QU-5: neither a lower limit nor a full store drops a message, and the error says why', async () => {
