@@ -5,6 +5,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { AddResult, JobBatchStore, Locked, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
+import { deleteJob, type Undo } from '../../shared/jobs/own-database.ts'
 import type { MysqlStatements } from '../client.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
 import { outcomesVariable } from './sql.ts'
@@ -70,7 +71,7 @@ export interface TransactionalAdd {
   /** Letters and digits, unique to this call. */
   readonly token: string
   /** Fails unless the value of `locationColumn` is that of the jobs' database. */
-  requireOwn(location: unknown): TransactionPart<void>
+  requireOwn(location: unknown, undo: Undo | undefined): TransactionPart<void>
   /** Reads the committed job with that id, on another connection. */
   readCommitted(id: string): Promise<StoredJob | undefined>
 }
@@ -166,8 +167,20 @@ function* callAddIn(
   const outcome = rows[0]?.outcome
   if (outcome != null)
     yield { text: `set ${outcomesVariable} = json_remove(${outcomes}, ?)`, values: [path] }
-  yield* requireOwn(rows[0]?.location)
-  return String(outcome ?? 'added').split(' ')
+  const result = String(outcome ?? 'added').split(' ')
+  const undo = result[0] === 'added' ? () => undoAdd(scope, job) : undefined
+  yield* requireOwn(rows[0]?.location, undo)
+  return result
+}
+
+/** The row of a unique or debounce key may outlive its job. */
+function* undoAdd(scope: string, { id, tags }: NewJob): TransactionPart<void> {
+  if (tags !== undefined) {
+    const text = `delete tag from holdfast_job as job straight_join holdfast_job_tag as tag force index (primary)
+      on tag.job = job.seq where job.scope = ? and job.id = ?`
+    yield { text, values: [scope, id] }
+  }
+  yield* deleteJob(scope, id)
 }
 
 /**

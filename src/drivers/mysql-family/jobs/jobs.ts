@@ -181,7 +181,7 @@ export function mysqlJobs(
         job,
         digestsOf,
         token: runtime.random.id('job-mark'),
-        requireOwn: (location) => ownDatabase.require(location, name),
+        requireOwn: (location, undo) => ownDatabase.require(location, name, undo),
         readCommitted: async (id) => (await get(name, [id]))[0],
       }),
     notify: (name) => notify(name, 'ready'),

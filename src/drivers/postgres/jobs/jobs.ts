@@ -27,7 +27,7 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
-import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
+import { createOwnDatabase, deleteJob } from '../../shared/jobs/own-database.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
@@ -300,13 +300,15 @@ export function postgresJobs(
       const { rows } = yield notifier.sender.isBusy
         ? { text: ADD_IN, values: [jobsJson] }
         : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }
-      yield* ownDatabase.require(rows[0]?.location, name)
+      const result = parseAddResults(jobs, rows[0]?.result)[0] as AddResult
+      const undo = result.outcome === 'added' ? () => deleteJob(getScope(name), job.id) : undefined
+      yield* ownDatabase.require(rows[0]?.location, name, undo)
       if (rows[0]?.notified != null) notifier.sender.recordCall()
       else {
         const sending = notifier.sender.ensureAfter(String(rows[0]?.transaction), payload)
         if (sending !== undefined) waitFor?.(sending)
       }
-      return parseAddResults(jobs, rows[0]?.result)[0] as AddResult
+      return result
     },
     get: async (name, ids, includesExpired = false) =>
       (await query(GET, [getScope(name), ids, includesExpired])).map(toStoredJob),

@@ -13,8 +13,18 @@ import type { TransactionPart } from '../../../ports/transaction.ts'
 export interface OwnDatabase {
   /** Records the location of the store's own connection. */
   remember(location: unknown): void
-  /** @throws {ConfigurationError} */
-  require(location: unknown, name: string): TransactionPart<void>
+  /**
+   * The check follows the insert, to save a round trip.
+   * @param undo runs before a refusal, because the caller may still commit.
+   * @throws {ConfigurationError}
+   */
+  require(location: unknown, name: string, undo: Undo | undefined): TransactionPart<void>
+}
+
+export type Undo = () => TransactionPart<void>
+
+export function* deleteJob(scope: string, id: string): TransactionPart<void> {
+  yield { text: 'DELETE FROM holdfast_job WHERE scope = ? AND id = ?', values: [scope, id] }
 }
 
 const locationsMax = 1_000
@@ -28,13 +38,14 @@ export function createOwnDatabase(
   const verified = new Set<string>()
   return {
     remember: (location) => void own.add(String(location)),
-    *require(location, name) {
+    *require(location, name, undo) {
       if (own.has(String(location)) || verified.has(String(location))) return
       const { rows } = yield {
         text: 'SELECT 1 AS found FROM holdfast_job_name WHERE namespace = ? AND name = ?',
         values: [namespace, name],
       }
       if (rows.length === 0) {
+        if (undo !== undefined) yield* undo()
         // The tables may have been emptied.
         declare?.(name).catch((error: unknown) => {
           observer?.event('taskFailed', { task: `declaring "${name}" again`, error })

@@ -22,7 +22,7 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
-import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
+import { createOwnDatabase, deleteJob } from '../../shared/jobs/own-database.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { withPause } from '../../shared/jobs/timed-pause.ts'
@@ -168,7 +168,8 @@ export function sqliteJobs(
     *addIn(name, job) {
       const result = yield* addInTransaction(scope(name), job, readClock().wallMs)
       const { rows } = yield { text: LOCATION, values: [] }
-      yield* ownDatabase.require(rows[0]?.file, name)
+      const undo = result.outcome === 'added' ? () => deleteJob(scope(name), job.id) : undefined
+      yield* ownDatabase.require(rows[0]?.file, name, undo)
       return result
     },
     notify(name) {

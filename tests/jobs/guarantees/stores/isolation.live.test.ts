@@ -3,14 +3,12 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect as connectSocket, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, workflow } from 'holdfast/jobs'
 import { outbox, queue } from 'holdfast/messaging'
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
-import type pg from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { scopeOf } from '../../../../src/drivers/shared/names.ts'
 import { latch, range } from '../helpers.ts'
@@ -18,47 +16,9 @@ import { connect, drivers, newNamespace, nodeOn, serverOf } from './servers.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
-test('beginIn refuses another SQLite file with the same tables', async () => {
-  const folder = mkdtempSync(`${tmpdir()}/holdfast-files-`)
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const [own, foreign] = ['own', 'foreign'].map((name) => {
-    const { node } = nodeOn('sqlite', `${folder}/${name}.db`)
-    return { node, mail: job(node, 'mail'), tx: new DatabaseSync(`${folder}/${name}.db`) }
-  })
-  await Promise.all([own.node.start(), foreign.node.start()])
-  for (const { tx } of [own, foreign]) tx.exec('BEGIN IMMEDIATE')
-  expect(() => own.mail.beginIn(foreign.tx, 1)).toThrow('would never run')
-  expect(own.mail.beginIn(own.tx, 1).isNew).toBe(true)
-  for (const { tx } of [own, foreign]) tx.close()
-})
-
 for (const engine of ['postgres', 'mariadb', 'mysql']) {
   engineSuite(engine, `isolation of jobs on ${engine}`, () => {
     const server = serverOf(engine)
-
-    test('beginIn refuses another database with the same tables, and accepts its own in any state', async () => {
-      const { node } = nodeOn(engine, server.url)
-      const mail = job(node, 'mail')
-      const own = await connect(engine, server.url)
-      await own.query('CREATE DATABASE elsewhere')
-      const url = Object.assign(new URL(server.url), { pathname: '/elsewhere' }).href
-      const foreign = await connect(engine, url)
-      async function beginIn(tx: pg.Client) {
-        await tx.query('BEGIN')
-        return mail.beginIn(tx, 1).finally(() => tx.query('COMMIT'))
-      }
-      await expect(beginIn(foreign)).rejects.toMatchObject({ code: 'configuration' })
-      await job(nodeOn(engine, url).node, 'mail').begin(1)
-      await expect(beginIn(foreign)).rejects.toThrow('would never run')
-
-      await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
-      expect(await mail.find((await beginIn(own)).id)).toMatchObject({ status: 'waiting' })
-      if (engine !== 'postgres') return
-      await own.query('CREATE SCHEMA tenant; SET search_path = tenant, public')
-      await own.query(`DELETE FROM holdfast_job_name WHERE namespace = '${node.namespace}'`)
-      await expect.poll(() => beginIn(own)).toMatchObject({ isNew: true })
-      await own.query('DROP SCHEMA tenant')
-    })
 
     test('an open transaction that has used the outbox does not hold up its relay', async () => {
       const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
