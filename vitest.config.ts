@@ -39,6 +39,14 @@ const onlyInTrials = [
   'tests/testing/test-node/crash-test/work-limit.sim.test.ts',
 ]
 
+const isLongRun = Boolean(process.env.HOLDFAST_LONG_SEED ?? process.env.HOLDFAST_SEEDS)
+
+const timeoutsOf = (ms: number): ViteUserConfig['test'] => ({
+  testTimeout: ms,
+  hookTimeout: ms,
+  provide: { testTimeout: ms },
+})
+
 /**
  * Nothing here waits for real time, so the timeout guards against hanging only; a machine may be slow.
  * Files share the modules of their worker: a process and an import of its own for each would cost more
@@ -46,11 +54,9 @@ const onlyInTrials = [
  */
 const inVirtualTime = {
   isolate: false,
-  // `test:long` runs these at the lowest priority, so a test must not set a timeout of its own.
-  testTimeout: process.env.HOLDFAST_LONG_SEED ? 3_600_000 : 300_000,
-  hookTimeout: 300_000,
+  ...timeoutsOf(isLongRun ? 3_600_000 : 300_000),
   expect: { poll: { timeout: 30_000 } },
-  setupFiles,
+  setupFiles: [...setupFiles, 'scripts/tests/project-timeout.ts'],
 }
 
 const inRealTime = {
@@ -111,7 +117,7 @@ const config: ViteUserConfig = defineConfig({
           include: simulations,
           exclude: [withRealTime, ...onlyInTrials, ...elsewhere],
           ...inVirtualTime,
-          setupFiles: [...setupFiles, 'scripts/tests/short-stacks.ts'],
+          setupFiles: [...inVirtualTime.setupFiles, 'scripts/tests/short-stacks.ts'],
           // Every core has a worker, so parallel collection only adds overhead.
           execArgv: [
             '--single-threaded-gc',
@@ -129,7 +135,7 @@ const config: ViteUserConfig = defineConfig({
           exclude: [withRealTime, ...elsewhere],
           env: { HOLDFAST_TRIALS: 'long' },
           ...inVirtualTime,
-          testTimeout: 3_600_000,
+          ...timeoutsOf(3_600_000),
         },
       },
       {

@@ -10,7 +10,7 @@ import { createVitest } from 'vitest/node'
 const config = `import config from './vitest.config.ts'
 config.test.globalSetup = []
 for (const { test } of config.test.projects) {
-  Object.assign(test, { maxWorkers: 1, testTimeout: 120_000, setupFiles: [...test.setupFiles, 'mutant-setup.mjs'] })
+  Object.assign(test, { maxWorkers: 1, testTimeout: 120_000, provide: { testTimeout: 120_000 }, setupFiles: [...test.setupFiles, 'mutant-setup.mjs'] })
 }
 export default config`
 

@@ -6,11 +6,7 @@ import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 const onceBroken = [727, 1_699, 72_137, 117_004]
 const runs = 20 * seedBudget({ short: 10, long: 150 })
 
-it(
-  'DH-3, DH-4: the invariants hold over random runs',
-  () => {
-    for (const seed of [...onceBroken, ...Array(runs).keys()])
-      expect(() => runKademlia(seed), `seed ${seed}`).not.toThrow()
-  },
-  120_000 + 20 * runs,
-)
+it('DH-3, DH-4: the invariants hold over random runs', () => {
+  for (const seed of [...onceBroken, ...Array(runs).keys()])
+    expect(() => runKademlia(seed), `seed ${seed}`).not.toThrow()
+})

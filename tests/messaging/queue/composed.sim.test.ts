@@ -16,17 +16,13 @@ const faults: readonly FaultKind[] = [
   'wall-clock-step',
 ]
 
-it(
-  'QU-1, QU-6: a broker without ids stores each message once, loses none, and gives back what is taken back',
-  async () => {
-    const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
-    const report = await simulate({ ...options, seeds, firstSeed }, composedQueueScenario())
-    expectClean(report)
-    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
-    expect(report.reached['a message was taken back'] ?? 0).toBeGreaterThan(0)
-  },
-  120_000 + seeds * 1_000,
-)
+it('QU-1, QU-6: a broker without ids stores each message once, loses none, and gives back what is taken back', async () => {
+  const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
+  const report = await simulate({ ...options, seeds, firstSeed }, composedQueueScenario())
+  expectClean(report)
+  expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
+  expect(report.reached['a message was taken back'] ?? 0).toBeGreaterThan(0)
+})
 
 it('QD-3: a tombstone that expires with its id is found when the wall clock steps', async () => {
   const options = { faults: ['wall-clock-step'], durationMs: 5_000, livenessMs: 300_000 } as const

@@ -9,32 +9,23 @@ import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 
 const seeds = seedBudget({ short: 20, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
-const timeoutMs = 120_000 + seeds * 1_000
 const steady: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
 const faults: readonly FaultKind[] = [...steady, 'wall-clock-step']
 const again = { outcome: 'retry', delayMs: 0 } as const
 const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
 
-it(
-  'QU-1, QU-2, QU-3, KO-1: no loss, no phantom, one effect, order by key',
-  async () => {
-    const report = await simulate({ ...options, seeds, firstSeed }, queueScenario())
-    expectClean(report)
-    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
-    expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
-    expect(report.reached['a message came twice'] ?? 0).toBeGreaterThan(0)
-  },
-  timeoutMs,
-)
+it('QU-1, QU-2, QU-3, KO-1: no loss, no phantom, one effect, order by key', async () => {
+  const report = await simulate({ ...options, seeds, firstSeed }, queueScenario())
+  expectClean(report)
+  expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
+  expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
+  expect(report.reached['a message came twice'] ?? 0).toBeGreaterThan(0)
+})
 
-it(
-  'QD-1: no message comes early while the clock is right',
-  async () => {
-    const scenario = queueScenario({ steadyClock: true })
-    expectClean(await simulate({ ...options, faults: steady, seeds, firstSeed }, scenario))
-  },
-  timeoutMs,
-)
+it('QD-1: no message comes early while the clock is right', async () => {
+  const scenario = queueScenario({ steadyClock: true })
+  expectClean(await simulate({ ...options, faults: steady, seeds, firstSeed }, scenario))
+})
 
 describe('mutants are found', () => {
   const found = (plant: QueueScenarioOptions): Promise<SimulationReport> =>

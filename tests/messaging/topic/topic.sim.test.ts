@@ -9,7 +9,6 @@ import { type TopicScenarioOptions, topicScenario } from '../../scenarios/topic/
 
 const seeds = seedBudget({ short: 20, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
-const timeoutMs = 120_000 + seeds * 1_000
 const faults: readonly FaultKind[] = [
   'kill',
   'pause',
@@ -20,17 +19,13 @@ const faults: readonly FaultKind[] = [
 ]
 const options = { faults, durationMs: 5_000, livenessMs: 300_000 }
 
-it(
-  'KO-1, KO-2, G-6: nothing lost, nothing passed over, one effect, order by key',
-  async () => {
-    const report = await simulate({ ...options, seeds, firstSeed }, topicScenario())
-    expectClean(report)
-    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
-    expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
-    expect(report.reached['a late commit was refused'] ?? 0).toBeGreaterThan(0)
-  },
-  timeoutMs,
-)
+it('KO-1, KO-2, G-6: nothing lost, nothing passed over, one effect, order by key', async () => {
+  const report = await simulate({ ...options, seeds, firstSeed }, topicScenario())
+  expectClean(report)
+  expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
+  expect(report.reached['an attempt was repeated'] ?? 0).toBeGreaterThan(0)
+  expect(report.reached['a late commit was refused'] ?? 0).toBeGreaterThan(0)
+})
 
 /** Both change what the members of a group are given. */
 const brokenParts =

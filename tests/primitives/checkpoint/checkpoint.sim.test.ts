@@ -10,23 +10,17 @@ import {
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
-/** A shared machine is slow at times; a seed takes some 20 ms on an idle one. */
-const timeoutMs = 120_000 + seeds * 1_000
 const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
 const options = { faults, durationMs: 2_000, livenessMs: 120_000 }
 
-it(
-  'G-6: an effect may be repeated, and is never skipped',
-  async () => {
-    const report = await simulate({ ...options, seeds }, positionScenario())
-    expectClean(report)
-    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
-    expect(report.reached['an effect was repeated'] ?? 0).toBeGreaterThan(seeds / 10)
-    expect(report.reached['an old owner was refused'] ?? 0).toBeGreaterThan(seeds / 10)
-    expect(report.reached['seen half way'] ?? 0).toBeGreaterThan(seeds / 2)
-  },
-  timeoutMs,
-)
+it('G-6: an effect may be repeated, and is never skipped', async () => {
+  const report = await simulate({ ...options, seeds }, positionScenario())
+  expectClean(report)
+  expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.5)
+  expect(report.reached['an effect was repeated'] ?? 0).toBeGreaterThan(seeds / 10)
+  expect(report.reached['an old owner was refused'] ?? 0).toBeGreaterThan(seeds / 10)
+  expect(report.reached['seen half way'] ?? 0).toBeGreaterThan(seeds / 2)
+})
 
 describe('mutants are found', () => {
   const found = async (plant: PositionScenarioOptions): Promise<SimulationReport> =>

@@ -10,37 +10,27 @@ import { type LeasePlant, leaseScenario } from '../../scenarios/lease/lease.sim.
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
-/** A shared machine is slow at times; a seed takes some 20 ms on an idle one. */
-const timeoutMs = 120_000 + seeds * 1_000
 const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
 const options = { faults, durationMs: 8_000, livenessMs: 120_000 }
 
 describe('the lease kernel under faults', () => {
-  it(
-    'LK-1, LK-3, LK-4, LK-6, LK-8: no old token is accepted, no update lost, work goes on',
-    async () => {
-      const report = await simulate({ ...options, seeds }, leaseScenario())
-      expectClean(report)
-      expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
-      // The scenario went where it hurts, in a good part of its worlds.
-      expect(report.reached['a lease was lost at work'] ?? 0).toBeGreaterThan(seeds / 20)
-      expect(report.reached['an old token was refused at writing'] ?? 0).toBeGreaterThan(0)
-    },
-    timeoutMs,
-  )
+  it('LK-1, LK-3, LK-4, LK-6, LK-8: no old token is accepted, no update lost, work goes on', async () => {
+    const report = await simulate({ ...options, seeds }, leaseScenario())
+    expectClean(report)
+    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
+    // The scenario went where it hurts, in a good part of its worlds.
+    expect(report.reached['a lease was lost at work'] ?? 0).toBeGreaterThan(seeds / 20)
+    expect(report.reached['an old token was refused at writing'] ?? 0).toBeGreaterThan(0)
+  })
 })
 
-it(
-  'LK-10: an evicted holder is told within one TTL, and nothing else changes',
-  async () => {
-    const report = await simulate(
-      { ...options, seeds: Math.ceil(seeds / 3) },
-      leaseScenario({ evictions: true }),
-    )
-    expectClean(report)
-  },
-  timeoutMs,
-)
+it('LK-10: an evicted holder is told within one TTL, and nothing else changes', async () => {
+  const report = await simulate(
+    { ...options, seeds: Math.ceil(seeds / 3) },
+    leaseScenario({ evictions: true }),
+  )
+  expectClean(report)
+})
 
 describe('mutants are found', () => {
   const found = async (plant: LeasePlant, evictions = false): Promise<SimulationReport> =>

@@ -105,7 +105,7 @@ describe('tasks', () => {
           },
         ],
       ])
-    })
+    }, 30_000)
   })
 
   it('without an observer it is a warning of the process', async () => {

@@ -12,50 +12,38 @@ const seeds = seedBudget({ short: 60, long: 300 })
 const options = { faults: 'all', durationMs: faultsMs, livenessMs: 20_000_000 } as const
 
 describe('sagas under faults', () => {
-  it(
-    'SG-1, SG-2, SG-6: money is conserved, nothing is left reserved, every saga ends',
-    async () => {
-      const report = await simulate({ ...options, seeds }, sagaScenario())
-      expectClean(report)
-      expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
-      expect(report.reached.committed ?? 0).toBeGreaterThan(seeds / 2)
-      expect(report.reached['rolled-back'] ?? 0).toBeGreaterThan(seeds / 2)
-      expect(report.reached['a step failed halfway'] ?? 0).toBeGreaterThan(seeds / 2)
-      // One seed in a hundred gets there; the mutant below shows that it is checked.
-      if (seeds < 300) return
-      expect(report.reached['a tombstone refused an original'] ?? 0).toBeGreaterThan(0)
-    },
-    60_000 + seeds * 500,
-  )
+  it('SG-1, SG-2, SG-6: money is conserved, nothing is left reserved, every saga ends', async () => {
+    const report = await simulate({ ...options, seeds }, sagaScenario())
+    expectClean(report)
+    expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
+    expect(report.reached.committed ?? 0).toBeGreaterThan(seeds / 2)
+    expect(report.reached['rolled-back'] ?? 0).toBeGreaterThan(seeds / 2)
+    expect(report.reached['a step failed halfway'] ?? 0).toBeGreaterThan(seeds / 2)
+    // One seed in a hundred gets there; the mutant below shows that it is checked.
+    if (seeds < 300) return
+    expect(report.reached['a tombstone refused an original'] ?? 0).toBeGreaterThan(0)
+  })
 
-  it(
-    'SG-4, SG-6: the same with parallel branches, a nested saga, a timeout and operators',
-    async () => {
-      const some = seedBudget({ short: 25, long: 100 })
-      const report = await simulate({ ...options, seeds: some }, sagaScenario({ branches: true }))
-      expectClean(report)
-      for (const end of ['committed', 'rolled-back', 'timeout', 'mixed']) {
-        expect(report.reached[end] ?? 0, end).toBeGreaterThan(0)
-      }
-    },
-    60_000 + seeds * 500,
-  )
+  it('SG-4, SG-6: the same with parallel branches, a nested saga, a timeout and operators', async () => {
+    const some = seedBudget({ short: 25, long: 100 })
+    const report = await simulate({ ...options, seeds: some }, sagaScenario({ branches: true }))
+    expectClean(report)
+    for (const end of ['committed', 'rolled-back', 'timeout', 'mixed']) {
+      expect(report.reached[end] ?? 0, end).toBeGreaterThan(0)
+    }
+  })
 
-  it(
-    'SG-8: each choreography ends as its events say, also where a service forgets it',
-    async () => {
-      const some = seedBudget({ short: 5, long: 25 })
-      const report = await simulate(
-        { ...options, faults: choreographyFaults, seeds: some },
-        choreographyScenario(),
-      )
-      expectClean(report)
-      expect(Object.keys(report.reached)).toEqual(
-        expect.arrayContaining(['committed', 'rolled-back']),
-      )
-    },
-    60_000 + seeds * 500,
-  )
+  it('SG-8: each choreography ends as its events say, also where a service forgets it', async () => {
+    const some = seedBudget({ short: 5, long: 25 })
+    const report = await simulate(
+      { ...options, faults: choreographyFaults, seeds: some },
+      choreographyScenario(),
+    )
+    expectClean(report)
+    expect(Object.keys(report.reached)).toEqual(
+      expect.arrayContaining(['committed', 'rolled-back']),
+    )
+  })
 })
 
 describe('mutants are found', () => {
