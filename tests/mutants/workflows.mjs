@@ -54,8 +54,8 @@ export const workflows = [
   mutant(
     'suspension-misses-a-signal',
     'worker/exits',
-    'claim.release(inMs, { ...fullWrite, seen: history.length })',
-    'claim.release(inMs, fullWrite)',
+    'claim.release(limitForClockSkew(context, inMs), { ...fullWrite, seen: history.length })',
+    'claim.release(limitForClockSkew(context, inMs), fullWrite)',
     'a signal or the end of a child that comes during a suspension wakes nobody',
   ),
   mutant(

@@ -136,7 +136,13 @@ function createChoreography<Event>(
     listingOf: choreographyListing,
     work: async (ownership) =>
       runWatchdog(
-        { node, overdue, behindMs, deadlines: (await shared.runner()).deadlines },
+        {
+          node,
+          overdue,
+          behindMs,
+          timeoutMs: options.timeoutMs,
+          deadlines: (await shared.runner()).deadlines,
+        },
         ownership,
       ),
     left: ({ key, outcome }) => waiters.onFinished(key, outcome),

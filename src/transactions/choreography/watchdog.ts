@@ -39,6 +39,7 @@ export interface Watchdog {
   readonly node: HoldfastNode
   readonly deadlines: Deadlines
   readonly behindMs: BehindMs
+  readonly timeoutMs: number
   readonly overdue: (id: string, context: { readonly signal: AbortSignal }) => unknown
 }
 
@@ -67,7 +68,9 @@ export async function runWatchdog(
   }
   if (parked?.isHandled) return ownership.giveUp({ state, answered: handledRequestIds })
   if (parked === undefined) {
-    const dueInMs = Math.ceil(state.deadlineMs - clock.wallMs())
+    // More than the timeout can come from a clock that is behind, which may soon be corrected.
+    const longestMs = Math.max(watchdog.timeoutMs, overdueRetryMs)
+    const dueInMs = Math.min(longestMs, Math.ceil(state.deadlineMs - clock.wallMs()))
     if (dueInMs > 0) return ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
     const behindMs = await watchdog.behindMs(state.deadlineMs)
     if (behindMs > 0) {

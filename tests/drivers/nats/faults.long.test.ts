@@ -1,7 +1,7 @@
 /** NATS under faults: pauses, a leader that dies, a full store, refused users, and what other programs do to streams. */
 import { jetstreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { nats } from '../../../src/drivers/nats/driver.ts'
 import { refuse } from '../../../src/errors.ts'
 import { queue, topic } from '../../../src/messaging/index.ts'
@@ -127,6 +127,20 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
     const stored = async () =>
       (await streams.list().next()).reduce((sum, { state }) => sum + state.messages, 0)
     await expect.poll(stored).toBe(1)
+  })
+
+  test('a delayed message arrives soon after a clock that was a day behind is corrected', async () => {
+    const connection = await natsConnection((await started()).url)
+    const store = await nodeWith(connection).port('queues')
+    await store.publish('orders', { id: 'later', body: '', delayMs: 100 })
+    const postponed = connection.subscribe('$JS.ACK.>', { max: 1, callback() {} })
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 86_400_000)
+    onTestFinished(() => clock.mockRestore())
+    const { got } = collect(store)
+    await postponed.closed
+    expect(got).toEqual([])
+    clock.mockRestore()
+    await expect.poll(() => got).toHaveLength(1)
   })
 
   test('QU-5: neither a lower limit nor a full store drops a message, and the error says why', async () => {

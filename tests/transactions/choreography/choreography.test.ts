@@ -56,3 +56,21 @@ it(
     expect(await delivery.wait('1')).toEqual({ status: 'committed' })
   }),
 )
+
+it(
+  'SG-8: a clock that was a day behind at the deadline delays the alarm by one timeout',
+  withNode(async ({ node: { runtime }, another }) => {
+    let behindMs = 0
+    const wallMs = () => runtime.clock.wallMs() - behindMs
+    await using node = another({ runtime: { ...runtime, clock: { ...runtime.clock, wallMs } } })
+    const overdue: string[] = []
+    const { send } = await fixture(node, (id) => overdue.push(id))
+    await send('1', 'placed')
+    await sleep(runtime.timers, 50_000)
+    behindMs = 86_400_000
+    await sleep(runtime.timers, 20_000)
+    behindMs = 0
+    await sleep(runtime.timers, 60_000)
+    expect(overdue).toEqual(['1'])
+  }),
+)

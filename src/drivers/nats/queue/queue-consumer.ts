@@ -35,6 +35,7 @@ export interface QueueConsumer extends Inflow {
 const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
 /** A longer delay is waited for in parts. */
 const waitMsMax = 86_400_000
+const skewRecheckMs = 10_000
 /** How long the mover holds a message that it cannot hand back to the server's timer. */
 const holdMsMax = 1_000
 /** Prevents a tight redelivery loop for a message that no handler takes. */
@@ -179,9 +180,11 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
       const earlyMs = () => Math.ceil(pulled.storedAtMs + (envelope.delayMs ?? 0) - clock.wallMs())
       const waitMs = earlyMs()
       if (waitMs <= 0) return { copy: () => requeue(envelope, 0) }
-      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
+      // More than the delay comes from a clock that is behind, which may soon be corrected.
+      const longestMs = Math.max(envelope.delayMs ?? 0, skewRecheckMs)
+      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, longestMs, waitMsMax) }
       const held = sleep(timers, Math.min(waitMs, holdMsMax))
-      return { copy: () => held.then(() => requeue(envelope, earlyMs())) }
+      return { copy: () => held.then(() => requeue(envelope, Math.min(earlyMs(), longestMs))) }
     }
     const moving: StreamConsumer = streamConsumer({
       ...moverOptions,

@@ -49,6 +49,7 @@ export interface ExitOptions {
 
 export const conflictsMax = 2
 const dueAgainMs = 100
+const skewToleranceMs = 10_000
 /** A run that is parked because of its code is tried again, because a deploy or another process may have code that fits. */
 const recheckMinMs = 10_000
 const recheckMaxMs = 86_400_000
@@ -97,17 +98,28 @@ export async function storeExit(
   return true
 }
 
+/**
+ * A wall clock that is behind lengthens a delay, and the store would keep that delay after the clock is corrected. So the run
+ * also wakes when it is due by the store's clock. That may be the wrong one, so later checks come at doubling intervals.
+ */
+function limitForClockSkew({ node, claim }: RunContext, inMs: number): number {
+  const behindMs = (claim.job.readyAtMs ?? 0) - Math.floor(node.runtime.clock.wallMs())
+  if (behindMs <= skewToleranceMs || inMs >= neverMs) return inMs
+  return Math.min(inMs, Math.max(skewToleranceMs, Math.ceil(Math.abs(inMs - behindMs))))
+}
+
 async function release(
-  { claim }: RunContext,
+  context: RunContext,
   history: History,
   inMs: number,
   write: ClaimWrite,
   { attempt, conflicts, progress }: ExitOptions,
   requeue?: boolean,
 ): Promise<boolean> {
+  const { claim } = context
   const fullWrite = { ...write, attempt, progress }
   const result = await (conflicts < conflictsMax && inMs > 0
-    ? claim.release(inMs, { ...fullWrite, seen: history.length })
+    ? claim.release(limitForClockSkew(context, inMs), { ...fullWrite, seen: history.length })
     : claim.release(Math.min(inMs, dueAgainMs), fullWrite, requeue || conflicts >= conflictsMax))
   return result.outcome === 'applied'
 }
