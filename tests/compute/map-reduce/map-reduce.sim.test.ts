@@ -12,7 +12,7 @@ const faults = [
   'slow-network',
 ] as const
 
-it('MR-1, MR-2, MR-5, ML-2, ML-3: jobs give the exact answer and leave nothing, whoever dies', async () => {
+it('MR-1, MR-2, MR-5, ML-2, ML-3: jobs give the exact answer and leave nothing, despite process crashes', async () => {
   const seeds = seedBudget({ short: 1, long: 15 })
   const report = await simulate(
     { faults, seeds, durationMs: 6_000, livenessMs: 300_000 },

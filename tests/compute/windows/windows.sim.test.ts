@@ -7,7 +7,7 @@ import { windowsOptions, windowsScenario } from '../../scenarios/windows/windows
 const seeds = seedBudget({ short: 2, long: 10 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
 
-it('SW-1, SW-3, SW-4, SW-5: each sale counts once or is late, whoever dies', async () => {
+it('SW-1, SW-3, SW-4, SW-5: each sale counts once or is late, despite process crashes', async () => {
   const report = await simulate({ ...windowsOptions, seeds, firstSeed }, windowsScenario)
   expectClean(report)
   expect(report.reached['struck during a commit']).toBeGreaterThan(0)
