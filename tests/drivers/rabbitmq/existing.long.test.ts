@@ -130,12 +130,16 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     }
   })
 
-  test('a handler that crashes at once does not duplicate a retry that does not count', async () => {
-    await plain().assertQueue('released')
-    plain().sendToQueue('released', json(1))
+  test.each([
+    ['that does not count', { delayMs: 0, counts: false }],
+    ['with a short delay', { delayMs: 1 }],
+  ])('a handler that crashes at once does not duplicate a retry %s', async (_, retry) => {
+    const name = `released.${retry.delayMs}`
+    await plain().assertQueue(name)
+    plain().sendToQueue(name, json(1))
     await plain().waitForConfirms()
     const proxy = await cutter(urlOf('guest'))
-    const store = await open({ existing: { released: 'released' } }, proxy.url).node.port('queues')
+    const store = await open({ existing: { released: name } }, proxy.url).node.port('queues')
     await new Promise((resolve) => {
       let deliveries = 0
       const source = store.receive(
@@ -144,13 +148,13 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
         {
           delivered({ receipt }) {
             if (++deliveries === 2) resolve(proxy.close())
-            else void source.settle(receipt, { outcome: 'retry', delayMs: 0, counts: false })
+            else void source.settle(receipt, { outcome: 'retry', ...retry })
           },
           lost() {},
         },
       )
     })
-    const state = () => plain().checkQueue('released')
+    const state = () => plain().checkQueue(name)
     await expect.poll(state).toMatchObject({ consumerCount: 0, messageCount: 1 })
   })
 

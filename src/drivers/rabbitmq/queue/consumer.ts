@@ -65,6 +65,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
    * acknowledged, and a handler that crashed then would leave both in the queue.
    */
   const replacing = new Set<PendingDelivery>()
+  /** By message id, the originals of delayed retries. Only their own copies wait for them, so that failures slow no other message. */
+  const retrying = new Map<string, PendingDelivery>()
   let unfinished = 0
   const changed = notifier(timers)
   // Each held message listens to it.
@@ -89,7 +91,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
     hold(entry) {
       held.add(entry)
-      replacing.delete(entry)
+      endReplacement(entry)
       topUp()
     },
     redeliver(entry) {
@@ -108,8 +110,12 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
     if (needsCopy) replacing.add(entry)
     if (over.aborted || needsCopy) void settle(entry, uncountedRetry)
-    else if (waiting.length > 0 || !canDeliver()) waiting.push(entry)
-    else deliver(entry)
+    else if (canDeliver() && isReady(entry) && !waiting.some(isReady)) deliver(entry)
+    else waiting.push(entry)
+  }
+
+  function isReady({ received }: PendingDelivery): boolean {
+    return !retrying.has(received.message.id)
   }
 
   function canDeliver(): boolean {
@@ -128,11 +134,18 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     options.addInFlight(-1)
     changed.notify()
     if (held.delete(entry)) topUp()
-    if (replacing.delete(entry)) topUp()
+    endReplacement(entry)
+  }
+
+  function endReplacement(entry: PendingDelivery): void {
+    const { id } = entry.received.message
+    const wasRetrying = retrying.get(id) === entry && retrying.delete(id)
+    if (replacing.delete(entry) || wasRetrying) topUp()
   }
 
   function lose(from: Subscription): void {
     replacing.clear()
+    retrying.clear()
     for (const entry of waiting.filter((other) => other.from === from)) finish(entry)
     waiting = waiting.filter((other) => other.from !== from)
     for (const [receipt, entry] of delivered) {
@@ -148,8 +161,10 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     isTopUpDeferred = true
     timers.defer(() => {
       isTopUpDeferred = false
-      while (!over.aborted && waiting.length > 0 && canDeliver()) {
-        deliver(waiting.shift() as PendingDelivery)
+      while (!over.aborted && canDeliver()) {
+        const index = waiting.findIndex(isReady)
+        if (index === -1) break
+        deliver(waiting.splice(index, 1)[0] as PendingDelivery)
       }
       if (over.aborted || current === undefined) return
       let lost = 0
@@ -210,6 +225,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       if (entry === undefined) return 'lost'
       delivered.delete(receipt)
       if (isUncountedRetry(settlement)) replacing.add(entry)
+      else if (settlement.outcome === 'retry' && settlement.delayMs > 0)
+        retrying.set(entry.received.message.id, entry)
       if (waiting.length > 0 || entry.from !== current) topUp()
       return settle(entry, settlement)
     },
