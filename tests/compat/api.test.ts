@@ -9,7 +9,7 @@ import { sleep } from 'holdfast/runtime'
 import { client, procedure, serve, service } from 'holdfast/services'
 import { brokerEngine, etcdEngine, inVirtualTime } from 'holdfast/testing'
 import { refuse, saga } from 'holdfast/transactions'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { storesOf01 } from '../../src/compat/paths/compat/index.ts'
 import { embeddedFile } from '../../src/compat/paths/drivers/embedded/index.ts'
 import { KeyReusedError, UnavailableError } from '../../src/compat/paths/errors/index.ts'
@@ -150,6 +150,21 @@ describe('behaviour of 0.1', () => {
       ['first', 1],
       ['second', 1],
     ])
+  })
+
+  test('a delayed message with a key arrives after a clock was a day behind', async (node, pass) => {
+    const { clock } = node.runtime
+    const orders = node.queue('orders')
+    const got = []
+    await orders.send('first', { key: 'k', delayMs: 5_000 })
+    const behindMs = clock.wallMs() - 86_400_000
+    const wallMs = vi.spyOn(clock, 'wallMs').mockReturnValue(behindMs)
+    await orders.consume((payload) => void got.push(payload), { concurrency: 1 })
+    await pass(1_000)
+    wallMs.mockRestore()
+    expect(got).toEqual([])
+    await pass(15_000)
+    expect(got).toEqual(['first'])
   })
 
   test('a rejected message is a dead letter with its headers', async (node, pass) => {

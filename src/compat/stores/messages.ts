@@ -1,10 +1,12 @@
 /**
  * Messages of 0.1 in the current format. What that format has no field for travels in headers.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { versionHeader } from '../../messaging/queue/payloads.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type * as current from '../../ports/queue-store.ts'
+import { clampRemainingMs } from '../../runtime/clock-skew.ts'
 import type { Delivery, WorkMessage } from '../restored/ports/work-store.ts'
 
 /** The SQLite driver orders by it. Other engines have two classes: 0 to 4 are urgent. */
@@ -73,7 +75,8 @@ export function admitted(
   const message = decoded(queue, stored)
   const dueMs = Number(stored.headers?.[dueHeader] ?? publishedAtMs)
   if (stored.key !== undefined && stored.headers?.[dueHeader] !== undefined && dueMs > nowMs) {
-    return { outcome: 'retry', delayMs: Math.ceil(dueMs - nowMs), counts: false }
+    const delayMs = clampRemainingMs(dueMs - nowMs, dueMs - publishedAtMs)
+    return { outcome: 'retry', delayMs, counts: false }
   }
   if (!kinds.includes(message.kind)) {
     return { outcome: 'retry', delayMs: unknownKindMs, counts: false }

@@ -15,6 +15,7 @@ import {
   cursorOf,
   isBlockedByClockSkew,
   recoverPosition,
+  toleranceMs,
 } from '../../primitives/cron/clock-gaps.ts'
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
@@ -80,7 +81,7 @@ export async function advanceSchedule(
 async function decide(
   config: ScheduleSetConfig,
   key: string,
-  stored: StoredSchedule,
+  { earlyWakeups = 0, ...stored }: StoredSchedule,
   times: DueTimes,
 ): Promise<Decision> {
   const nowMs = Math.floor(config.node.runtime.clock.wallMs())
@@ -97,7 +98,11 @@ async function decide(
     // This process's clock may be the wrong one, so let other processes try soon.
     const isAheadOfClock = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
     const dueInMs = isAheadOfClock ? aheadOfClockRetryMs : toDueInMs(atMs, nowMs)
-    return { schedule: advanceTo(times.last(cursorMs, nowMs)), dueInMs }
+    const skippedMs = times.last(cursorMs, nowMs)
+    const recheckMs = toleranceMs * 2 ** earlyWakeups
+    if (skippedMs === undefined && dueInMs !== 'never' && dueInMs > recheckMs)
+      return { schedule: { ...schedule, earlyWakeups: earlyWakeups + 1 }, dueInMs: recheckMs }
+    return { schedule: advanceTo(skippedMs), dueInMs }
   }
   const firstMs = times.next(cursorMs) ?? nowMs
   const wait = await resolveOverlap(config, {

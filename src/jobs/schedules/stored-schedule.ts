@@ -39,6 +39,8 @@ export interface StoredSchedule extends Position, ScheduledJobOptions {
   readonly isPaused?: boolean | undefined
   /** One run was requested, also of a paused schedule. */
   readonly requestedAtMs?: number | undefined
+  /** How often in a row it was due by the store's clock, but not by its runner's. Each doubles the time to the next check. */
+  readonly earlyWakeups?: number
 }
 
 /** Has a record for each set, by its name, so that a process without the definition can find it. */

@@ -23,7 +23,7 @@ export interface Position {
 }
 
 /** Clocks that differ by less are not treated as wrong. */
-const toleranceMs = 60_000
+export const toleranceMs = 60_000
 const gapsMax = 4
 
 const isAhead = ({ throughMs }: Position, nowMs: number): boolean => throughMs > nowMs + toleranceMs

@@ -7,6 +7,7 @@ import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
 import type { Decision, Ownership } from '../../primitives/decision/types.ts'
+import { clampRemainingMs } from '../../runtime/clock-skew.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { stepErrorFields } from '../saga/state.ts'
 import { attemptStep, discardResult } from '../saga/step-attempt.ts'
@@ -68,9 +69,7 @@ export async function runWatchdog(
   }
   if (parked?.isHandled) return ownership.giveUp({ state, answered: handledRequestIds })
   if (parked === undefined) {
-    // More than the timeout can come from a clock that is behind, which may soon be corrected.
-    const longestMs = Math.max(watchdog.timeoutMs, overdueRetryMs)
-    const dueInMs = Math.min(longestMs, Math.ceil(state.deadlineMs - clock.wallMs()))
+    const dueInMs = clampRemainingMs(state.deadlineMs - clock.wallMs(), watchdog.timeoutMs)
     if (dueInMs > 0) return ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
     const behindMs = await watchdog.behindMs(state.deadlineMs)
     if (behindMs > 0) {

@@ -143,6 +143,20 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
     await expect.poll(() => got).toHaveLength(1)
   })
 
+  test('with max_deliver 1, a clock that stays behind does not postpone a delayed message', async () => {
+    const connection = await natsConnection((await started()).url)
+    const store = await nodeWith(connection).port('queues')
+    await store.publish('orders', { id: 'later', body: '', delayMs: 1_500 })
+    const { consumers } = await jetstreamManager(connection)
+    const config = { durable_name: 'holdfast', ack_policy: 'explicit', max_deliver: 1 }
+    await consumers.add('holdfast__test__orders__delayed', config)
+    const { now } = Date
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() - 86_400_000)
+    onTestFinished(() => clock.mockRestore())
+    const { got } = collect(store)
+    await expect.poll(() => got).toHaveLength(1)
+  })
+
   test('QU-5: neither a lower limit nor a full store drops a message, and the error says why', async () => {
     const store = await queuesAt((await started({ jetstream: { max_file_store: 1_000_000 } })).url)
     let stored = 0

@@ -246,3 +246,21 @@ test('find and list give an input in the present version, or refuse to', async (
   expect(found.everyMs).toBe(90_000)
   expect(() => found.input).toThrow('version 2')
 })
+
+test('a schedule runs soon after a clock that was half its interval behind is corrected', async (given) => {
+  const skew = { ms: 0 }
+  await using node = given.skewed(skew)
+  const runs = []
+  await define(node, runs).set('a', { everyMs: 1_800_000 })
+  await node.start()
+  await given.pass(70_000)
+  for (const count of [0, 1]) {
+    await given.pass(1_720_000)
+    skew.ms = -900_000
+    await given.pass(30_000)
+    expect(runs).toHaveLength(count)
+    skew.ms = 0
+    await given.pass(50_000)
+    expect(runs).toHaveLength(count + 1)
+  }
+})

@@ -4,9 +4,11 @@
  * Nothing is ever published to an existing stream, because its other consumers would get it too. A retry is a negative
  * acknowledgement there, and what needs a copy goes to the queue's own streams, which are read beside it.
  */
+
 import { outcomeOf } from '../../../errors.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Inflow, ReceiveOptions, Receiver, Settlement } from '../../../ports/queue-store.ts'
+import { clampRemainingMs } from '../../../runtime/clock-skew.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import { ensureDurable, ownDurable, type PullSource, toPullSource } from '../durables.ts'
@@ -35,7 +37,6 @@ export interface QueueConsumer extends Inflow {
 const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
 /** A longer delay is waited for in parts. */
 const waitMsMax = 86_400_000
-const skewRecheckMs = 10_000
 /** How long the mover holds a message that it cannot hand back to the server's timer. */
 const holdMsMax = 1_000
 /** Prevents a tight redelivery loop for a message that no handler takes. */
@@ -177,14 +178,17 @@ export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer
   function moveDelayed(): StreamConsumer {
     function move(pulled: PulledMessage): AckAction {
       const envelope = decodeEnvelope(pulled)
-      const earlyMs = () => Math.ceil(pulled.storedAtMs + (envelope.delayMs ?? 0) - clock.wallMs())
-      const waitMs = earlyMs()
+      const { delayMs = 0 } = envelope
+      const waitMs = clampRemainingMs(pulled.storedAtMs + delayMs - clock.wallMs(), delayMs)
       if (waitMs <= 0) return { copy: () => requeue(envelope, 0) }
-      // More than the delay comes from a clock that is behind, which may soon be corrected.
-      const longestMs = Math.max(envelope.delayMs ?? 0, skewRecheckMs)
-      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, longestMs, waitMsMax) }
-      const held = sleep(timers, Math.min(waitMs, holdMsMax))
-      return { copy: () => held.then(() => requeue(envelope, Math.min(earlyMs(), longestMs))) }
+      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
+      // Each copy has a shorter delay than its original, so the wait ends whatever the wall clock says.
+      const remainingMs = Math.min(waitMs, delayMs)
+      const dueMs = clock.monotonicMs() + remainingMs
+      const held = sleep(timers, Math.min(remainingMs, holdMsMax))
+      return {
+        copy: () => held.then(() => requeue(envelope, Math.ceil(dueMs - clock.monotonicMs()))),
+      }
     }
     const moving: StreamConsumer = streamConsumer({
       ...moverOptions,

@@ -8,6 +8,7 @@
  */
 
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import { skewToleranceMs } from '../../../runtime/clock-skew.ts'
 import type { ClaimWrite } from '../../core/internal-types.ts'
 import type { StoredEnd } from '../../core/values.ts'
 import { parkedRetryAtMs } from '../repair/parked-retry.ts'
@@ -49,7 +50,6 @@ export interface ExitOptions {
 
 export const conflictsMax = 2
 const dueAgainMs = 100
-const skewToleranceMs = 10_000
 /** A run that is parked because of its code is tried again, because a deploy or another process may have code that fits. */
 const recheckMinMs = 10_000
 const recheckMaxMs = 86_400_000
@@ -98,10 +98,7 @@ export async function storeExit(
   return true
 }
 
-/**
- * A wall clock that is behind lengthens a delay, and the store would keep that delay after the clock is corrected. So the run
- * also wakes when it is due by the store's clock. That may be the wrong one, so later checks come at doubling intervals.
- */
+/** The run also wakes when it is due by the store's clock. That may be the wrong one, so later checks come at doubling intervals. */
 function limitForClockSkew({ node, claim }: RunContext, inMs: number): number {
   const behindMs = (claim.job.readyAtMs ?? 0) - Math.floor(node.runtime.clock.wallMs())
   if (behindMs <= skewToleranceMs || inMs >= neverMs) return inMs
