@@ -39,12 +39,8 @@ async function runLiveTests(name, files, workers) {
   ])
 }
 
-async function runOtherSteps() {
-  for (const [name, command] of [
-    ['unit tests', ['npm', 'test', '--silent']],
-    ...checks,
-    ['simulations', npmRun('test:simulations')],
-  ]) {
+async function runAtLowPriority(steps) {
+  for (const [name, command] of steps) {
     await step([name, ['nice', '-n', '10', ...command]], { buffered: true })
   }
 }
@@ -70,13 +66,20 @@ Object.assign(process.env, { HOLDFAST_BUILT_CHECKOUT: root, HOLDFAST_TEST_TIMES:
 const sharingFiles = liveFiles.filter((path) => !needsIdleMachine(path))
 await Promise.all([
   runLiveTests('live tests with short timeouts', sharingFiles.filter(hasShortTimeouts), 2),
-  runOtherSteps(),
+  runAtLowPriority([
+    ['unit tests', ['npm', 'test', '--silent']],
+    ['simulations', npmRun('test:simulations')],
+  ]),
 ])
-await runLiveTests(
-  'other live tests',
-  sharingFiles.filter((path) => !hasShortTimeouts(path)),
-  3,
-)
+// Three live tests leave little processor time, which suits only steps without timeouts.
+await Promise.all([
+  runLiveTests(
+    'other live tests',
+    sharingFiles.filter((path) => !hasShortTimeouts(path)),
+    3,
+  ),
+  runAtLowPriority(checks),
+])
 await runLiveTests('disturbances', liveFiles.filter(needsIdleMachine), 1)
 printSlowestFiles()
 report()
