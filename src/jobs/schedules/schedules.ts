@@ -338,6 +338,8 @@ export async function storeSchedule(
   const { gaps } = isBlockedByClockSkew(timingSource, times, nowMs)
     ? rewindPosition(timingSource, nowMs, throughMs + 1)
     : timingSource
+  // The clock may still be behind, so a runner must keep checking it.
+  const isClockSuspect = previous?.earlyWakeups !== undefined
   const schedule: StoredSchedule = {
     ...desired,
     format: hasSameBounds(timing, {}) ? desired.format : 3,
@@ -350,12 +352,13 @@ export async function storeSchedule(
     requestedAtMs: previous?.requestedAtMs,
     stopping: previous?.stopping,
     gaps,
+    ...(isClockSuspect && { earlyWakeups: 0 }),
   }
   const value = JSON.stringify(schedule)
   const cursorMs = cursorOf(schedule, nowMs)
   // After a clock was ahead, the due time of the record may be wrong although its value is not.
   if (value === stored?.value && cursorMs === throughMs) return true
-  const isDue = schedule.isPending || schedule.requestedAtMs !== undefined
+  const isDue = isClockSuspect || schedule.isPending || schedule.requestedAtMs !== undefined
   const dueInMs = isDue ? 0 : toDueInMs(times.next(cursorMs), nowMs)
   const version = await records.put({
     space: config.space,

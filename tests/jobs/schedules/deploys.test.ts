@@ -264,3 +264,21 @@ test('a schedule runs soon after a clock that was half its interval behind is co
     expect(runs).toHaveLength(count + 1)
   }
 })
+
+test('a deploy that sets a schedule while the clock is behind does not delay its run', async (given) => {
+  const skew = { ms: 0 }
+  await using node = given.skewed(skew)
+  const runs = []
+  const checks = define(node, runs)
+  await checks.set('a', { everyMs: 1_800_000 })
+  await node.start()
+  await given.pass(1_790_000)
+  skew.ms = -900_000
+  await given.pass(30_000)
+  for (const priority of [undefined, 1, 2]) await checks.set('a', { everyMs: 1_800_000, priority })
+  await given.pass(10_000)
+  expect(runs).toHaveLength(0)
+  skew.ms = 0
+  await given.pass(70_000)
+  expect(runs).toHaveLength(1)
+})
