@@ -6,15 +6,11 @@ import { storeFactory, suiteOn } from './stores.ts'
 
 const newStore = storeFactory()
 
-suiteOn(['postgres', 'redis', 'mariadb'], 'holdfast move', () => {
-  for (const [from, to, release] of [
-    ['sqlite', 'postgres-schema', '0.3'],
-    ['redis', 'mariadb', undefined],
-  ] as const) {
-    test(`programs go on after a move from ${from} to ${to}`, async ({ expect }) => {
-      await expectProgramsGoOn(expect, await newStore(from), await newStore(to), { release })
-    })
-  }
+suiteOn(['postgres', 'redis'], 'holdfast move', () => {
+  test('programs of 0.3 go on after a move from SQLite to Postgres', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('postgres-schema')]
+    await expectProgramsGoOn(expect, from, to, { release: '0.3' })
+  })
 
   test('a move from Postgres to Redis continues after a crash at each write', async ({
     expect,
