@@ -1,6 +1,6 @@
 /** Kafka under faults and beside other programs: logins, pauses, transactions, deleted topics, and leaders that die. */
 import { type Admin, CompressionTypes, Partitioners } from 'kafkajs'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { kafka } from '../../../src/drivers/kafka/driver.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { outbox, topic } from '../../../src/messaging/index.ts'
@@ -132,7 +132,9 @@ engineSuite('kafka', 'one Kafka', () => {
       await retried
       await append('after')
       const admin = await adminAt(server.url)
-      expect(await admin.fetchTopicOffsets(`test.${log}`)).toMatchObject([{ high: '3' }])
+      // A broker that has missed its heartbeats briefly leads no partition.
+      const offsets = await vi.waitFor(() => admin.fetchTopicOffsets(`test.${log}`), patience)
+      expect(offsets).toMatchObject([{ high: '3' }])
     })
 
     test('G-1: an append to a paused broker is unknown, and the next one works', async () => {
