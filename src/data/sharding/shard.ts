@@ -21,6 +21,7 @@ import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
 import { type Dialect, dialects, type QueryResult, type Statement } from './dialects.ts'
 import { requireClientOptions } from './mariadb-literals.ts'
+import { requireNoRebuild } from './reads/rebuilt-tables.ts'
 
 export type Steps<Result> = Generator<Statement, Result, QueryResult>
 
@@ -165,6 +166,7 @@ export async function inEnvelope<Result>(
   const { before, after } = envelopes[dialect.name as keyof typeof envelopes](isolation)
   for (const text of before) await dialect.run(tx, sql(text))
   const result = await work()
+  if (isolation === 'REPEATABLE READ') await requireNoRebuild(dialect, tx)
   for (const text of after) await dialect.run(tx, sql(text))
   return result
 }

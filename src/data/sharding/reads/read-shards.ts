@@ -8,6 +8,7 @@ import { selectHead } from '../ownership.ts'
 import type { ReadScope, ReadShards, ReadTarget } from '../pool/types.ts'
 import type { Router, ShardView } from '../router.ts'
 import { inEnvelope, type Steps, shardError } from '../shard.ts'
+import { isTableRebuilt } from './rebuilt-tables.ts'
 
 export interface ReadOptions {
   readonly signal?: AbortSignal | undefined
@@ -61,7 +62,7 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
         preferred.set(router, shard)
         return result
       } catch (error) {
-        if (error instanceof StaleView || isFinal(error) || isInvalid(error)) throw error
+        if (isStale(error) || isFinal(error) || isInvalid(error)) throw error
         failure ??= error
       }
     }
@@ -81,19 +82,19 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
           : attempt(bucketsOf(scope), work, isRepeat))
       } catch (error) {
         // A database that fails may have been retired.
-        const canRepeat =
-          error instanceof StaleView || (!isFinal(error) && (await router.reload(error)))
+        const canRepeat = isStale(error) || (!isFinal(error) && (await router.reload(error)))
         if (!canRepeat) throw error
       }
       untilMs ??= clock.monotonicMs() + timeoutMs
     } while (clock.monotonicMs() < untilMs)
     throw new DeadlineExceededError(
       'not-applied',
-      `buckets of "${name}" kept moving for ${timeoutMs} ms`,
+      `buckets of "${name}" kept moving, or its tables kept changing, for ${timeoutMs} ms`,
     )
   }
 }
 
+const isStale = (error: unknown): boolean => error instanceof StaleView || isTableRebuilt(error)
 const isFinal = (error: unknown): boolean =>
   isHoldfastError(error) && ['cancelled', 'limit-exceeded'].includes(error.code)
 const isInvalid = (error: unknown): boolean => outcomeOf(shardError('', error)) === 'invalid'

@@ -8,6 +8,7 @@ import type { Send, SqlRequest, SqlResult } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { guardSettings } from '../../guard/settings.ts'
 import { readShards } from '../../reads/read-shards.ts'
+import { isTableRebuilt } from '../../reads/rebuilt-tables.ts'
 import type { Router } from '../../router.ts'
 import type { Shard } from '../../shard.ts'
 import type { CanonicalKey } from '../../shard-key.ts'
@@ -259,6 +260,9 @@ export class StatementAccess implements ShardAccess {
             if (purpose !== 'unique') this.#requireLastWriter(targets.map(({ view }) => view.shard))
             return work(targets)
           })
+        }).catch((error: unknown) => {
+          if (!this.isAutocommit || !isTableRebuilt(error)) throw error
+          return this.#reader(purpose)(scope, work)
         })
     }
     const read = readShards(this.router, { signal, isPrimary, isForPool: true })
