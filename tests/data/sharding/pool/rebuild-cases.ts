@@ -62,7 +62,9 @@ export function rebuildCases(fixture: PoolFixture): void {
       await blocker.query(lock)
       const rows = read()
       await untilBlocked(fixture.real.b)
-      await fixture.real.b.query('UPDATE holdfast_shard SET version = version + 1')
+      await fixture.real.b.query(
+        'UPDATE holdfast_shard SET version = version + 1 WHERE scope IN (SELECT scope FROM holdfast_shard_bucket)',
+      )
       await setTimeout(readLeaseMs + 50)
       expect(await duringRebuild(() => blocker.query(unlock).then(() => rows))).toEqual(
         await rowsOf(fixture.twin, allIds),
