@@ -1,7 +1,7 @@
 /**
  * The events of the node, policies and alerts.
  */
-import { error, info, recovery, type Section, warn } from './description.ts'
+import { debug, error, info, recovery, type Section, warn } from './description.ts'
 
 export const node: Section = {
   partStartFailed: error('{part} could not start[: {error}]; it does nothing until it is started'),
@@ -73,6 +73,7 @@ export const node: Section = {
   shardCopyDiffered: warn(
     '{name}: {table} was written outside broadcast() and differs between "{source}" and "{database}"; a broadcast keeps the rows of "{source}"',
   ),
+  shardReadRepeated: debug('{name}: a read runs again: {error}'),
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingUnclaimed: warn(

@@ -2,13 +2,14 @@
  * Reads outside a transaction. A result counts only if its shard held the same buckets throughout; otherwise the whole read runs
  * again. A move therefore neither hides nor duplicates a row.
  */
-import { DeadlineExceededError, isHoldfastError, outcomeOf } from '../../../errors.ts'
+import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { timeoutExecutor } from '../../../resilience/timeout.ts'
 import { selectHead } from '../ownership.ts'
 import type { ReadScope, ReadShards, ReadTarget } from '../pool/types.ts'
 import type { Router, ShardView } from '../router.ts'
 import { inEnvelope, type Steps, shardError } from '../shard.ts'
 import { isTableRebuilt } from './rebuilt-tables.ts'
+import { repeatRead } from './repeat-read.ts'
 
 export interface ReadOptions {
   readonly signal?: AbortSignal | undefined
@@ -21,7 +22,9 @@ export interface ReadOptions {
 type Work<Result> = (connection: unknown) => Promise<Result>
 
 /** Ends an attempt whose view was stale. */
-class StaleView extends Error {}
+class StaleView extends Error {
+  override readonly message = 'the buckets of a database have changed'
+}
 
 /** The database that last answered for the scope `any`. */
 const preferred = new WeakMap<Router, string>()
@@ -37,8 +40,6 @@ function* candidates(router: Router): Generator<readonly [shard: string, bucket:
 }
 
 export function readShards(router: Router, options: ReadOptions = {}): ReadShards {
-  const { name, timeoutMs, node } = router.set
-  const { clock } = node.runtime
   const { signal } = options
 
   async function attempt<Result>(
@@ -72,26 +73,19 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
   const bucketsOf = (scope: Exclude<ReadScope, 'any'>): readonly number[] =>
     scope === 'all' ? router.allBuckets() : scope.map(router.bucketOf)
 
-  return async (scope, work) => {
-    let untilMs: number | undefined
-    do {
-      const isRepeat = untilMs !== undefined
-      try {
-        return await (scope === 'any' || scope.length === 0
+  // A database that fails may have been retired.
+  const canRepeat = (error: unknown): boolean | Promise<boolean> =>
+    isStale(error) || (!isFinal(error) && router.reload(error))
+
+  return (scope, work) =>
+    repeatRead(
+      router,
+      (isRepeat) =>
+        scope === 'any' || scope.length === 0
           ? attemptAny(work, isRepeat)
-          : attempt(bucketsOf(scope), work, isRepeat))
-      } catch (error) {
-        // A database that fails may have been retired.
-        const canRepeat = isStale(error) || (!isFinal(error) && (await router.reload(error)))
-        if (!canRepeat) throw error
-      }
-      untilMs ??= clock.monotonicMs() + timeoutMs
-    } while (clock.monotonicMs() < untilMs)
-    throw new DeadlineExceededError(
-      'not-applied',
-      `buckets of "${name}" kept moving, or its tables kept changing, for ${timeoutMs} ms`,
+          : attempt(bucketsOf(scope), work, isRepeat),
+      canRepeat,
     )
-  }
 }
 
 const isStale = (error: unknown): boolean => error instanceof StaleView || isTableRebuilt(error)

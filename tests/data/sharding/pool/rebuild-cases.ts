@@ -1,6 +1,7 @@
 /** A statement outside a transaction waits for a schema change that rebuilds its table, as it does on one database. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { setTimeout } from 'node:timers/promises'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { readLeaseMs } from '../../../../src/data/sharding/ownership.ts'
 import { createShard } from '../../../../src/data/sharding/shard.ts'
 import { mysql } from '../../../../src/drivers/mysql/index.ts'
@@ -94,11 +95,21 @@ export function rebuildCases(fixture: PoolFixture): void {
     expect(besideRebuild).toEqual(await rowsOf(fixture.real.a, 'SELECT id FROM orders_1'))
   })
 
-  it('a connection that holds an advisory lock sees all rows', () =>
+  it.each([
+    ['nothing', 'SELECT 1'],
+    [
+      'an advisory lock',
+      fixture.engine === 'postgres' ? 'SELECT pg_advisory_lock(1)' : "SELECT GET_LOCK('a', 1)",
+    ],
+  ])('a connection that holds %s sees all rows, and reports a repeated read', (_, first) =>
     fixture.withConnection(fixture.pool, async (connection) => {
-      await connection.query(
-        fixture.engine === 'postgres' ? 'SELECT pg_advisory_lock(1)' : "SELECT GET_LOCK('a', 1)",
-      )
+      const reported = vi.fn()
+      subscribe('holdfast:shardReadRepeated', reported)
+      onTestFinished(() => void unsubscribe('holdfast:shardReadRepeated', reported))
+      await connection.query(first)
       await duringRebuild(() => fixture.same(allIds, [], connection))
-    }))
+      // On Postgres this read is one statement for each database, which waits and needs no snapshot.
+      expect(reported).toHaveBeenCalledTimes(fixture.engine === 'postgres' ? 0 : 1)
+    }),
+  )
 }

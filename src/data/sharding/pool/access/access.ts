@@ -9,6 +9,7 @@ import { unsupportedSql } from '../../../sql/refusal.ts'
 import { guardSettings } from '../../guard/settings.ts'
 import { readShards } from '../../reads/read-shards.ts'
 import { isTableRebuilt } from '../../reads/rebuilt-tables.ts'
+import { repeatRead } from '../../reads/repeat-read.ts'
 import type { Router } from '../../router.ts'
 import type { Shard } from '../../shard.ts'
 import type { CanonicalKey } from '../../shard-key.ts'
@@ -242,7 +243,7 @@ export class StatementAccess implements ShardAccess {
     const session = this.session
     const { settings, signal, context } = session
     if (!holdsNothing(session)) {
-      return (scope, work) =>
+      const readOnce: ReadShards = (scope, work) =>
         inTransaction(session, (transaction) => {
           const hasBroadcast = this.#facts.tables.some((table) =>
             context.set.broadcast.includes(table),
@@ -260,10 +261,9 @@ export class StatementAccess implements ShardAccess {
             if (purpose !== 'unique') this.#requireLastWriter(targets.map(({ view }) => view.shard))
             return work(targets)
           })
-        }).catch((error: unknown) => {
-          if (!this.isAutocommit || !isTableRebuilt(error)) throw error
-          return this.#reader(purpose)(scope, work)
         })
+      if (!this.isAutocommit) return readOnce
+      return (scope, work) => repeatRead(this.router, () => readOnce(scope, work), isTableRebuilt)
     }
     const read = readShards(this.router, { signal, isPrimary, isForPool: true })
     return (scope, work) =>
