@@ -63,7 +63,7 @@ export interface ShardsOptions<Tx> {
   readonly tables: TablesOption
   /**
    * Up to 100 small tables that every database holds in full. Each needs a primary key, and has at most `rowsMax` rows.
-   * Write to them only through `broadcast()`.
+   * Write to them only through `pool()` or `broadcast()`.
    */
   readonly broadcast?: readonly string[]
   /** The database in which `pool()` and `migrate()` keep all other tables. It must be the same in all processes. */

@@ -42,7 +42,7 @@ export interface Store<Value, Input = Value> {
    * keeps its TTL unless this call gives one.
    * @param change is synchronous. It runs again if another process wrote first, so it must have no side effects.
    * @returns the new value.
-   * @throws what `change` throws, or `store-busy` after a minute of conflicts. Nothing has changed then.
+   * @throws what `change` throws, or `busy` after a minute of conflicts. Nothing has changed then.
    */
   update(
     key: string,
