@@ -8,6 +8,7 @@ import { isName, TokenCursor, type TokenizedStatement } from '../../sql/syntax/t
 import { findColumns } from '../catalog.ts'
 import type { Shard } from '../shard.ts'
 import { ask, engineOf } from './connections.ts'
+import { columnId, readRedefinedColumns } from './ddl/columns.ts'
 import { type PhysicalDdl, skipIfExists } from './ddl/context.ts'
 import type { Draft } from './draft.ts'
 import { logicalName } from './names.ts'
@@ -72,7 +73,11 @@ function readPart(sql: TokenCursor): NewIndex['parts'][number] {
   let isEquality = true
   for (; !sql.atAny(',', ')'); sql.skip())
     if (sql.atAny('with', 'without')) isEquality = sql.peek(1).value === '='
-  return { text, column: hasGroup && !isPrefix ? undefined : name, isEquality }
+  return {
+    text,
+    column: hasGroup && !isPrefix ? undefined : name && columnId(sql, name),
+    isEquality,
+  }
 }
 
 /** Returns nothing for `USING INDEX`, whose index is unique already. */
@@ -95,6 +100,17 @@ function newIndexes(sql: TokenCursor): NewIndex[] {
   }
   return indexes
 }
+
+/** MySQL's MODIFY and CHANGE can declare a column unique. */
+const inlineIndexes = (sql: TokenCursor): NewIndex[] =>
+  readRedefinedColumns(sql)
+    .filter(
+      ({ keywords }) => !sql.isPostgres && /^serial\b|\b(unique|key)\b/.test(keywords.join(' ')),
+    )
+    .map(({ name, text }) => ({
+      parts: [{ text, column: columnId(sql, name), isEquality: true }],
+      condition: 'true',
+    }))
 
 /** Equal values have equal hashes, on MySQL also under their collation. */
 function hashSql({ dialect }: Shard, { parts }: NewIndex): string {
@@ -163,9 +179,10 @@ export async function checkExistingRows(
   if (first === undefined || set.guard === false || names.length * holders.length < 2) return
   const cursor = () => new TokenCursor(ddl, engineOf(set))
   const counter = ddl.tokens[0]?.key === 'alter' && findNewCounter(cursor())
-  const indexes = newIndexes(cursor())
+  const indexes = [...newIndexes(cursor()), ...inlineIndexes(cursor())]
+  const idOf = (name: string) => columnId(cursor(), name)
   if (!counter && indexes.length === 0) return
-  const columns = (await home.read(findColumns(home, first))).map(({ name }) => name)
+  const columns = (await home.read(findColumns(home, first))).map(({ name }) => idOf(name))
   // The statement reports a missing table, and IF NOT EXISTS skips an existing index or column.
   const { objects } = await readDdlContext(set, home)
   const exists = objects.some(({ kind, name }) => kind === 'index' && name === expanded[0]?.index)
@@ -179,12 +196,12 @@ export async function checkExistingRows(
   const keys = [
     ...(set.logicalTables.get(logical) ?? []),
     ...(set.tableShards.get(logical)?.keys ?? []),
-  ]
+  ].map(idOf)
   // On MariaDB nothing would check later writes either.
   if (filled.length > 1 || engineOf(set) === 'mysql')
     for (const index of indexes) requireLocalExclusion(logical, keys, index)
   if (filled.length < 2) return
-  if (counter && !columns.includes(counter))
+  if (counter && !columns.includes(idOf(counter)))
     throw unsupportedSql(
       `Each shard would number its own rows of ${logical}, so the values of ${counter} would repeat`,
       'Add a plain column, and fill it with unique ids',

@@ -10,6 +10,7 @@ import { engineOf } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
+import { checkKeyColumns } from './ddl/key-columns.ts'
 import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
 import { checkExistingRows } from './existing-rows.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
@@ -56,6 +57,7 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
     !sql.at('drop', 'index')
   )
     requireDefaultDatabase(set)
+  checkKeyColumns(draft, ddl, expanded)
   await checkExistingRows(draft, ddl, expanded)
   return expanded.map(({ on, ...step }) => ({
     ...step,

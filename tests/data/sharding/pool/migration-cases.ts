@@ -141,8 +141,15 @@ export function existingRowCases(fixture: PoolFixture): void {
       `${index} (name DESC)`,
       'ALTER TABLE users ADD extra int, ADD CONSTRAINT by_name UNIQUE (name)',
       `${index} ${isPostgres ? "(lower(name)) WHERE users.email <> ''" : '(name(9))'}`,
+      'ALTER TABLE users ADD UNIQUE (NAME)',
+      ...(isPostgres
+        ? []
+        : [
+            'ALTER TABLE users MODIFY name varchar(40) UNIQUE',
+            'ALTER TABLE users ADD extra int, CHANGE COLUMN name nickname varchar(40) UNIQUE KEY',
+          ]),
     ])
-      await refused(text, /duplicate of .*name.* in users of "a" and users of "b"/)
+      await refused(text, /duplicate of .*name.* in users of "a" and users of "b"/i)
     for (const type of isPostgres
       ? ['serial', 'int GENERATED ALWAYS AS IDENTITY', "int DEFAULT nextval('numbers')"]
       : ['int AUTO_INCREMENT UNIQUE'])
@@ -166,6 +173,28 @@ export function existingRowCases(fixture: PoolFixture): void {
       await refused(`${retype} ${value}`, /may only cast/)
     for (const value of ['("user_id"::text::bigint)', 'CAST(user_id AS bigint)'])
       await pool.query(`${retype} ${value}, ALTER quantity TYPE int USING quantity * 1`)
+  })
+
+  it('refuses to give a key another type or name, or generated values', async () => {
+    const { pool, refused } = await fixture.open()
+    const retype = (column, type) =>
+      isPostgres ? `ALTER ${column} TYPE ${type}` : `MODIFY ${column} ${type}`
+    const refusals = [
+      [retype('user_id', 'varchar(20)'), /placed by user_id as integer/],
+      [`ADD extra int, ${retype('order_id', 'decimal(9, 2)')}`, /placed by order_id as integer/],
+      ['DROP COLUMN USER_ID', /dropped or renamed/],
+      ['RENAME COLUMN User_Id TO owner', /dropped or renamed/],
+      ...(isPostgres
+        ? [['ALTER COLUMN user_id SET DATA TYPE text', /as integer/]]
+        : [
+            ['CHANGE user_id user_id char(36)', /as integer/],
+            ['MODIFY USER_ID int', /dropped or renamed/],
+            ['MODIFY user_id int AS (quantity + 1) STORED', /cannot be generated/],
+          ]),
+    ]
+    for (const [action, reason] of refusals)
+      await refused(`ALTER TABLE order_items ${action}`, reason)
+    await pool.query(`ALTER TABLE order_items ${retype('user_id', 'int8')}`)
   })
 
   it('refuses to shard a table with misplaced rows later, and to read it without its key', async () => {

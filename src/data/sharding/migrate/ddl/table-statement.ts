@@ -3,6 +3,7 @@ import { unsupportedSql } from '../../../sql/refusal.ts'
 import { isName, type Token, type TokenCursor } from '../../../sql/syntax/tokens.ts'
 import type { Identifier, Span } from '../../../sql/syntax/tree.ts'
 import { physicalName } from '../names.ts'
+import { columnId } from './columns.ts'
 import {
   type DdlContext,
   edited,
@@ -184,7 +185,7 @@ export class TableStatement {
     const sql = this.#sql
     if (sql.at('set', 'schema')) requireRenamable(this.#table)
     if (!isName(sql.peek(1)) && sql.peek(1).type !== 'reserved') return false
-    const action = sql.takeAny('drop', 'rename', 'alter', 'validate', 'change')
+    const action = sql.takeAny('drop', 'rename', 'alter', 'validate', 'change', 'modify')
     if (!action) return false
     if (
       sql.take('constraint') ||
@@ -209,19 +210,21 @@ export class TableStatement {
     skipIfExists(sql)
     const column = sql.next().value
     const keys = [...(logicalTables.get(name) ?? []), ...(tableShards.get(name)?.keys ?? [])]
-    if (kind !== 'sharded' || !keys.includes(column)) return
-    if (action === 'alter' && computesValues(sql, column))
-      throw unsupportedSql(
-        `The rows of ${name} are placed by ${column}, so USING may only cast it`,
-        'Copy the rows to a new table with the new key',
-      )
-    if (action !== 'alter' && !(action === 'change' && sql.peek().value === column))
-      throw unsupportedSql(
-        `The rows of ${name} are placed by ${column}, so it cannot be dropped or renamed`,
-        'Copy the rows to a new table with the new key',
-      )
+    const key = keys.find((one) => columnId(sql, one) === columnId(sql, column))
+    if (kind !== 'sharded' || key === undefined) return
+    if (action === 'alter' && computesValues(sql, key))
+      throw keyChangeError(name, key, 'USING may only cast it')
+    // MODIFY stores the name as it is written.
+    const newName = { alter: key, modify: column, change: sql.peek().value }[action]
+    if (newName !== key) throw keyChangeError(name, key, 'it cannot be dropped or renamed')
   }
 }
+
+export const keyChangeError = (table: string, key: string, rule: string): Error =>
+  unsupportedSql(
+    `The rows of ${table} are placed by ${key}, so ${rule}`,
+    'Copy the rows to a new table with the new key',
+  )
 
 /** Whether the rest of an ALTER COLUMN has a USING that is more than casts of the column. It leaves the cursor where it is. */
 function computesValues(sql: TokenCursor, column: string): boolean {
