@@ -59,8 +59,9 @@ export async function readBeside<Result>(
   transaction: PoolTransaction,
   shard: Shard,
   work: (tx: unknown) => Promise<Result>,
+  given: Settings = transaction.progress.settings,
 ): Promise<Result> {
-  const { context, session, locals, progress } = transaction
+  const { context, session, locals } = transaction
   async function attempt(settings: Settings, mayAbandon: boolean): Promise<Result[]> {
     const holdsAnother = locals.size > 0 || session.pinned !== undefined
     const { tx, release } = await connect(context.set, shard, holdsAnother)
@@ -78,9 +79,9 @@ export async function readBeside<Result>(
       release(results.length > 0)
     }
   }
-  const quick = await attempt(progress.settings, locals.has(shard))
+  const quick = await attempt(given, locals.has(shard))
   if (quick.length > 0) return quick[0] as Result
-  const limited = new Map(progress.settings).set('lock_wait_timeout', '1')
+  const limited = new Map(given).set('lock_wait_timeout', '1')
   const [result] = await attempt(limited, false).catch((error: unknown) => {
     throw Object(error).errno === lockWaitTimeout ? schemaChangeError(transaction) : error
   })

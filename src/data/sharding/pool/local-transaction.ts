@@ -23,6 +23,12 @@ const lockWait = { minMs: 2_000, maxMs: 5_000 }
 /** These could hide Holdfast's own tables from its statements. */
 const identitySettings = ['role', 'search_path']
 
+const switchToOwner = (name: string): string =>
+  `SELECT set_config('holdfast.user_${name}', current_setting('${name}'), true),
+    set_config('${name}', coalesce(nullif(current_setting('holdfast.own_${name}', true), ''), current_setting('${name}')), true)`
+const switchToUser = (name: string): string =>
+  `SELECT set_config('${name}', current_setting('holdfast.user_${name}'), true)`
+
 export class LocalTransaction {
   readonly shard: Shard
   connection: Connection
@@ -118,16 +124,22 @@ export class LocalTransaction {
 
   /** Runs work on Holdfast's tables with the role that the real connection had. An error aborts the transaction. */
   async asOwner<Result>(work: () => Promise<Result>): Promise<Result> {
-    for (const name of this.#changedIdentity) {
-      this.#deferred.push(`SELECT set_config('holdfast.user_${name}', current_setting('${name}'), true),
-        set_config('${name}', coalesce(nullif(current_setting('holdfast.own_${name}', true), ''), current_setting('${name}')), true)`)
-    }
+    this.#deferred.push(...[...this.#changedIdentity].map(switchToOwner))
     const result = await work()
-    for (const name of this.#changedIdentity)
-      this.#deferred.push(
-        `SELECT set_config('${name}', current_setting('holdfast.user_${name}'), true)`,
-      )
+    this.#deferred.push(...[...this.#changedIdentity].map(switchToUser))
     return result
+  }
+
+  /** Like `use` within `asOwner`, but safe beside a statement of the user, which cannot get between the switches. */
+  useAsOwner<Result>(work: (connection: unknown) => Promise<Result>): Promise<Result> {
+    return this.use(async (tx) => {
+      const names = [...this.#changedIdentity]
+      if (names.length === 0) return work(tx)
+      await this.#ask(names.map(switchToOwner).join('; '))
+      const result = await work(tx)
+      await this.#ask(names.map(switchToUser).join('; '))
+      return result
+    })
   }
 
   /** No database sees a deadlock that spans several, so only a timeout can end it. A shorter timeout of the user stays. */

@@ -16,6 +16,8 @@ export interface ReadTarget {
    * @param isSnapshot whether the work has several statements that must see one state.
    */
   use<Result>(work: (connection: unknown) => Promise<Result>, isSnapshot?: boolean): Promise<Result>
+  /** Like `use`, but without the role and search path of the session. Absent if `use` applies no settings. */
+  useAsOwner?<Result>(work: (connection: unknown) => Promise<Result>): Promise<Result>
   /** Only on SQLite, where a snapshot must be synchronous and `use` gives none. */
   read?<Result>(steps: Steps<Result>): Promise<Result>
 }

@@ -154,13 +154,16 @@ function createCache({ set, owners }: Router): CatalogCache {
 
   async function current(targets: readonly ReadTarget[], ageMaxMs: number): Promise<QueryCatalog> {
     const nowMs = clock.monotonicMs()
-    async function check({ view: { shard }, use }: ReadTarget): Promise<void> {
+    async function check({ view: { shard }, use, useAsOwner = use }: ReadTarget): Promise<void> {
       const entry = known.get(shard.name)
       if (entry && nowMs - entry.atMs < ageMaxMs) return
       // Concurrent reads rely on this check, rather than each making its own.
       if (entry && nowMs - entry.atMs < 2 * ageMaxMs && entry.isChecking) return
       if (entry) entry.isChecking = true
-      await read(shard, nowMs, (statement) => use(async (tx) => shard.dialect.run(tx, statement)))
+      // All sessions share the result, so it must not depend on the settings of one.
+      await read(shard, nowMs, (statement) =>
+        useAsOwner(async (tx) => shard.dialect.run(tx, statement)),
+      )
     }
     await Promise.all(targets.map(check))
     return catalog ?? get()

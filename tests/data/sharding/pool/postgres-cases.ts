@@ -1,4 +1,5 @@
 /** SQL that only Postgres has, and that changes its meaning if it is split without care. */
+import { setTimeout } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import type { PoolFixture } from './fixture.ts'
 
@@ -127,4 +128,26 @@ export function postgresSqlCases(fixture: PoolFixture): void {
       expect(rows).toEqual([{ price: 8 }, { price: 7 }])
     }
   })
+}
+
+export function searchPathCases(fixture: PoolFixture): void {
+  it
+    .runIf(fixture.engine === 'postgres')
+    .each([['SET search_path = staging'], ['BEGIN', 'SET LOCAL search_path = staging']])(
+    'does not cache the tables that one connection sees after %s',
+    async (...settings) => {
+      const { pool, same, withConnection } = await fixture.open({
+        schema: ['CREATE SCHEMA staging', 'CREATE TABLE staging.users (name text, id int)'],
+      })
+      await same('SELECT * FROM users ORDER BY id')
+      await withConnection(pool, async (connection) => {
+        for (const text of settings) await connection.query(text)
+        // A star checks the catalog once its columns are a second old.
+        await setTimeout(1_050)
+        await expect(connection.query('SELECT * FROM users ORDER BY id')).rejects.toThrow()
+      })
+      await same('SELECT * FROM users ORDER BY id')
+      await same("INSERT INTO users (id, email) VALUES (50, 'u50@example.com')")
+    },
+  )
 }

@@ -275,6 +275,7 @@ export class StatementAccess implements ShardAccess {
               use((tx) => queryWithSettings(context.engine, tx, settings, inner), isSnapshot).catch(
                 (error) => failRead(view.shard, error),
               ),
+            useAsOwner: (inner) => use(inner).catch((error) => failRead(view.shard, error)),
           })),
         ),
       )

@@ -2,6 +2,7 @@
  * Reads in a transaction. Its snapshots can be older than the router's views, so once a view has changed, the transaction reads
  * the holdings in its own snapshots. Exactly one of them must hold each bucket.
  */
+import { noSettings } from '../../../sql/pool/settings.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { createPause } from '../../fenced-transaction.ts'
 import { isHeld, readHoldings, selectHead } from '../../ownership.ts'
@@ -22,6 +23,7 @@ const holds = ({ view }: LocalTransaction, bucket: number) => isHeld(view?.bucke
 const targetOf = (local: LocalTransaction, view = local.view as ShardView): ReadTarget => ({
   view,
   use: (work) => local.use(work),
+  useAsOwner: (work) => local.useAsOwner(work),
 })
 const confirmAll = async (router: Router, views: readonly ShardView[]) =>
   (await Promise.all(views.map((view) => router.confirm(view)))).every(Boolean)
@@ -200,6 +202,7 @@ export function readNewest(
   const outside = (view: ShardView): ReadTarget => ({
     view,
     use: (work) => readBeside(transaction, view.shard, work),
+    useAsOwner: (work) => readBeside(transaction, view.shard, work, noSettings),
   })
   return async (scope, work) => {
     if (scope === 'any' || scope.length === 0 || !(await isBeside()))
