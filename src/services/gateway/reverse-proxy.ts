@@ -108,6 +108,8 @@ class ProxiedRequest implements Deadline {
   #abandoned = 0
   /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
+  /** An endpoint that may get the request once more, if no other can be reached. */
+  #fallback: string | undefined
   #refusals = 0
   #slicesUsed = 0
   #beganMs = 0
@@ -223,23 +225,28 @@ class ProxiedRequest implements Deadline {
     if (sent > this.#declined && !idempotent && !safeMethods.has(method)) return false
     // A sticky session moves only when its endpoint fails, not when it is slow.
     if (isSticky && sent > this.#abandoned) return false
-    // Retry the same endpoint only after a broken connection, which may have been a stale one from the pool.
-    const isFirst = this.#tried.length === 1 && this.#attempts.length === 0
-    const choice = this.#nextChoice(sent > 0 && isFirst)
+    const choice = this.#nextChoice(false) ?? this.#takeFallback()
     if (choice !== undefined) this.#retry(choice)
     else this.#attempts.at(-1)?.choice.release?.unhedged?.()
     return choice !== undefined
   }
 
-  /** @param mayRepeat an endpoint that was tried will do if there is no other. */
-  #nextChoice(mayRepeat: boolean): Choice | undefined {
+  #takeFallback(): Choice | undefined {
+    if (this.#fallback === undefined || this.#attempts.length > 0) return undefined
+    const others = this.#tried.filter((id) => id !== this.#fallback)
+    this.#fallback = undefined
+    return this.#nextChoice(false, others)
+  }
+
+  /** @param mayRepeat an avoided endpoint will do if there is no other. */
+  #nextChoice(mayRepeat: boolean, avoided = this.#tried): Choice | undefined {
     const { budget, attemptsMax } = this.#shared
     const sent = this.#sentCount()
     if (!this.#exchange.isReplayable || sent >= attemptsMax) return undefined
     if (this.#tried.length >= triedMax) return undefined
-    const choice = this.#pick(new Set(this.#tried))
+    const choice = this.#pick(new Set(avoided))
     if (choice === undefined) return undefined
-    const isNew = !this.#tried.includes(choice.endpoint.id)
+    const isNew = !avoided.includes(choice.endpoint.id)
     if ((isNew || mayRepeat) && (sent === 0 || budget.tryTake())) return choice
     choice.finish('cancelled', 0)
     return undefined
@@ -260,7 +267,9 @@ class ProxiedRequest implements Deadline {
       if (!retryStatuses?.has(status)) return false
       if (!idempotent && !idempotentMethods.has(this.#exchange.method)) return false
     }
-    const choice = this.#nextChoice(status !== misdirected && !hasRetryAfter)
+    const mayRepeat = status !== misdirected && !hasRetryAfter
+    this.#fallback = mayRepeat ? attempt.choice.endpoint.id : undefined
+    const choice = this.#nextChoice(mayRepeat)
     if (choice === undefined && this.#attempts.length === 1) return false
     this.#declined += 1
     this.#drop(attempt, resultOfHttpStatus(status))
@@ -286,6 +295,9 @@ class ProxiedRequest implements Deadline {
     if (end === 'failed') this.#drop(attempt, failedBy(errorMessage(cause)))
     else this.#drop(attempt, end === 'refused' ? ignored : undefined)
     if (end === 'completed' || (end === 'refused' && this.#resend(attempt))) return
+    // The first connection that breaks may have been a stale one from the pool.
+    if (attempt.forwarded.isSent)
+      this.#fallback = this.#abandoned === 1 ? attempt.choice.endpoint.id : undefined
     const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
     if (this.#status !== 0) this.#report([attempt], reason, 'cut-off')
     else if (end === 'too-large') this.#fail(tooLarge, reason, [attempt])

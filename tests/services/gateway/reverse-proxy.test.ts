@@ -21,6 +21,12 @@ const faults: Readonly<Record<string, { sent?: number; completed?: number; faile
   distant: { sent: 1_100, completed: 1_500 },
 }
 const names = Object.keys(faults)
+/** Endpoints that are well after their first request, which they break or decline with a status. */
+const firstFaults: Readonly<Record<string, 'broken' | number>> = {
+  stale: 'broken',
+  busy: 503,
+  foreign: 421,
+}
 const mixes = names.flatMap((a) => names.flatMap((b) => names.map((c) => [a, b, c])))
 
 async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5_000) {
@@ -47,7 +53,12 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
       return endpoint && { endpoint, finish }
     },
   }
-  function forward({ address, responded, ended }: ForwardRequest): Forwarded {
+  const asked = new Set<string>()
+  function forward({ address, responded, declines, ended }: ForwardRequest): Forwarded {
+    const firstFault = asked.has(address) ? undefined : firstFaults[address]
+    const fault = faults[firstFault === 'broken' ? 'dying' : address] ?? faults.well
+    const status = typeof firstFault === 'number' ? firstFault : 200
+    asked.add(address)
     const timers: Timer[] = []
     const at = (ms: number | undefined, act: () => void) =>
       ms && timers.push(runtime.timers.schedule(ms, act))
@@ -59,14 +70,15 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
         seen.open.delete(forwarded)
       },
     }
-    at(faults[address]?.sent, () => {
+    at(fault?.sent, () => {
       forwarded.isSent = true
       seen.arrivals += 1
     })
-    at(faults[address]?.failed, () => ended('failed'))
-    at(faults[address]?.completed, () => {
-      seen.answers.push('served')
-      responded(200)
+    at(fault?.failed, () => ended('failed'))
+    at(fault?.completed, () => {
+      if (declines?.(status, false)) return
+      seen.answers.push(status === 200 ? 'served' : String(status))
+      responded(status)
       ended('completed')
     })
     seen.open.add(forwarded)
@@ -93,6 +105,7 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     attemptsMax: 3,
     idempotent: false,
     isSticky: false,
+    retryStatuses: new Set([503]),
     markFailed() {},
     report: (_, { next }) => void seen.reports.push(next),
     fail: (_, { body }) => void seen.answers.push(body.outcome),
@@ -145,3 +158,14 @@ it('a hedged attempt that had less time than the winner is not measured', async 
     expect(durationsMs).toEqual([0, 0, expect.any(Number)])
   })
 })
+
+it.each([
+  ['GET', 'stale', 'dead'],
+  ['GET', 'dead', 'stale'],
+  ['GET', 'busy', 'dead'],
+  ['PUT', 'busy', 'dead'],
+])('a %s to [%s, %s] is retried on the only endpoint that it can reach', (method, ...mix) =>
+  inVirtualTime(async (_, runtime) => {
+    expect(await run(runtime, method, mix)).toMatchObject({ arrivals: 2, answers: ['served'] })
+  }),
+)
