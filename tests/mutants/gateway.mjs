@@ -17,7 +17,7 @@ export const proxying = [
   ),
   mutant(
     'proxy-denies-lost-request',
-    'this.#abandoned > 0 ?',
+    'this.#abandoned > this.#misdirected ?',
     'this.#abandoned > 1 ?',
     'a request that an endpoint has got is reported as not applied',
   ),

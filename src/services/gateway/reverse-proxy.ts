@@ -108,6 +108,8 @@ class ProxiedRequest implements Deadline {
   #abandoned = 0
   /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
+  /** Those that ended with 421, and so were not applied. */
+  #misdirected = 0
   /** An endpoint that may get the request once more, if no other can be reached. */
   #fallback: string | undefined
   #refusals = 0
@@ -272,6 +274,7 @@ class ProxiedRequest implements Deadline {
     const choice = this.#nextChoice(mayRepeat)
     if (choice === undefined && this.#attempts.length === 1) return false
     this.#declined += 1
+    if (status === misdirected) this.#misdirected += 1
     this.#drop(attempt, resultOfHttpStatus(status))
     this.#report([attempt], `it answered ${status}`, 'retried')
     if (choice !== undefined) this.#retry(choice)
@@ -381,10 +384,10 @@ class ProxiedRequest implements Deadline {
     for (const attempt of this.#attempts) if (attempt !== except) this.#drop(attempt)
   }
 
-  /** Responds with this problem if the request was sent. Otherwise it responds with 503, `not-applied`. */
+  /** Responds with this problem if the request may have been applied. Otherwise it responds with 503, `not-applied`. */
   #fail(ifSent: Problem, cause: unknown, attempts: readonly Attempt[] = []): void {
     this.#stop()
-    const failure = this.#abandoned > 0 ? ifSent : unavailable
+    const failure = this.#abandoned > this.#misdirected ? ifSent : unavailable
     this.#report(attempts, cause, failure.status)
     this.#shared.fail(this.#exchange, failure)
   }

@@ -169,3 +169,13 @@ it.each([
     expect(await run(runtime, method, mix)).toMatchObject({ arrivals: 2, answers: ['served'] })
   }),
 )
+
+it('DS-2: a POST that gets 421 and reaches no other endpoint is "not applied"', () =>
+  inVirtualTime(async (_, runtime) => {
+    const answersOf = async (other: string) =>
+      (await run(runtime, 'POST', ['foreign', other])).answers
+    expect([await answersOf('dead'), await answersOf('dying')]).toEqual([
+      ['not-applied'],
+      ['unknown'],
+    ])
+  }))
