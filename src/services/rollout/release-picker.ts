@@ -42,6 +42,13 @@ export function releasePicker(
   let reading: Promise<void> | undefined
   let isClosed = false
 
+  /** The endpoints of a committed canary keep their picker, and with it their health and their calls in flight. */
+  function promote(): void {
+    sides.present.close()
+    sides.present = sides.next
+    sides.next = createPicker(true)
+  }
+
   function follow(): void {
     following = new AbortController()
     const { signal } = following
@@ -49,6 +56,7 @@ export function releasePicker(
       signal.addEventListener('abort', () => resolve())
       tasks.spawn(`traffic split of ${service}`, () =>
         followSplit(node, service, signal, (stored, fresh) => {
+          if (split.canary !== undefined && stored.present === split.canary.release) promote()
           split = stored
           samples = fresh
           hash = textHash(split.rollout)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
-import { endpointAt } from '../../../src/services/endpoint.ts'
+import { type Endpoint, endpointAt } from '../../../src/services/endpoint.ts'
 import { healthyPicker } from '../../../src/services/health/healthy-picker.ts'
 import {
   client,
@@ -14,7 +14,7 @@ import {
 } from '../../../src/services/index.ts'
 import { operateRollout } from '../../../src/services/rollout/operator-actions.ts'
 import { releasePicker } from '../../../src/services/rollout/release-picker.ts'
-import { readSplit, writeSplit } from '../../../src/services/rollout/traffic-split.ts'
+import { endCanary, readSplit, writeSplit } from '../../../src/services/rollout/traffic-split.ts'
 import { type NodeFixture, withNode } from '../../../src/testing/with-node.ts'
 
 const stock = service('stock', {
@@ -167,6 +167,35 @@ describe('rollout', () => {
         await pass(1_000)
       }
       expect(await steps()).toBe('done,running')
+    }),
+  )
+
+  it(
+    'a commit keeps what callers know about the health of the new release',
+    withNode(async ({ node }) => {
+      const { runtime, observer } = node
+      const records = await node.port('records')
+      const canary = { release: 'new', percent: 100, window: 'w', reportMs: 50 }
+      const split = { present: 'old', rollout: 'r', canary }
+      await writeSplit(records, 's', { ...(await readSplit(records, 's')), split })
+      const probe = ({ id }: Endpoint) => sleep(runtime.timers, 2_000).then(() => id !== 'sick')
+      const options = { runtime, observer, service: 's', checks: { probe, everyMs: 60_000 } }
+      const picker = releasePicker(
+        node,
+        's',
+        (isCanary) => healthyPicker(roundRobin().picker(runtime), { ...options, isCanary }),
+        { hasChecks: true },
+      )
+      const releases = Object.entries({ old: 'old', well: 'new', sick: 'new' })
+      picker.update(releases.map(([id, release]) => ({ ...endpointAt(id), metadata: { release } })))
+      await sleep(runtime.timers, 3_000)
+      await endCanary(records, 's', 'r', true)
+      await sleep(runtime.timers, 1_500)
+      const picks = Array.from({ length: 4 }, () => picker.pick())
+      picker.close()
+      expect(picks.map((choice) => choice?.endpoint.id)).toEqual(['well', 'well', 'well', 'well'])
+      expect(picks[0]?.release).toBeUndefined()
+      await sleep(runtime.timers, 2_000)
     }),
   )
 
