@@ -90,6 +90,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   let nextReturnMs = Number.POSITIVE_INFINITY
   let isPanicking = false
   let isClosed = false
+  let hasHadEndpoints = false
 
   function checkPanic(): void {
     const usable = tracked.size - excluded.size
@@ -210,7 +211,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     if (checks === undefined || isClosed) return health
     health.checking = new AbortController()
     const { signal } = health.checking
-    const isNew = tracked.size > 0 || options.isCanary === true
+    const isNew = hasHadEndpoints || options.isCanary === true
     if (isNew) {
       starting.add(endpoint.id)
       excluded.add(endpoint.id)
@@ -241,6 +242,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
       ramp.end(id)
     }
     tracked = next
+    hasHadEndpoints ||= next.size > 0
     checkPanic()
   }
 

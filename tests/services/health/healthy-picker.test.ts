@@ -82,6 +82,16 @@ describe('endpoint health', () => {
       picker.close()
     }))
 
+  it('HC-1: an endpoint that registers after all others have left is new too', () =>
+    inVirtualTime(async (_world, runtime) => {
+      const checks = { probe: async ({ id }: Endpoint) => id !== 'b', everyMs: 60_000 }
+      const { picker, picks, pass } = fixture(runtime, 'a', { checks })
+      for (const ids of ['', 'b', 'bc']) picker.update([...ids].map(endpointAt))
+      await pass(1)
+      expect(picks(4)).toBe('cccc')
+      picker.close()
+    }))
+
   it('takes a slow endpoint back when the other fails its checks', () =>
     inVirtualTime(async (_world, runtime) => {
       let sick = ''
