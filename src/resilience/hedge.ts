@@ -8,7 +8,7 @@ import { requireInteger, requireNumber, requireObject } from '../ports/arguments
 import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
-import { AttemptScope } from './attempt-scope.ts'
+import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
 
@@ -95,7 +95,7 @@ function race<Result>(
 
     const first = caller.attempt ?? 1
     timer = runtime.timers.schedule(delayMs, () => {
-      if (!budget.tryTake()) return
+      if (isAborted(caller) || !budget.tryTake()) return
       observer.count('hedges')
       void runAttempt(first + 1)
     })

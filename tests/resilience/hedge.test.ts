@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { hedge } from '../../src/resilience/hedge.ts'
 import { policy } from '../../src/resilience/policy.ts'
+import { timeout } from '../../src/resilience/timeout.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
@@ -47,5 +48,24 @@ it(
     await Promise.all(slow)
     expect(calls).toBeLessThanOrEqual(500 + 50 + 11)
     expect(calls).toBeGreaterThan(500)
+  }),
+)
+
+it(
+  'RY-5: starts no second attempt after a timeout or an abort',
+  withNode(async ({ node }) => {
+    const { timers } = node.runtime
+    const search = policy(node, 'search', [timeout({ timeoutMs: 20 }), hedge({ delayMs: 50 })])
+    const lookUp = policy(node, 'look-up', [hedge({ delayMs: 50 })])
+    const attempts: number[] = []
+    async function work({ attempt }: { attempt: number }): Promise<void> {
+      attempts.push(attempt)
+      await sleep(timers, 100)
+    }
+    await expect(search.run(work)).rejects.toMatchObject({ code: 'deadline-exceeded' })
+    const controller = new AbortController()
+    timers.schedule(20, () => controller.abort())
+    await lookUp.run(work, { signal: controller.signal })
+    expect(attempts).toEqual([1, 1])
   }),
 )
