@@ -32,7 +32,7 @@ export interface PoolOptions {
    */
   readonly slowStartMs?: number
   /**
-   * The panic threshold: while less than this share of the endpoints is healthy, all get calls. 0 (never) to 1.
+   * The panic threshold: while less than this share of the endpoints is healthy, all get calls. 0 (only if none is) to 1.
    * @defaultValue 0.3
    */
   readonly panicShare?: number
