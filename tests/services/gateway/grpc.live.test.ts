@@ -1,6 +1,7 @@
 /** What the gateway makes of the responses, refusals and health of gRPC and Connect endpoints. */
 import { once } from 'node:events'
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2'
+import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { gzipSync } from 'node:zlib'
 import { status } from '@grpc/grpc-js'
 import { expect, it, onTestFinished } from 'vitest'
@@ -243,6 +244,60 @@ it('repeats only the streams past a GOAWAY, also if it has an error code', async
   await until(() => held.length === 2)
   held[0]?.session?.on('error', () => {}).goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM, held[0].id)
   expect([(await first).status, (await second).body, held.length]).toEqual([502, 'served', 3])
+})
+
+it('breaks a response whose connection is reset after a GOAWAY, but not one that ends', async () => {
+  const held: ServerHttp2Stream[] = []
+  const [, port] = (await streaming((stream) => void held.push(stream))).split(':')
+  const sockets: Socket[] = []
+  const relay = createTcpServer((socket) => {
+    const inner = connect(Number(port), '127.0.0.1').on('error', () => {})
+    sockets.push(socket.on('error', () => {}).on('close', () => inner.destroy()))
+    socket.pipe(inner).pipe(socket)
+  })
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void relay.close())
+  const { url } = await front([`127.0.0.1:${Object(relay.address()).port}`], http2)
+
+  async function download(finish: (stream: ServerHttp2Stream) => void) {
+    const responding = fetch(url)
+    const stream = (await until(() => held.shift())) as ServerHttp2Stream
+    stream.respond()
+    stream.session?.on('error', () => {}).goaway()
+    stream.write('half')
+    const response = await responding
+    finish(stream)
+    return response.text()
+  }
+  await expect(download((stream) => stream.end(' and half'))).resolves.toBe('half and half')
+  await expect(download(() => sockets.at(-1)?.resetAndDestroy())).rejects.toThrow()
+})
+
+it('serves a client that cancels many downloads, and then closes its connection gracefully', async () => {
+  const body = Buffer.alloc(200_000)
+  const { url } = await front([await backend((_, response) => response.end(body))])
+  const session = http2To(url, { maxSessionMemory: 1_024 })
+  const codes: number[] = []
+  session.on('goaway', (code) => codes.push(code))
+  for (let count = 0; count < 1_000 && codes.length === 0; count++) {
+    const stream = session.request().on('error', () => {})
+    await once(stream, 'response').catch((error) => {
+      if (codes.length === 0) throw error
+    })
+    if (codes.length > 0) break
+    await new Promise((resolve) => session.ping(resolve))
+    stream.close(constants.NGHTTP2_CANCEL)
+    stream.destroy()
+  }
+  expect(codes[0]).toBe(constants.NGHTTP2_NO_ERROR)
+})
+
+it('passes a 204 with a Content-Length to a client of HTTP/2', async () => {
+  const address = await backend((_, response) =>
+    response.writeHead(204, { 'content-length': 4 }).end(),
+  )
+  const stream = http2To((await front([address])).url).request({ ':method': 'DELETE' })
+  expect((await once(stream, 'response'))[0][':status']).toBe(204)
 })
 
 it('checks the health of each route in its own way', async () => {

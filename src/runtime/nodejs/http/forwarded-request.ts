@@ -178,6 +178,8 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.#isResponding) return true
     const { status, headers, isWhole } = head
     const outgoing = responseHeaders(headers, this.attempt.cookie)
+    // HTTP/2 clients reject a 204 that declares a body.
+    if (status === 204) delete outgoing['content-length']
     if (status === 101) Object.assign(outgoing, { connection: 'upgrade', upgrade: 'websocket' })
     this.#isResponding = this.downstream.writeHead(status, outgoing, isWhole)
     if (this.#isResponding) this.attempt.responded(status)

@@ -5,7 +5,7 @@
 
 import { once } from 'node:events'
 import { createServer, IncomingMessage, type Server, ServerResponse } from 'node:http'
-import { createServer as createHttp2Server, type Http2Session } from 'node:http2'
+import { createServer as createHttp2Server, type Http2Session, type Http2Stream } from 'node:http2'
 import { type AddressInfo, Server as NetServer, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -20,6 +20,9 @@ const headBytesMax = 16_384
 /** Longer than the minute for which the load balancers of the large clouds keep a connection. */
 const keepAliveMs = 75_000
 const streamsMax = 128
+/** Node counts the unsent bytes of a reset stream against its session for good, and refuses new streams above `sessionMemoryMb`. */
+const resetsMax = 500
+const sessionMemoryMb = 1_024
 
 type Dispatch = (socket: Socket, isHttp2: boolean) => void
 
@@ -41,12 +44,14 @@ export async function httpServer(
   }
   const http1 = http1Server(take)
   const http2 = createHttp2Server({
+    maxSessionMemory: sessionMemoryMb,
     settings: { maxConcurrentStreams: streamsMax, maxHeaderListSize: headBytesMax },
   })
   http2.on('request', take as () => void).on('checkContinue', take as () => void)
   http2.on('session', (session) => {
     sessions.add(session)
     session.on('close', () => sessions.delete(session))
+    closeAfterResets(session)
   })
   http2.setTimeout(Math.max(idleMs, keepAliveMs))
 
@@ -214,4 +219,13 @@ function dispatchByAlpn(
       cause,
     })
   }
+}
+
+/** The streams in flight finish, and the client opens another connection. */
+function closeAfterResets(session: Http2Session): void {
+  let resets = 0
+  function countReset(this: Http2Stream): void {
+    if (this.rstCode && ++resets === resetsMax) session.close()
+  }
+  session.on('stream', (stream: Http2Stream) => stream.on('close', countReset))
 }

@@ -93,8 +93,9 @@ export class Http2Request extends ForwardedRequest {
     })
     // Node also ends the body of a stream that was reset.
     stream.on('end', () => {
-      const isComplete =
-        isWhole || trailers !== undefined || (!stream.rstCode && sizeBytes >= length)
+      // After a GOAWAY, a connection that is reset destroys its streams without an error code.
+      const hasAllBytes = length > 0 ? sizeBytes >= length : !stream.destroyed
+      const isComplete = isWhole || trailers !== undefined || (!stream.rstCode && hasAllBytes)
       if (isComplete) this.complete(trailers)
       else this.end('failed', closedEarlyError(stream))
     })
