@@ -132,6 +132,32 @@ it.each([
   })(),
 )
 
+it.each([
+  ['touch', 70_000],
+  ['set', 70_000],
+  ['set', 50_000],
+])('%s at the end of a response of %i ms keeps the expiry of later requests', (method, longMs) =>
+  withNode(async ({ node }) => {
+    const { cookie, use, pass } = cookies(node)
+    const store = expressSessionStore(node, 'sessions')
+    const created = { cookie: cookie(minuteMs) }
+    await store.set('a', created)
+    await pass(5_000)
+    // The library extends the cookie when it sends the headers.
+    const streaming = [use(created), use(await store.get('a'))]
+    await pass(longMs - 20_000)
+    await store.touch('a', use(await store.get('a')))
+    await pass(20_000)
+    for (const session of streaming) await store[method]('a', Object.assign(session, { n: 1 }))
+    await pass(30_000)
+    const session = await store.get('a')
+    expect(session).toMatchObject(method === 'set' ? { n: 1 } : {})
+    session.cookie.expires = new Date(node.runtime.clock.wallMs() - 10 * minuteMs)
+    await store[method]('a', session)
+    expect(await store.length()).toBe(0)
+  })(),
+)
+
 it(
   'most requests that only read write nothing, and no key contains a session id',
   withNode(async ({ node }) => {

@@ -27,7 +27,7 @@ export type ExpressSessionStore = {
 } & Store &
   Required<Pick<Store, 'all' | 'clear' | 'length' | 'touch'>>
 
-/** A session as it was loaded, before the request changed it. */
+/** A session as the request last loaded or saved it. */
 interface Loaded {
   readonly untilMs: number
   readonly expiryMs: number
@@ -36,6 +36,8 @@ interface Loaded {
 
 /** `touch` adds a hundredth of the lifetime, up to this, so that the next requests need not write. */
 const slackMsMax = 60_000
+/** The library derives `expires` and `originalMaxAge` from different readings of the clock, so they drift by milliseconds. */
+const driftMsMax = 1_000
 
 /**
  * Creates a durable store for express-session. A late request cannot revive a session that was destroyed, regenerated or
@@ -80,16 +82,29 @@ export function expressSessionStore(
     return callback ? undefined : call
   }
 
+  /**
+   * Whether the request extended the cookie some time ago, and has not changed it otherwise. The library does that when it sends
+   * the headers, and a stream or WebSocket saves much later. Other requests may have extended the session since.
+   */
+  function hasStaleExpiry(id: string, session: SessionData): boolean {
+    const loaded = loadedOf(id, session)
+    if (loaded === undefined || !hasMaxAge(session, loaded.maxAgeMs)) return false
+    const expiryMs = cookieExpiryMs(session)
+    const isExtended = loaded.maxAgeMs > 0 && expiryMs > loaded.expiryMs - driftMsMax
+    return isExtended && expiryMs - loaded.maxAgeMs < nowMs() - driftMsMax
+  }
+
   async function save(id: string, session: SessionData): Promise<void> {
     // Another request may have extended the session since, so an expiry that is still as loaded may be out of date.
-    const keepsExpiry = loadedOf(id, session)?.expiryMs === cookieExpiryMs(session)
-    if (!keepsExpiry && entries.untilMsOf(session) <= nowMs()) return entries.delete(id)
-    if (!isStored(id, session)) {
-      await entries.create(id, session)
-      return markStored(id, session)
-    }
-    const isSaved = await (keepsExpiry ? saveData(id, session) : entries.replace(id, session))
-    if (!isSaved) node.observer.event('sessionRefused', { name, reason: 'unknown' })
+    const isAsLoaded = loadedOf(id, session)?.expiryMs === cookieExpiryMs(session)
+    const keepsExpiry = isAsLoaded || hasStaleExpiry(id, session)
+    const untilMs = entries.untilMsOf(session)
+    if (!keepsExpiry && untilMs <= nowMs()) return entries.delete(id)
+    if (!isStored(id, session)) await entries.create(id, session)
+    else if (!(await (keepsExpiry ? saveData(id, session) : entries.replace(id, session))))
+      return node.observer.event('sessionRefused', { name, reason: 'unknown' })
+    if (!keepsExpiry) markLoaded({ id, untilMs, session })
+    else if (!isAsLoaded) await touch(id, session)
   }
 
   function saveData(id: string, session: SessionData): Promise<boolean> {
@@ -100,7 +115,7 @@ export function expressSessionStore(
   /** Stores the cookie but no data. A request that has not changed `maxAge` never undoes another's change of it. */
   async function touch(id: string, session: SessionData): Promise<void> {
     const untilMs = entries.untilMsOf(session)
-    if (untilMs <= nowMs()) return entries.delete(id)
+    if (untilMs <= nowMs()) return hasStaleExpiry(id, session) ? undefined : entries.delete(id)
     const loaded = loadedOf(id, session)
     const onlyExtends = loaded !== undefined && hasMaxAge(session, loaded.maxAgeMs)
     if (onlyExtends && untilMs <= loaded.untilMs) return
@@ -165,6 +180,5 @@ export function expressSessionStore(
 
 const maxAgeMsOf = ({ cookie }: SessionData): number => cookie?.originalMaxAge ?? 0
 
-/** The library derives `originalMaxAge` from two readings of the clock, so it drifts by milliseconds. */
 const hasMaxAge = (session: SessionData, maxAgeMs: number): boolean =>
-  Math.abs(maxAgeMsOf(session) - maxAgeMs) < 1_000
+  Math.abs(maxAgeMsOf(session) - maxAgeMs) < driftMsMax
