@@ -40,7 +40,7 @@ export interface BarrierOptions {
 /** A reusable barrier. Each key has its own rounds. */
 export interface Barrier {
   /**
-   * Resolves when all parties have entered. Aborting `signal` withdraws this party, and the others keep waiting.
+   * Resolves when all parties have entered. Aborting `signal` before then withdraws this party, and the others keep waiting.
    * @param key 1 to 200 characters.
    * @throws {LeaseLostError} a waiting party crashed, or this one was paused for longer than `ttlMs`.
    */
@@ -136,8 +136,9 @@ function createBarrier(
       }
       if (state === 'open') await awaitRecord(runtime, records, address, hasEnded, waitOptions)
     } catch (error) {
-      await change((record) => leaveRound(record, party))
-      throw error
+      hasEnded(await change((record) => leaveRound(record, party)))
+      // If the last party arrived first, the others have passed, and so does this one.
+      if (state !== 'complete' || !round?.here.includes(party)) throw error
     }
     if (state !== 'complete') throw incompleteRoundError(key, state)
     if (round === undefined || round.here.length >= parties) return

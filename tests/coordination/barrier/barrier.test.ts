@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { barrier } from '../../../src/coordination/barrier/barrier.ts'
 import { latch } from '../../../src/coordination/barrier/latch.ts'
 import { sleep } from '../../../src/runtime/index.ts'
@@ -44,6 +44,20 @@ describe('barrier', () => {
       expect(isThrough).toBe(false)
       await stocktake.enter('2026')
       await second
+    }),
+  )
+
+  it(
+    'LX-3: a party that gives up after its round is complete passes with the others',
+    withNode(async ({ node, another }) => {
+      vi.spyOn(await node.port('records'), 'watch').mockReturnValue(() => {})
+      const options = { parties: 2, ttlMs: 60_000 }
+      const cancel = new AbortController()
+      const first = barrier(node, 'stocktake', options).enter('2026', { signal: cancel.signal })
+      await sleep(node.runtime.timers, 100)
+      await barrier(another(), 'stocktake', options).enter('2026')
+      cancel.abort()
+      await expect(first).resolves.toBeUndefined()
     }),
   )
 
