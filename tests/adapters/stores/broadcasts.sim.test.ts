@@ -121,3 +121,17 @@ it(
     expect(receiver.heard).toEqual(['queued'])
   }),
 )
+
+it(
+  'a server receives every message that is sent after its start',
+  withServers(async ({ node, sender, pass }) => {
+    const records = await node.port('records')
+    const list = (...values) => pass(1_000).then(() => records.list(...values))
+    const late = await joinChannel({ ...node, port: async () => ({ ...records, list }) })
+    await late.channel.start()
+    sender.send('first')
+    await pass(5_000)
+    expect(late.heard).toEqual(['first'])
+    await late.stop()
+  }),
+)

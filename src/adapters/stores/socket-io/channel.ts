@@ -24,6 +24,9 @@ export interface Channel extends Part, Pick<ChannelPeers, 'catchUp' | 'discovery
   publish(message: ClusterMessage | ClusterResponse): void
 }
 
+/** The receiver reports and retries a poll that fails, which must not block the start of the node. */
+const firstPollMsMax = 5_000
+
 export function createChannel(node: HoldfastNode, name: string): Channel {
   const { observer, runtime } = node
   const subscribers = new Map<string, Set<Subscriber>>()
@@ -85,7 +88,11 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
   return {
     ...running,
     stopping,
-    start: async () => void (await node.port('records')),
+    async start() {
+      await node.port('records')
+      // The first poll skips all earlier messages, so the server should accept clients only after it.
+      if (receiving) await settledWithin(runtime.timers, firstPollMsMax, receiving)
+    },
     subscribe(namespace, subscriber) {
       const group = subscribers.get(namespace) ?? new Set()
       subscribers.set(namespace, group.add(subscriber))
