@@ -288,7 +288,7 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
     highest: String(highest),
     gap: String(gap),
     mustClear: options.replace ?? false,
-    mustClearRates: hasOldRates(claim.mark().ports.rates, options.replace ?? false),
+    mustClearRates: await hasOldRates(source, claim.mark().ports.rates, options.replace ?? false),
   }
   await claim.update((mark) => {
     const marked = withPorts(mark, move, 'arriving', source.place, (port) => {

@@ -12,11 +12,12 @@ import { queue } from 'holdfast/messaging'
 import { limiter, tokenBucket } from 'holdfast/resilience'
 import { tcc } from 'holdfast/transactions'
 import { test } from 'vitest'
+import { unlockSource } from '../../src/move/unlock.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { expectRecords, golden, namespace as oldNamespace } from '../golden/0.1/fixture.ts'
 import { project, runSql } from '../golden/stores.mjs'
 import { expectLimitsMove } from './rates.ts'
-import { command, move, storeFactory, suiteOn, withNode, wordsOf } from './stores.ts'
+import { addressIn, command, move, storeFactory, suiteOn, withNode, wordsOf } from './stores.ts'
 
 const newStore = storeFactory()
 
@@ -71,6 +72,25 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
       await newStore('redis'),
       await newStore('postgres'),
     ])
+  })
+
+  test('--replace deletes the blocks that an abandoned move has copied', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('sqlite')]
+    const rate = tokenBucket({ count: 2, everyMs: 3_600_000 })
+    const logins = (node) => limiter(node, 'logins', { rate, outage: 'refuse' })
+    await withNode(from, async (node) => {
+      await (await node.port('records')).add('sums', 'total', { by: 1 })
+      for (const key of ['ann', 'bob']) await logins(node).block(key, { forMs: 3_600_000 })
+    })
+    function progress(text: string) {
+      if (text.startsWith('compared')) throw new Error('crashed')
+    }
+    await expect(move(from, to, { progress })).rejects.toThrow('crashed')
+    await unlockSource({ runtime: nodeRuntime(), namespace: 'shop', from: await addressIn(from) })
+    await withNode(from, (node) => logins(node).reset('ann'))
+    await move(from, to, { replace: true })
+    const rates = (node) => Promise.all(['ann', 'bob'].map((key) => logins(node).take(key)))
+    expect(await withNode(to, rates)).toMatchObject([{ allowed: true }, { allowed: false }])
   })
 
   test('counters, their remembered ids and sequences go on, and records expire', async ({
