@@ -133,6 +133,8 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
     isClosed = false
     readonly #broadcasts = new Map<string, PendingBroadcast>()
     readonly #discover = channel.discovery(() => this.isClosed || this.init())
+    /** Later calls of `serverSideEmit` wait for it, so that they keep their order. */
+    #lastWaitingEmit: Promise<unknown> | undefined
 
     override close(): void {
       super.close()
@@ -179,9 +181,13 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
     }
     override async serverSideEmit(packet: unknown[]): Promise<void> {
       const acknowledge = packet.at(-1)
-      if (typeof acknowledge === 'function' && this.#discover()) {
-        const error = await this.#discoveryError()
-        if (error) return acknowledge(error, [])
+      const mustDiscover = typeof acknowledge === 'function' && this.#discover() !== undefined
+      if (mustDiscover || this.#lastWaitingEmit) {
+        const turn = Promise.all([mustDiscover && this.#discoveryError(), this.#lastWaitingEmit])
+        this.#lastWaitingEmit = turn
+        const [error] = await turn
+        if (this.#lastWaitingEmit === turn) this.#lastWaitingEmit = undefined
+        if (mustDiscover && error) return acknowledge(error, [])
       }
       return super.serverSideEmit(packet)
     }

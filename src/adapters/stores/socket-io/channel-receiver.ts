@@ -2,6 +2,7 @@
  * Reads the batches of every other sender of a broadcast channel: in that sender's order, and at most once.
  */
 import { ConfigurationError } from '../../../errors.ts'
+import type { TolerantPage } from '../../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
@@ -20,7 +21,8 @@ export interface ReceiverOptions {
 const pollEveryMs = 100
 const headPageSize = 1_000
 const batchPageSize = 50
-const needsSecrets = 'another server encrypts its messages; this process needs the option secrets'
+const needsSecrets =
+  'another server encrypts its messages with a secret that this process lacks; add it to the option secrets'
 
 /** Receives until the signal aborts. Resolves once every later message will be received. */
 export function startChannelReceiver(
@@ -107,7 +109,9 @@ async function readHeads(
 ): Promise<Map<string, number>> {
   const heads = new Map<string, number>()
   for (let start = {}; ; ) {
-    const page = await records.list(headSpace(name), { ...start, limit: headPageSize })
+    // A head that cannot be decrypted becomes NaN, and fails only the reads from its sender.
+    const request: TolerantPage = { ...start, limit: headPageSize, keepsUnreadable: true }
+    const page = await records.list(headSpace(name), request)
     for (const { key, value } of page) if (key !== ownId) heads.set(key, Number(value))
     if (page.length < headPageSize) return heads
     start = { after: page.at(-1)?.key }
