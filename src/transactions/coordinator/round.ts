@@ -157,11 +157,14 @@ export class Round {
     return this.definitionOf(index)?.timeoutMs ?? callMsDefault
   }
 
-  /** After a takeover, any branch may have been called, unless its input was never stored. */
+  /**
+   * After a takeover, any branch may have been called, unless its input was never stored. A deploy can add or remove an
+   * `input` function under the same version, so the record and the definition must both show that the step has one.
+   */
   presumeCalled(): void {
     for (const [index, step] of this.state.steps.entries()) {
-      const lacksInput = this.definitionOf(index)?.input !== undefined && !('input' in step)
-      if (!step.isList && !lacksInput) step.doubt = true
+      const needsInput = step.doubt === false && this.definitionOf(index)?.input !== undefined
+      if (!step.isList && (!needsInput || 'input' in step)) step.doubt = true
     }
   }
 

@@ -61,7 +61,10 @@ export interface BranchState {
   status: 'waiting' | 'running' | 'prepared' | 'failed' | 'done' | 'undone' | 'skipped'
   /** The attempts of the second phase. */
   attempts: number
-  /** The branch is in doubt: it may hold a reservation or locks, and must receive the decision. */
+  /**
+   * The branch is in doubt: it may hold a reservation or locks, and must receive the decision. It begins as `false` for a
+   * step with an `input` function, which is not called before its `input` is stored.
+   */
   doubt?: boolean | undefined
   startedAtMs?: number
   endedAtMs?: number

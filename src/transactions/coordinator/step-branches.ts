@@ -27,6 +27,7 @@ export async function initialBranches(
     if (address !== undefined) branch.address = address
     if (items !== undefined) branch.isList = true
     if (input === undefined) continue
+    branch.doubt = false
     let needsResults = false
     const context = {
       get results(): never {

@@ -80,6 +80,26 @@ it(
   }),
 )
 
+it.each([
+  [tcc, 'cancel'],
+  [twoPhaseCommit as unknown as typeof tcc, 'rollback'],
+])('a step that has gained an input function since its call is undone (%#)', (define, undo) =>
+  withNode(async (fixture) => {
+    const first = await fakeServices(fixture, never)
+    await define<number>(first.node, 'place', { version: 1 })
+      .step('a', { remote })
+      .begin(1, { id: 'x' })
+    await sleep(first.node.runtime.timers, 1_000)
+    await first.crash()
+    const { node, calls } = await fakeServices(fixture)
+    await define<number>(node, 'place', { version: 1 })
+      .step('a', { remote, input: (n) => n + 1 })
+      .run(1, { id: 'x' })
+    expect(calls).toEqual([`${undo} 010000 1`])
+    await node.stop()
+  })(),
+)
+
 it(
   '1,000 items finish with bounded concurrency, although every confirm fails once',
   withNode(async (fixture) => {
