@@ -2,7 +2,13 @@
  * Where the markers of a branch are: in its only database, or in the shard of each input's key. A resharding copies them with
  * the rows.
  */
-import { ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import {
+  ConfigurationError,
+  InvalidArgumentError,
+  isHoldfastError,
+  isRefusal,
+  refuse,
+} from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { isMissingTable } from '../../primitives/join/join.ts'
@@ -15,7 +21,12 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { participantSchema } from '../participant/marker-table.ts'
-import { createParticipant, type Participant } from '../participant/node-participant.ts'
+import {
+  createParticipant,
+  type Participant,
+  type SyncTransaction,
+} from '../participant/node-participant.ts'
+import { runAsync, runSync } from '../participant/savepoints.ts'
 import type { AnyOptions, ReceivedCall } from './types.ts'
 
 export interface MarkerDatabases {
@@ -71,7 +82,7 @@ export function markerDatabases(
 function shardedMarkers(
   node: HoldfastNode,
   name: string,
-  { shardKey }: AnyOptions,
+  options: AnyOptions,
   shards: ShardAccess,
   openers: ReadonlyMap<Database<unknown>, Open>,
 ): MarkerDatabases {
@@ -87,20 +98,42 @@ function shardedMarkers(
     return !states.includes('undone') && states.some((state) => /applied|confirmed/.test(state))
   }
 
-  /** An input without a valid key cannot have been applied, unless a deploy has changed the schema or `shardKey`. */
+  /** Records a refusal in each shard that has no marker. It waits for a first phase that is running. */
+  async function refuseEverywhere({ id, signal }: ReceivedCall['context']): Promise<void> {
+    const run = isSynchronous(options) ? runSync : runAsync
+    function* record(tx: unknown, once: Participant): Generator<unknown, void, unknown> {
+      try {
+        yield once.apply(tx as SyncTransaction, id, () => refuse(`"${id}" was rolled back`))
+      } catch (error) {
+        if (!isRefusal(error)) throw error
+      }
+    }
+    for (const [database, open] of openers) {
+      const once = await untilAborted(open(), signal)
+      const settings = { isolation: 'read committed', signal } as const
+      await database.transaction((tx) => run(record(tx, once)), settings)
+    }
+  }
+
+  /** Another replica, or this one before a deploy, can find a key in the input that has none here. */
   async function withoutShard({ call, context }: ReceivedCall, cause: unknown): Promise<[]> {
-    if (await untilAborted(isApplied(context.id), context.signal)) {
+    async function requireNotApplied(): Promise<void> {
+      if (!(await untilAborted(isApplied(context.id), context.signal))) return
       const message = `"${context.id}" was applied, but its input now has no valid shard key`
       throw new InvalidArgumentError(message, { cause })
     }
-    if (call.operation === 'cancel' || call.operation === 'compensate') return []
-    throw cause
+    // Also first, because a resharding would replace an applied marker with the refusal of another shard.
+    await requireNotApplied()
+    if (call.operation !== 'cancel' && call.operation !== 'compensate') throw cause
+    await refuseEverywhere(context)
+    await requireNotApplied()
+    return []
   }
 
   const transaction: MarkerDatabases['transaction'] = async (received, work, settings) => {
     let key: unknown
     try {
-      key = shardKey?.(received.input())
+      key = options.shardKey?.(received.input())
     } catch (cause) {
       return withoutShard(received, cause)
     }

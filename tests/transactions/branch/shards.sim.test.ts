@@ -98,6 +98,22 @@ it(
 )
 
 it(
+  'a rollback without a shard key refuses the late try of a replica that accepts the input',
+  withNode(async ({ node, another }) => {
+    const files = createFiles()
+    const { status, calls } = stock(node, files)
+    const stricter = another()
+    const old = stock(stricter, files, z.number().max(5))
+    for (const sku of [6, 7, 8, 9]) {
+      for (const _ of [1, 2]) expect(await old.status('cancel', `late-${sku}`, sku)).toBe('done')
+      expect(await status('try', `late-${sku}`, sku)).toBe('refused')
+    }
+    expect(calls()).toEqual([])
+    await stricter.stop()
+  }),
+)
+
+it(
   'names the remedy for other uses of shards',
   withNode(async ({ node }) => {
     const files = createFiles()
