@@ -58,7 +58,9 @@ export async function sendByFetch(
       sizeBytes -= chunk.length
       whole.set(chunk, sizeBytes)
     }
-    return { status: response.status, headers: Object.fromEntries(response.headers), body: whole }
+    // `fetch` has decoded the body.
+    const { 'content-encoding': _, ...received } = Object.fromEntries(response.headers)
+    return { status: response.status, headers: received, body: whole }
   }
 
   try {

@@ -27,6 +27,8 @@ const decoder = new TextDecoder()
 const problemType = 'application/problem+json'
 /** The default parser of Express and NestJS responds 400 to JSON that is no object or array, but skips this type. */
 const scalarType = 'application/vnd.holdfast+json'
+/** For a body that is almost JSON: Python writes `NaN`, and PHP prints its warnings first. */
+const verdictPattern = /"dtm_result"\s*:\s*"(FAILURE|ONGOING)"/
 
 function toTarget(operation: string, value: unknown) {
   const url = parseHttpUrl(`the target of "${operation}" of a remote branch`, value)
@@ -88,6 +90,7 @@ export function httpTransport(
           url,
           address: target.hostname,
           headers: {
+            'accept-encoding': 'identity',
             [idHeader]: encode(request.id.slice(0, 400)),
             [timeoutHeader]: String(Math.ceil(timeoutMs)),
             ...(body !== '' && { 'content-type': type }),
@@ -127,7 +130,7 @@ const isUnderstood = ({ status, headers }: HttpClientResponse): boolean =>
 /** @param secrets removed from a message, because a callee may quote its request. */
 export function readResponse(
   address: string,
-  { status, body }: HttpClientResponse,
+  { status, headers, body }: HttpClientResponse,
   secrets: () => readonly string[],
 ): BranchResponse {
   const failure = (detail: string) =>
@@ -145,10 +148,14 @@ export function readResponse(
     plainText = text.trim()
   }
   const fields = (result ?? {}) as Readonly<Record<string, unknown>>
-  const verdict = plainText ?? fields.dtm_result
+  const verdict = verdictPattern.exec(plainText ?? '')?.[1] ?? plainText ?? fields.dtm_result
   if (status === 425 || verdict === 'ONGOING') return { status: 'ongoing' }
   const isRefused = status === 409 || verdict === 'FAILURE'
-  if (status === 200 && !isRefused) return { status: 'done', result }
+  if (status === 200 && !isRefused) {
+    if (plainText && (headers['content-encoding'] ?? 'identity') !== 'identity')
+      throw failure(' and a compressed body; expected it to follow accept-encoding')
+    return { status: 'done', result }
+  }
   const candidates = [
     fields.detail,
     fields.reason,

@@ -1,4 +1,5 @@
 /** The caller and the callee agree on whether a branch took effect, and with what input. */
+import { gzipSync } from 'node:zlib'
 import { expect, expectTypeOf, it, vi } from 'vitest'
 import { z } from 'zod'
 import { refuse } from '../../../src/errors.ts'
@@ -13,10 +14,25 @@ it.each([
   ['FAILURE\n', 'refused'],
   ['ONGOING', 'ongoing'],
   ['SUCCESS', 'done'],
+  ['{"dtm_result": "FAILURE", "rate": NaN}', 'refused'],
+  ['Deprecated: strlen(null)\n{"dtm_result":"ONGOING"}', 'ongoing'],
+  ['{"dtm_result": "SUCCESS", "last": "FAILURE", "rate": NaN}', 'done'],
 ])('a 200 with the plain text %j is %s', (text, status) => {
   const response = { status: 200, headers: {}, body: new TextEncoder().encode(text) }
   expect(readResponse('stock', response, () => []).status).toBe(status)
 })
+
+it(
+  'a compressed 200 is no success, unless a fetch has decompressed it',
+  withNode(async ({ node }) => {
+    const headers = { 'content-encoding': 'gzip' }
+    const response = { status: 200, headers, body: gzipSync('{"dtm_result":"FAILURE"}') }
+    expect(() => readResponse('stock', response, () => [])).toThrow('compressed')
+    const fetch = async () => new Response('SUCCESS', { headers })
+    const send = caller(node, remoteBranch('http://127.0.0.1/', { fetch }))
+    expect(await send('try', 'a')).toMatchObject({ status: 'done' })
+  }),
+)
 
 it(
   'a result that reads as a refusal is not committed',
