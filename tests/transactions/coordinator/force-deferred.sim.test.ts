@@ -74,6 +74,25 @@ it.each([
   })(),
 )
 
+it.each([
+  ['action', (node: HoldfastNode) => afterPivot(node).each('a', each)],
+  ['compensate', (node: HoldfastNode) => sagaOf(node).each('a', each).step('p', refusing)],
+] as const)('force works after the first 425 to the %s of an item', (operation, define) =>
+  withNode(async (fixture) => {
+    const { timers } = fixture.node.runtime
+    const { node } = await fakeServices(fixture, async ({ query }) => {
+      if (query.op !== operation) return 200
+      await sleep(timers, 2_000)
+      return 425
+    })
+    const place = define(node)
+    await place.begin(1, { id: 'x' })
+    await sleep(timers, 3_000)
+    expect(await place.force('x', 'by hand')).toBe(true)
+    await node.stop()
+  })(),
+)
+
 it(
   'force does not end what can still be cancelled',
   withNode(async (fixture) => {

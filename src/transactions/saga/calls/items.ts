@@ -3,6 +3,7 @@
  * the whole batch, because a write for each item would make the cost quadratic.
  */
 import type { PlannedStep } from '../definition.ts'
+import { isDeferred } from '../progress/partial-results.ts'
 import type { SagaState, StepState } from '../state.ts'
 import { jsonBytes, requireRoom, stateBytes } from '../step-attempt.ts'
 import {
@@ -59,6 +60,9 @@ async function performBatch(
   const remaining = nextBatch(progress).values()
   let bytes = stateBytes(call.state)
   let pauseMs = 0
+  // `force` needs a record that shows a call in progress. Once it does, further ones cost no write.
+  const mustSucceed = kind === 'undo' || step.kind === 'retriable'
+  const ongoingLimit = mustSucceed && !isDeferred(call.state) ? 1 : ongoingMax
 
   const shouldStop = (): boolean =>
     pauseMs > 0 ||
@@ -84,7 +88,7 @@ async function performBatch(
       if (result.kind === 'done') return
       const delayMs = planRetry(ofItems, state, move, result)
       if (result.kind === 'ongoing') ongoing += 1
-      if (delayMs > execution.localWaitMaxMs || ongoing >= ongoingMax)
+      if (delayMs > execution.localWaitMaxMs || ongoing >= ongoingLimit)
         pauseMs = Math.max(pauseMs, delayMs)
       if (shouldStop()) shared.wake()
       else await waitForRetry(execution, owner, delayMs)
