@@ -33,6 +33,12 @@ type Work<Result> = (tx: unknown) => Result | Promise<Result>
 
 type Verify = () => unknown
 
+interface SourceOptions {
+  readonly signal?: AbortSignal | undefined
+  /** See `requireStableKeys`. */
+  readonly assumesDeletion?: boolean
+}
+
 export interface BroadcastPart extends Part {
   run<Result>(work: Work<Result>, signal: AbortSignal | undefined): Promise<Result>
 }
@@ -131,7 +137,7 @@ export function beginAtSource(
   set: ShardSet,
   source: Shard,
   tx: unknown,
-  signal?: AbortSignal,
+  { signal, assumesDeletion }: SourceOptions = {},
 ): Verify | undefined | Promise<Verify | undefined> {
   const { dialect, database } = source
 
@@ -147,7 +153,7 @@ export function beginAtSource(
     try {
       const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
       for (const [at, copy] of copies.entries())
-        yield* requireStableKeys(source, before[at] ?? copy, copy)
+        yield* requireStableKeys(source, before[at] ?? copy, copy, assumesDeletion)
       return {
         state,
         copies,
@@ -179,7 +185,7 @@ function runAtSource<Result>(
   work: Work<Result>,
   signal: AbortSignal | undefined,
 ): Result | Promise<Result> {
-  return andThen(beginAtSource(set, source, tx, signal), (verify) => {
+  return andThen(beginAtSource(set, source, tx, { signal, assumesDeletion: true }), (verify) => {
     if (verify === undefined) throw new NotTheSource()
     return andThen(work(tx), (result) =>
       isRefusal(result) ? result : andThen(verify(), () => result),

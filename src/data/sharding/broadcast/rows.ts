@@ -142,29 +142,33 @@ function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<void>
   }
 }
 
-/** Foreign keys that follow a changed primary key, and that change their rows after a deletion too. */
+/** Foreign keys that change their rows after a deletion. Those that also cascade a changed primary key come first. */
 const cascadesTo = {
-  postgres: `SELECT conrelid::regclass::text AS child FROM pg_constraint
-    WHERE confrelid = to_regclass(quote_ident(?)) AND confupdtype = 'c' AND confdeltype IN ('c', 'n', 'd')`,
-  mysql: `SELECT table_name AS child FROM information_schema.referential_constraints
+  postgres: `SELECT conrelid::regclass::text AS child, confupdtype = 'c' AS follows FROM pg_constraint
+    WHERE confrelid = to_regclass(quote_ident(?)) AND confdeltype IN ('c', 'n', 'd') ORDER BY follows DESC`,
+  mysql: `SELECT table_name AS child, update_rule = 'CASCADE' AS follows FROM information_schema.referential_constraints
     WHERE unique_constraint_schema = DATABASE() AND referenced_table_name = ?
-      AND update_rule = 'CASCADE' AND delete_rule NOT IN ('RESTRICT', 'NO ACTION')`,
-  sqlite: `SELECT m.name AS child FROM sqlite_master m, pragma_foreign_key_list(m.name) f
+      AND delete_rule NOT IN ('RESTRICT', 'NO ACTION') ORDER BY follows DESC`,
+  sqlite: `SELECT m.name AS child, on_update = 'CASCADE' AS follows FROM sqlite_master m, pragma_foreign_key_list(m.name) f
     WHERE m.type = 'table' AND f."table" = ? COLLATE NOCASE
-      AND on_update = 'CASCADE' AND on_delete NOT IN ('RESTRICT', 'NO ACTION')`,
+      AND on_delete NOT IN ('RESTRICT', 'NO ACTION') ORDER BY follows DESC`,
 }
 
-/** A copy cannot tell a changed primary key from a deletion and an insertion, and would cascade the deletion. */
+/**
+ * A copy cannot tell a changed primary key from a deletion and an insertion, and would cascade the deletion.
+ * @param assumesDeletion accepts the change as a deletion and an insertion, unless a foreign key has ON UPDATE CASCADE.
+ */
 export function* requireStableKeys(
-  source: Shard,
+  shard: Shard,
   before: TableCopy,
   after: TableCopy,
+  assumesDeletion = false,
 ): Steps<void> {
   const hasMore = (one: TableCopy, other: TableCopy): boolean =>
     [...one.rows.keys()].some((id) => !other.rows.has(id))
   if (!hasMore(before, after) || !hasMore(after, before)) return
-  const [cascade] = (yield source.sql(cascadesTo[source.dialect.name], after.table)).rows
-  if (cascade === undefined) return
+  const [cascade] = (yield shard.sql(cascadesTo[shard.dialect.name], after.table)).rows
+  if (cascade === undefined || (assumesDeletion && Number(cascade.follows) === 0)) return
   throw new InvalidArgumentError(
     `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(cascade.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
   )

@@ -1,5 +1,11 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
-import { readCopy, type TableCopy, withSettings, writeCopies } from '../broadcast/rows.ts'
+import {
+  readCopy,
+  requireStableKeys,
+  type TableCopy,
+  withSettings,
+  writeCopies,
+} from '../broadcast/rows.ts'
 import { readState, writeState } from '../broadcast/state.ts'
 import type { Dialect } from '../dialects.ts'
 import { runSteps, type Steps } from '../shard.ts'
@@ -33,6 +39,13 @@ async function hasRows(shards: readonly ConnectedShard[], table: string): Promis
   return samples.flat().length > 0
 }
 
+function* writeStableCopies(target: ConnectedShard, copies: readonly TableCopy[]): Steps<void> {
+  const before: TableCopy[] = []
+  yield* writeCopies(target, copies, (present) => before.push(present))
+  for (const [at, copy] of copies.entries())
+    yield* requireStableKeys(target, before[at] ?? copy, copy)
+}
+
 export async function writeBroadcast<Result>(
   draft: Draft,
   work: (source: ConnectedShard) => Promise<Result>,
@@ -63,7 +76,7 @@ export async function writeBroadcast<Result>(
     if (await hasRows(holders, table))
       copies.push((await dryRun(source, readCopy(source, table, set.rowsMax))).result)
   for (const target of holders.filter((shard) => shard !== source))
-    for (const text of (await dryRun(target, writeCopies(target, copies))).writes)
+    for (const text of (await dryRun(target, writeStableCopies(target, copies))).writes)
       await draft.sender(target)({ text, values: [] })
   return result
 }

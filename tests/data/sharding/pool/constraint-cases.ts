@@ -1,4 +1,4 @@
-/** Primary keys and exclusion constraints that lack the shard key. */
+/** Primary keys and exclusion constraints that lack the shard key, and foreign keys to broadcast tables. */
 import { expect, it } from 'vitest'
 import { shards } from '../../../../src/data/index.ts'
 import { type PoolFixture, rowsOf } from './fixture.ts'
@@ -117,5 +117,31 @@ export function exclusionCases(fixture: PoolFixture): void {
     await expect(start('without-key')).rejects.toThrow(
       /\(room,stay WITHOUT OVERLAPS\) would accept/,
     )
+  })
+}
+
+export function broadcastReferenceCases(fixture: PoolFixture): void {
+  const openSeats = (key: string) =>
+    fixture.open({
+      schema: [
+        'CREATE TABLE plans (id int PRIMARY KEY)',
+        `CREATE TABLE seats (user_id int PRIMARY KEY, plan_id int, ${key})`,
+      ],
+      shards: { tables: { seats: 'user_id' }, broadcast: ['plans'] },
+    })
+
+  it('refuses a changed primary key that another database would cascade as a deletion', async () => {
+    const { pool, shop, same, refused, usersIn } = await openSeats(
+      'FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE',
+    )
+    await same('INSERT INTO plans VALUES (1)')
+    await same(`INSERT INTO seats VALUES (${usersIn.b[0]}, 1)`)
+    const text = 'UPDATE plans SET id = 2'
+    const runner = shop.pool({ forMigrations: true })
+    for (const work of [() => pool.query(text), () => shop.migrate(text), () => runner.query(text)])
+      await refused(work, /removes and adds primary keys of plans/)
+    await same('SELECT * FROM plans LEFT JOIN seats ON plan_id = id WHERE user_id > 0')
+    await same('DELETE FROM plans')
+    await same('SELECT * FROM seats')
   })
 }
