@@ -5,7 +5,7 @@
 import { ClosedError, outcomeOf } from '../../errors.ts'
 import type { DatabaseSession } from '../../ports/transaction.ts'
 import { shardError } from '../sharding/shard.ts'
-import { sqlClients } from '../sql/pool/clients.ts'
+import { type MysqlResult, sqlClients } from '../sql/pool/clients.ts'
 import {
   applySettings,
   changesOfSet,
@@ -162,9 +162,19 @@ export class SplitSession implements PoolSession {
     held.isInTransaction = isAlone
       ? held.isInTransaction && !ends
       : held.isInTransaction || kinds.includes('begin')
-    const result = await this.#send(held.tx, request).finally(this.#reads.noteWrite)
+    const result = await this.#send(held.tx, request)
+      .finally(this.#reads.noteWrite)
+      .catch(async (error: unknown) => {
+        // An error of MySQL does not say whether a transaction is open.
+        if (this.#mayHideTransaction(held) && Object(error).sqlState) {
+          const probe = this.#send(held.tx, { text: 'DO 0', values: [] })
+          held.isInTransaction = await probe.then(showsTransaction, () => false)
+        }
+        throw error
+      })
     held.isStateful ||= keepsState
     held.isInTransaction = !ends && (held.isInTransaction || kinds.includes('begin'))
+    if (this.#mayHideTransaction(held)) held.isInTransaction = showsTransaction(result)
     if (isAlone && (kinds[0] === 'lock' || kinds[0] === 'unlock')) {
       const [answer] = Object.values(sqlClients[this.#engine].rowsOf(result)[0] ?? {})
       if (!/^(f|false|0|null)$/.test(String(answer))) held.locks += kinds[0] === 'lock' ? 1 : -1
@@ -172,6 +182,11 @@ export class SplitSession implements PoolSession {
     if (!held.isInTransaction && !held.isStateful && held.locks <= 0)
       await this.#keepWarnings(held, request, result)
     return result
+  }
+
+  /** On MySQL, a procedure can leave a transaction open, and so can a COMMIT under `completion_type`. */
+  #mayHideTransaction(held: Held): boolean {
+    return this.#engine === 'mysql' && !held.isInTransaction && !held.isStateful
   }
 
   /** Sequelize asks for them after a write, when the connection is back in its pool. */
@@ -214,6 +229,12 @@ export class SplitSession implements PoolSession {
     this.#held = undefined
     this.#reads.pinned.delete(this)
   }
+}
+
+/** Reads SERVER_STATUS_IN_TRANS of MySQL's last header, which follows the rows of a procedure. */
+function showsTransaction(result: SqlResult): boolean {
+  const [answer] = result as MysqlResult
+  return (Object(Array.isArray(answer) ? answer.at(-1) : answer).serverStatus & 1) !== 0
 }
 
 const succeeds = (work: Promise<unknown>): Promise<boolean> =>

@@ -56,7 +56,7 @@ export function kindOfCommand(
 }
 
 const isTemporary = (text: string): boolean =>
-  /\bcreate\s+((or\s+replace|local|global)\s+)?temp(orary)?\b/i.test(text)
+  /\b(create|into)\s+((or\s+replace|local|global)\s+)*temp(orary)?\b|\bpg_temp"?\./i.test(text)
 
 function classify({ tree, text }: ParsedStatement): StatementKind {
   switch (tree.kind) {

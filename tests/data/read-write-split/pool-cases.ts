@@ -56,6 +56,30 @@ async function expectConnectionState(pool, dialect) {
   await pool.end()
 }
 
+/** What one caller leaves in a real connection must not reach the next. */
+async function expectNoLeaks(pool, dialect) {
+  const client = await (pool.connect?.() ?? pool.getConnection())
+  if (dialect === 'mysql') {
+    const insert = 'INSERT INTO notes VALUES (20);'
+    for (const [at, body] of [insert, insert + insert].entries()) {
+      await pool.query(`CREATE PROCEDURE opens_${at}() BEGIN START TRANSACTION; ${body} END`)
+      await client.query(`CALL opens_${at}()`).catch(() => {})
+      await pool.query('INSERT INTO notes VALUES (21)')
+      await client.query('ROLLBACK')
+      const [{ affectedRows }] = await pool.query('DELETE FROM notes WHERE id >= 20')
+      expect(affectedRows).toBe(1)
+    }
+  } else {
+    for (const text of ['SELECT 1 INTO TEMP own', 'CREATE TABLE pg_temp.own ()']) {
+      const other = await pool.connect()
+      await other.query(text)
+      await expect(client.query('DROP TABLE own')).rejects.toThrow('does not exist')
+      other.release(true)
+    }
+  }
+  client.release()
+}
+
 export async function expectPoolSplitting(pair) {
   const { sql, ports, split, look } = setUp(pair)
   const [onPrimary, onReplica] = ports
@@ -75,6 +99,7 @@ export async function expectPoolSplitting(pair) {
   other.advanceTo('v1.forged-99')
   await eventually(() => look(otherPool)).toEqual([onReplica, '1'])
 
+  await expectNoLeaks(pool, pair.primary.dialect)
   const client = await (pool.connect?.() ?? pool.getConnection())
   for (const [enter, leave] of [['BEGIN', 'COMMIT'], sql.lock]) {
     await client.query(enter)
