@@ -144,4 +144,14 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
     await same('DELETE FROM plans')
     await same('SELECT * FROM seats')
   })
+
+  // The cascades of MySQL fire no triggers.
+  it.runIf(fixture.engine === 'postgres')('guards the shard keys in a broadcast', async () => {
+    const { same, refused, usersIn } = await openSeats(
+      'FOREIGN KEY (user_id) REFERENCES plans (id) ON UPDATE CASCADE',
+    )
+    await same('INSERT INTO plans VALUES (?)', [usersIn.a[0]])
+    await same('INSERT INTO seats VALUES (?, NULL)', [usersIn.a[0]])
+    await refused('UPDATE plans SET id = 99', /guard refused a changed shard key in seats/)
+  })
 }

@@ -4,7 +4,7 @@
  */
 import { beginAtSource } from '../../broadcast/broadcast.ts'
 import { findSource, hopsMax, unstableSourceError } from '../../broadcast/replication.ts'
-import { clearGuardOnMysql } from '../../guard/settings.ts'
+import { guardSettings } from '../../guard/settings.ts'
 import { notAShardError } from '../../ownership.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import { broadcastTables, type PoolTransaction } from '../transaction.ts'
@@ -19,10 +19,11 @@ export async function broadcastLocal(transaction: PoolTransaction): Promise<Loca
     if (source === undefined) throw notAShardError(context.home)
     const isNew = !transaction.locals.has(source)
     const local = await transaction.localOf(source)
-    // A rollback to a savepoint does not restore variables.
-    if (local.hasGuard && context.engine === 'mysql') await local.run(`SET ${clearGuardOnMysql}`)
     const verify = await local.asOwner(() => local.use((tx) => beginAtSource(set, source, tx)))
     if (verify) {
+      const guard = guardSettings(set, source.dialect, [], true)
+      local.hasGuard = guard.length > 0
+      if (local.hasGuard) await local.defer(`SELECT ${guard}`)
       progress.broadcast = { local, verify: () => local.asOwner(() => local.use(verify)) }
       await transaction.addWriter(local)
       return local
