@@ -26,6 +26,7 @@ import {
   type Snapshot,
   unstableSourceError,
 } from './replication.ts'
+import { type HasUpdatedKey, watchKeyUpdates } from './row-counters.ts'
 import { requireStableKeys, withSettings } from './rows.ts'
 import { readState, writeState } from './state.ts'
 
@@ -35,8 +36,8 @@ type Verify = () => unknown
 
 interface SourceOptions {
   readonly signal?: AbortSignal | undefined
-  /** See `requireStableKeys`. */
-  readonly assumesDeletion?: boolean
+  /** Whether it may delete some rows of a table and insert others. See `requireStableKeys`. */
+  readonly mayReplaceRows?: boolean
 }
 
 export interface BroadcastPart extends Part {
@@ -137,23 +138,27 @@ export function beginAtSource(
   set: ShardSet,
   source: Shard,
   tx: unknown,
-  { signal, assumesDeletion }: SourceOptions = {},
+  { signal, mayReplaceRows }: SourceOptions = {},
 ): Verify | undefined | Promise<Verify | undefined> {
   const { dialect, database } = source
+  const keyUpdates = new Map<string, HasUpdatedKey>()
 
   function* begin(): Steps<Snapshot | undefined> {
     const stored = yield* readState(source, true)
     if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
-    return { state, copies: yield* readInUserTx(source, readCopies(set, source, state)) }
+    const copies = yield* readInUserTx(source, readCopies(set, source, state))
+    for (const { table } of mayReplaceRows ? copies : [])
+      keyUpdates.set(table, yield* watchKeyUpdates(set, source, table))
+    return { state, copies }
   }
 
   function* end({ state, copies: before }: Snapshot): Steps<Snapshot> {
     try {
       const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
       for (const [at, copy] of copies.entries())
-        yield* requireStableKeys(source, before[at] ?? copy, copy, assumesDeletion)
+        yield* requireStableKeys(source, before[at] ?? copy, copy, keyUpdates.get(copy.table))
       return {
         state,
         copies,
@@ -185,7 +190,7 @@ function runAtSource<Result>(
   work: Work<Result>,
   signal: AbortSignal | undefined,
 ): Result | Promise<Result> {
-  return andThen(beginAtSource(set, source, tx, { signal, assumesDeletion: true }), (verify) => {
+  return andThen(beginAtSource(set, source, tx, { signal, mayReplaceRows: true }), (verify) => {
     if (verify === undefined) throw new NotTheSource()
     return andThen(work(tx), (result) =>
       isRefusal(result) ? result : andThen(verify(), () => result),

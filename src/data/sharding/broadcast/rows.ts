@@ -14,6 +14,7 @@ import { query } from '../../resharding/schema/engine.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
 import { type Shard, type Steps, shardError } from '../shard.ts'
+import type { HasUpdatedKey } from './row-counters.ts'
 
 export interface TableCopy {
   readonly table: string
@@ -156,19 +157,22 @@ const cascadesTo = {
 
 /**
  * A copy cannot tell a changed primary key from a deletion and an insertion, and would cascade the deletion.
- * @param assumesDeletion accepts the change as a deletion and an insertion, unless a foreign key has ON UPDATE CASCADE.
+ * @param hasUpdatedKey if given, a deletion with an insertion is accepted, unless a foreign key has ON UPDATE CASCADE.
  */
 export function* requireStableKeys(
   shard: Shard,
   before: TableCopy,
   after: TableCopy,
-  assumesDeletion = false,
+  hasUpdatedKey?: HasUpdatedKey,
 ): Steps<void> {
-  const hasMore = (one: TableCopy, other: TableCopy): boolean =>
-    [...one.rows.keys()].some((id) => !other.rows.has(id))
-  if (!hasMore(before, after) || !hasMore(after, before)) return
+  const countExtra = (one: TableCopy, other: TableCopy): number =>
+    [...one.rows.keys()].filter((id) => !other.rows.has(id)).length
+  const [removed, added] = [countExtra(before, after), countExtra(after, before)]
+  if (removed === 0 || added === 0) return
   const [cascade] = (yield shard.sql(cascadesTo[shard.dialect.name], after.table)).rows
-  if (cascade === undefined || (assumesDeletion && Number(cascade.follows) === 0)) return
+  if (cascade === undefined) return
+  if (hasUpdatedKey && Number(cascade.follows) === 0 && !(yield* hasUpdatedKey(removed + added)))
+    return
   throw new InvalidArgumentError(
     `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(cascade.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
   )

@@ -93,6 +93,23 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
     await expectEqual(a, b)
   })
 
+  it('SH-4: refuses a changed primary key that only a copy would cascade, but accepts a deletion with an insertion', async () => {
+    const { a, b } = await databases(['a', 'b'], ...schema('ON DELETE CASCADE'))
+    const { change, addUsers } = users({ a, b })
+    await change(add('DE'), add('FR'))
+    await addUsers('DE')
+    await a.ask('DELETE FROM users')
+    const before = await rowsIn([b], 'SELECT id FROM users')
+    const newId = engine === 'postgres' ? 'DEFAULT' : 9
+    const rename = `UPDATE countries SET id = ${newId}, code = 'EU' WHERE code = 'DE'`
+    await expect(change(rename)).rejects.toThrow(/removes and adds primary keys/)
+    expect(await rowsIn([b], 'SELECT id FROM users')).toEqual(before)
+    await change(add('ES'), "DELETE FROM countries WHERE code = 'FR'")
+    await change(add('IT'), "DELETE FROM countries WHERE code = 'DE'", visit)
+    expect(await rowsIn([a, b], 'SELECT id FROM users')).toEqual([])
+    await expectEqual(a, b)
+  })
+
   it('SH-4: each database cascades for its own rows, and a changed primary key deletes none', async () => {
     const { a, b } = await databases(['a', 'b'], ...schema('ON DELETE CASCADE ON UPDATE CASCADE'))
     const { change, addUsers } = users({ a, b })
