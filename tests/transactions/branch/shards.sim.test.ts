@@ -114,6 +114,27 @@ it(
 )
 
 it(
+  "a resharding does not replace an applied try with another shard's refusal",
+  withNode(async ({ node }) => {
+    const files = createFiles()
+    const { status, moveTo, calls } = stock(node, files)
+    await node.start()
+    const skus = [1, 2, 3, 4, 5, 6]
+    for (const sku of skus) await status('try', `raced-${sku}`, sku)
+    // As left by rollbacks without a shard key that these tries have overtaken.
+    for (const { scope, id } of files.a.prepare('SELECT * FROM holdfast_effects').all())
+      files.b
+        .prepare(
+          "INSERT INTO holdfast_effects (scope, id, state, result, at_ms) VALUES (?, ?, 'refused', 'null', ?)",
+        )
+        .run(scope, id, node.runtime.clock.wallMs())
+    await moveTo('a')
+    for (const sku of skus) await status('cancel', `raced-${sku}`, sku)
+    expect(calls()).toEqual(skus.flatMap((sku) => [`${sku} cancel`, `${sku} try`]))
+  }),
+)
+
+it(
   'names the remedy for other uses of shards',
   withNode(async ({ node }) => {
     const files = createFiles()

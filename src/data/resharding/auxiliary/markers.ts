@@ -62,11 +62,11 @@ export interface MarkerCopy {
 
 /**
  * A marker only moves forward, from new through applied to a final state. The target may have an older one from an earlier
- * move.
+ * move. A rollback without a shard key leaves a refusal in every shard, which must not replace the marker that applied.
  */
 function onConflict({ dialect }: Shard, { name, age }: MarkerTable): string {
   const rank = (state: string): string =>
-    `CASE ${state} WHEN 'new' THEN 0 WHEN 'applied' THEN 1 ELSE 2 END`
+    `CASE ${state} WHEN 'new' THEN 0 WHEN 'refused' THEN 1 WHEN 'applied' THEN 2 ELSE 3 END`
   const columns = name === 'holdfast_effects' ? ['result', 'at_ms', 'state'] : []
   if (dialect.name === 'mysql') {
     const isLater = `${rank('state')} < ${rank('VALUES(state)')}`
