@@ -87,7 +87,8 @@ export function remoteBranch<Input = unknown, Result = unknown>(
     // The coordinator of a join would call the URL without this `fetch`.
     ...(urlOf && options.fetch === undefined && { urlOf }),
     hashXaTarget(step, salt) {
-      if (typeof source === 'function') return undefined
+      // Either can send the same URL to another service.
+      if (typeof source === 'function' || options.fetch !== undefined) return undefined
       // Credentials are rotated, and an RPC client hides its server, so the step's name stands for them.
       const { authorization, ...others } = source
       const name = isAnonymous && authorization === undefined ? '' : step

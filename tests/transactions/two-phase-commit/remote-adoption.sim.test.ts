@@ -116,3 +116,24 @@ it.each([
     await node.stop()
   })(),
 )
+
+it(
+  'leaves a step to its own version if a fetch decides where its URL leads',
+  withNode(async (fixture) => {
+    const responding = (status: number) =>
+      remoteBranch('http://127.0.0.1/stock', { fetch: async () => new Response('', { status }) })
+    const first = await fakeServices(fixture)
+    await twoPhaseCommit(first.node, 'place', { version: 1 })
+      .step('a', { remote: responding(503) })
+      .run(1, { id: 'order', until: 'decided' })
+    await first.crash()
+    const { node } = await fakeServices(fixture)
+    const place = twoPhaseCommit(node, 'place', { version: 2 }).step('a', {
+      remote: responding(200),
+    })
+    await node.start()
+    await sleep(node.runtime.timers, 60_000)
+    expect(await place.find('order')).toMatchObject({ status: 'parked' })
+    await node.stop()
+  }),
+)
