@@ -28,7 +28,7 @@ function* readCounters({ dialect }: Shard, table: string): Steps<[number, number
   return [Number(row?.updates), Number(row?.deletes)]
 }
 
-/** It never takes a deletion for an update, but can miss an updated key among other changes. */
+/** It can miss an updated key among other changes. Postgres does not count TRUNCATE as a deletion. */
 export function* watchKeyUpdates(set: ShardSet, shard: Shard, table: string): Steps<HasUpdatedKey> {
   const [updatesBefore, deletesBefore] = yield* readCounters(shard, table)
   return function* (keysChanged) {
