@@ -91,9 +91,11 @@ export function sqliteThreadServer(
   }
 
   async function start(busyMs: number): Promise<GroupCommit> {
-    const loaded = loadSqlite(libraries)
     const pass = createCallGuard(shutdownFlags)
-    const library = { ...loaded, open: (name: string) => guardDatabase(loaded.open(name), pass) }
+    // Loading and opening run native code too.
+    const loaded = pass(() => loadSqlite(libraries))
+    const openGuarded = (name: string) => pass(() => guardDatabase(loaded.open(name), pass))
+    const library = { ...loaded, open: openGuarded }
     const database = await openDatabase(library, path, busyMs)
     if (hasWalResetBug(library.version)) {
       const reason = `SQLite ${library.version} is safe in one process only: ${sqliteRemedy}`
