@@ -6,9 +6,11 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { allOrders, emptyShop, schema } from '../data/sharding/migrate/empty-shop.ts'
 import { rowsOf, startServer } from '../data/sharding/pool/fixture.ts'
+import { installOrms } from './install.mjs'
 import { requireIn } from './orms.mjs'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
+beforeAll(() => installOrms('postgres'), 900_000)
 
 const backfill = 'UPDATE orders SET twice = 2 * cents'
 async function createAll(run) {
