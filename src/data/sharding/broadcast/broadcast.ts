@@ -15,6 +15,7 @@ import { runGuardedBroadcast } from '../guard/transaction.ts'
 import { notAShardError } from '../ownership.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
+import { requireSafeCascades, type TableChange, watchChanges } from './cascades.ts'
 import {
   applySnapshot,
   catchUp,
@@ -26,18 +27,16 @@ import {
   type Snapshot,
   unstableSourceError,
 } from './replication.ts'
-import { type HasUpdatedKey, watchKeyUpdates } from './row-counters.ts'
-import { requireStableKeys, withSettings } from './rows.ts'
+import { withSettings } from './rows.ts'
 import { readState, writeState } from './state.ts'
 
 type Work<Result> = (tx: unknown) => Result | Promise<Result>
 
 type Verify = () => unknown
 
-interface SourceOptions {
-  readonly signal?: AbortSignal | undefined
-  /** Whether it may delete some rows of a table and insert others. See `requireStableKeys`. */
-  readonly mayReplaceRows?: boolean
+/** The result of the work at the source, before its commit. */
+interface Proposal extends Snapshot {
+  readonly changes: readonly TableChange[]
 }
 
 export interface BroadcastPart extends Part {
@@ -138,48 +137,46 @@ export function beginAtSource(
   set: ShardSet,
   source: Shard,
   tx: unknown,
-  { signal, mayReplaceRows }: SourceOptions = {},
+  signal?: AbortSignal,
 ): Verify | undefined | Promise<Verify | undefined> {
   const { dialect, database } = source
-  const keyUpdates = new Map<string, HasUpdatedKey>()
 
-  function* begin(): Steps<Snapshot | undefined> {
+  /** Returns the steps to run after the work. */
+  function* begin(): Steps<(() => Steps<Proposal>) | undefined> {
     const stored = yield* readState(source, true)
     if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
-    const copies = yield* readInUserTx(source, readCopies(set, source, state))
-    for (const { table } of mayReplaceRows ? copies : [])
-      keyUpdates.set(table, yield* watchKeyUpdates(set, source, table))
-    return { state, copies }
-  }
-
-  function* end({ state, copies: before }: Snapshot): Steps<Snapshot> {
-    try {
-      const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
-      for (const [at, copy] of copies.entries())
-        yield* requireStableKeys(source, before[at] ?? copy, copy, keyUpdates.get(copy.table))
-      return {
-        state,
-        copies,
-        inspect: (target, present) => reportDrift(set, source, before, target, present),
+    const before = yield* readInUserTx(source, readCopies(set, source, state))
+    const listChanges = yield* watchChanges(set, source, before)
+    return function* () {
+      try {
+        const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
+        const changes = yield* listChanges(copies)
+        yield* requireSafeCascades(set, source, changes)
+        return {
+          state,
+          copies,
+          changes,
+          inspect: (target, present) => reportDrift(set, source, before, target, present),
+        }
+      } catch (error) {
+        throw shardError(source.name, error)
       }
-    } catch (error) {
-      throw shardError(source.name, error)
     }
   }
 
-  function dryRunOnOthers(snapshot: Snapshot): unknown {
-    const others = snapshot.state.members.filter((name) => name !== source.name)
+  function dryRunOnOthers(proposal: Proposal): unknown {
+    const others = proposal.state.members.filter((name) => name !== source.name)
     const targets = others.map((name) => getShard(set, name))
     if (dialect.name === 'sqlite' && !database.allowsAsyncWork)
-      return targets.map((target) => dryRunSync(target, snapshot))
-    return Promise.all(targets.map((target) => target.write(dryRun(target, snapshot), signal)))
+      return targets.map((target) => dryRunSync(target, dryRun(set, target, proposal)))
+    return Promise.all(targets.map((target) => target.write(dryRun(set, target, proposal), signal)))
   }
 
   return andThen(
     runSteps(dialect, tx, begin()),
-    (before) => before && (() => andThen(runSteps(dialect, tx, end(before)), dryRunOnOthers)),
+    (end) => end && (() => andThen(runSteps(dialect, tx, end()), dryRunOnOthers)),
   )
 }
 
@@ -190,7 +187,7 @@ function runAtSource<Result>(
   work: Work<Result>,
   signal: AbortSignal | undefined,
 ): Result | Promise<Result> {
-  return andThen(beginAtSource(set, source, tx, { signal, mayReplaceRows: true }), (verify) => {
+  return andThen(beginAtSource(set, source, tx, signal), (verify) => {
     if (verify === undefined) throw new NotTheSource()
     return andThen(work(tx), (result) =>
       isRefusal(result) ? result : andThen(verify(), () => result),
@@ -210,10 +207,11 @@ function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Resul
   return result
 }
 
-function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
+function dryRun(set: ShardSet, target: Shard, proposal: Proposal): Steps<void> {
   function* steps(): Steps<void> {
     yield* query('SAVEPOINT broadcast_dry_run')
-    yield* applySnapshot(target, snapshot)
+    yield* applySnapshot(target, proposal)
+    yield* requireSafeCascades(set, target, proposal.changes)
     if (target.dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
     yield* query('ROLLBACK TO SAVEPOINT broadcast_dry_run')
   }
@@ -221,10 +219,10 @@ function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
 }
 
 /** The SQLite driver runs a whole transaction before it returns its promise. */
-function dryRunSync(target: Shard, snapshot: Snapshot): void {
+function dryRunSync(target: Shard, steps: Steps<void>): void {
   let hasPassed = false
   const ended = target.database.transaction((tx) => {
-    runSteps(target.dialect, tx, dryRun(target, snapshot))
+    runSteps(target.dialect, tx, steps)
     hasPassed = true
   })
   const failure = ended.then(

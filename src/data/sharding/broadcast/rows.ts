@@ -2,19 +2,13 @@
  * Reads the rows of broadcast tables, and makes a copy equal to them. It writes only the rows that differ, with foreign keys
  * enforced, so each database restricts or cascades for its own sharded rows.
  */
-import {
-  ConfigurationError,
-  InvalidArgumentError,
-  LimitExceededError,
-  outcomeOf,
-} from '../../../errors.ts'
+import { ConfigurationError, LimitExceededError, outcomeOf } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { escapeForCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
 import { type Shard, type Steps, shardError } from '../shard.ts'
-import type { HasUpdatedKey } from './row-counters.ts'
 
 export interface TableCopy {
   readonly table: string
@@ -141,41 +135,6 @@ function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<void>
     // Rows that refer to each other in a chain then need two rounds, and not one for each.
     pending = rejected.reverse()
   }
-}
-
-/** Foreign keys that change their rows after a deletion. Those that also cascade a changed primary key come first. */
-const cascadesTo = {
-  postgres: `SELECT conrelid::regclass::text AS child, confupdtype = 'c' AS follows FROM pg_constraint
-    WHERE confrelid = to_regclass(quote_ident(?)) AND confdeltype IN ('c', 'n', 'd') ORDER BY follows DESC`,
-  mysql: `SELECT table_name AS child, update_rule = 'CASCADE' AS follows FROM information_schema.referential_constraints
-    WHERE unique_constraint_schema = DATABASE() AND referenced_table_name = ?
-      AND delete_rule NOT IN ('RESTRICT', 'NO ACTION') ORDER BY follows DESC`,
-  sqlite: `SELECT m.name AS child, on_update = 'CASCADE' AS follows FROM sqlite_master m, pragma_foreign_key_list(m.name) f
-    WHERE m.type = 'table' AND f."table" = ? COLLATE NOCASE
-      AND on_delete NOT IN ('RESTRICT', 'NO ACTION') ORDER BY follows DESC`,
-}
-
-/**
- * A copy cannot tell a changed primary key from a deletion and an insertion, and would cascade the deletion.
- * @param hasUpdatedKey if given, a deletion with an insertion is accepted, unless a foreign key has ON UPDATE CASCADE.
- */
-export function* requireStableKeys(
-  shard: Shard,
-  before: TableCopy,
-  after: TableCopy,
-  hasUpdatedKey?: HasUpdatedKey,
-): Steps<void> {
-  const countExtra = (one: TableCopy, other: TableCopy): number =>
-    [...one.rows.keys()].filter((id) => !other.rows.has(id)).length
-  const [removed, added] = [countExtra(before, after), countExtra(after, before)]
-  if (removed === 0 || added === 0) return
-  const [cascade] = (yield shard.sql(cascadesTo[shard.dialect.name], after.table)).rows
-  if (cascade === undefined) return
-  if (hasUpdatedKey && Number(cascade.follows) === 0 && !(yield* hasUpdatedKey(removed + added)))
-    return
-  throw new InvalidArgumentError(
-    `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(cascade.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
-  )
 }
 
 /** @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written. */

@@ -37,6 +37,10 @@ export const digestOf = (text: string): string => hash(text).high.toString(16).p
 /** Tells apart sets of shards in one database. */
 export const guardTag = ({ name }: ShardSet): string => digestOf(name)
 
+/** On MySQL the trigger of a broadcast table counts the deleted rows in this variable, once it is set. */
+export const deletedRowsVariable = (set: ShardSet, table: string): string =>
+  `@holdfast_deleted_${guardTag(set)}_${digestOf(table)}`
+
 export function readVariable({ name: dialect }: Dialect, name: Variable): string {
   if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`
   if (dialect === 'mysql') return `CAST(@holdfast_guard_${name} AS BINARY)`

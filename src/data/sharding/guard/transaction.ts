@@ -75,10 +75,6 @@ export function runGuardedBroadcast<Result>(
   )
 }
 
-/** How many rows `runGuardedBroadcast` itself inserts and deletes on SQLite. */
-export const guardChangesOnSqlite = (set: ShardSet, { dialect }: Shard): number =>
-  set.guard === false ? 0 : 2 * guardSettings(set, dialect, [], true).length
-
 function* setVariables({ dialect }: Shard, settings: readonly string[]): Steps<unknown> {
   if (dialect.name !== 'sqlite') return yield* query(`SELECT ${settings}`)
   yield* query(createSqliteVariables)

@@ -9,7 +9,13 @@ import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { reportOf, type Violation } from './errors.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
-import { createSqliteVariables, digestOf, guardTag, readVariable } from './settings.ts'
+import {
+  createSqliteVariables,
+  deletedRowsVariable,
+  digestOf,
+  guardTag,
+  readVariable,
+} from './settings.ts'
 
 /** For each table whose triggers are missing or outdated, the steps that install them. Several processes may run them at once. */
 type Plan = Map<string, Steps<unknown>>
@@ -111,7 +117,10 @@ function mysqlBody(context: RuleContext, table: string, event: TriggerEvent): st
       END IF; END IF;`)
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
-  return `IF @holdfast_resharding IS NULL AND ${isActive(context)} THEN ${steps.join('\n')} END IF`
+  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context)} THEN ${steps.join('\n')} END IF`
+  if (event !== 'DELETE' || context.set.tables.has(table)) return check
+  const deleted = deletedRowsVariable(context.set, table)
+  return `BEGIN SET ${deleted} = ${deleted} + 1; ${check}; END`
 }
 
 /**

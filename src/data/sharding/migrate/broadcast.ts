@@ -1,11 +1,6 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
-import {
-  readCopy,
-  requireStableKeys,
-  type TableCopy,
-  withSettings,
-  writeCopies,
-} from '../broadcast/rows.ts'
+import { requireSafeCascades, watchChanges } from '../broadcast/cascades.ts'
+import { readCopy, type TableCopy, withSettings, writeCopies } from '../broadcast/rows.ts'
 import { readState, writeState } from '../broadcast/state.ts'
 import type { Dialect } from '../dialects.ts'
 import { runSteps, type Steps } from '../shard.ts'
@@ -39,11 +34,18 @@ async function hasRows(shards: readonly ConnectedShard[], table: string): Promis
   return samples.flat().length > 0
 }
 
-function* writeStableCopies(target: ConnectedShard, copies: readonly TableCopy[]): Steps<void> {
-  const before: TableCopy[] = []
-  yield* writeCopies(target, copies, (present) => before.push(present))
-  for (const [at, copy] of copies.entries())
-    yield* requireStableKeys(target, before[at] ?? copy, copy)
+/** An empty table may get its primary key later. */
+async function readFilledTables(
+  { holders }: Draft,
+  source: ConnectedShard,
+  tables: readonly string[],
+  rowsMax?: number,
+): Promise<TableCopy[]> {
+  const copies: TableCopy[] = []
+  for (const table of tables)
+    if (await hasRows(holders, table))
+      copies.push((await dryRun(source, readCopy(source, table, rowsMax))).result)
+  return copies
 }
 
 export async function writeBroadcast<Result>(
@@ -69,14 +71,18 @@ export async function writeBroadcast<Result>(
       !(await hasRows(holders, table))
     )
       tables.push(table)
+  const before = await readFilledTables(draft, source, tables)
+  const listChanges = await source.read(watchChanges(set, source, before))
   const result = await work(source)
-  const copies: TableCopy[] = []
-  // An empty table may get its primary key later.
-  for (const table of tables)
-    if (await hasRows(holders, table))
-      copies.push((await dryRun(source, readCopy(source, table, set.rowsMax))).result)
+  const copies = await readFilledTables(draft, source, tables, set.rowsMax)
+  const changes = await source.read(listChanges(copies))
+  await source.read(requireSafeCascades(set, source, changes))
+  function* write(target: ConnectedShard): Steps<void> {
+    yield* writeCopies(target, copies)
+    yield* requireSafeCascades(set, target, changes)
+  }
   for (const target of holders.filter((shard) => shard !== source))
-    for (const text of (await dryRun(target, writeStableCopies(target, copies))).writes)
+    for (const text of (await dryRun(target, write(target))).writes)
       await draft.sender(target)({ text, values: [] })
   return result
 }

@@ -145,13 +145,28 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
     await same('SELECT * FROM seats')
   })
 
-  // The cascades of MySQL fire no triggers.
-  it.runIf(fixture.engine === 'postgres')('guards the shard keys in a broadcast', async () => {
+  it('refuses a reinserted row, whose deletion only one database would cascade', async () => {
+    const { pool, shop, same, refused, usersIn } = await openSeats(
+      'FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE',
+    )
+    await same('INSERT INTO plans VALUES (1)')
+    for (const [user] of [usersIn.a, usersIn.b]) await same(`INSERT INTO seats VALUES (${user}, 1)`)
+    const text =
+      fixture.engine === 'postgres'
+        ? 'DELETE FROM plans; INSERT INTO plans VALUES (1)'
+        : 'REPLACE INTO plans VALUES (1)'
+    await refused(() => pool.query(text), /deletes and inserts the same row of plans/)
+    if (fixture.engine !== 'postgres')
+      await refused(() => shop.migrate(text), /deletes and inserts the same row of plans/)
+    await same('SELECT * FROM seats ORDER BY user_id')
+  })
+
+  it('guards the shard keys in a broadcast', async () => {
     const { same, refused, usersIn } = await openSeats(
       'FOREIGN KEY (user_id) REFERENCES plans (id) ON UPDATE CASCADE',
     )
     await same('INSERT INTO plans VALUES (?)', [usersIn.a[0]])
     await same('INSERT INTO seats VALUES (?, NULL)', [usersIn.a[0]])
-    await refused('UPDATE plans SET id = 99', /guard refused a changed shard key in seats/)
+    await refused('UPDATE plans SET id = 99', /a changed shard key in seats/)
   })
 }

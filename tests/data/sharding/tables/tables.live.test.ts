@@ -3,6 +3,7 @@ import { it, vi } from 'vitest'
 import { misplacedCases, pauseCases } from '../../resharding/misplaced-cases.ts'
 import { onEachEngine } from '../fixture.ts'
 import { broadcastCases } from './broadcast-cases.ts'
+import { cascadeCases } from './cascade-cases.ts'
 import { expectTableShardsEqual } from './equivalence.ts'
 import { guardCases } from './guard-cases.ts'
 import { alterCases, postgresHandoverCases } from './migration-cases.ts'
@@ -15,6 +16,7 @@ onEachEngine((fixture) => {
   if (fixture.engine === 'sqlite') {
     tableCases(fixture)
     broadcastCases(fixture)
+    cascadeCases(fixture)
     misplacedCases(fixture)
   }
   if (fixture.engine === 'postgres') postgresHandoverCases(fixture)

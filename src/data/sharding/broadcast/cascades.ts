@@ -1,0 +1,154 @@
+/**
+ * Refuses a broadcast whose cascades would go wrong. The source cascades for the user's statements, but a copy only for the rows
+ * that differ. And a cascade that changes a shard key leaves the row in its old shard.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import { query } from '../../resharding/schema/engine.ts'
+import type { Shard, Steps } from '../shard.ts'
+import type { ShardSet } from '../shard-map.ts'
+import { type Reference, readReferences } from './foreign-keys.ts'
+import { type CountSurplus, watchRows } from './row-counters.ts'
+import type { TableCopy } from './rows.ts'
+
+/** What the statements did to one table. Rows are given by the conditions that select them. */
+export interface TableChange {
+  readonly before: TableCopy
+  readonly after: TableCopy
+  readonly added: readonly string[]
+  readonly removed: readonly string[]
+  readonly updated: readonly string[]
+  readonly hasChangedKey: boolean
+  readonly hasReinserted: boolean
+}
+
+const rowsPerQuery = 100
+
+const isSameName = (one: string, other = ''): boolean => one.toLowerCase() === other.toLowerCase()
+
+function* describeChange(
+  before: TableCopy,
+  after: TableCopy,
+  countSurplus: CountSurplus,
+): Steps<TableChange> {
+  const added = [...after.rows.keys()].filter((id) => !before.rows.has(id))
+  const removed = [...before.rows.keys()].filter((id) => !after.rows.has(id))
+  const kept = [...before.rows.keys()].filter((id) => after.rows.has(id))
+  const updated = kept.filter((id) => String(before.rows.get(id)) !== String(after.rows.get(id)))
+  const counts = { added: added.length, removed: removed.length, updated: updated.length }
+  const surplus = yield* countSurplus(counts)
+  const hasChangedKey = surplus < 0 && added.length > 0 && removed.length > 0
+  const hasReinserted = surplus > 0 && kept.length > 0
+  return { before, after, added, removed, updated, hasChangedKey, hasReinserted }
+}
+
+/** Call it at the source before the statements, and its result with the copies after them. Insertions alone are no change. */
+export function* watchChanges(
+  set: ShardSet,
+  source: Shard,
+  copies: readonly TableCopy[],
+): Steps<(later: readonly TableCopy[]) => Steps<TableChange[]>> {
+  const watched: [TableCopy, CountSurplus][] = []
+  for (const copy of copies.filter(({ rows }) => rows.size > 0))
+    watched.push([copy, yield* watchRows[source.dialect.name](source, copy.table, set)])
+  return function* (later) {
+    const changes: TableChange[] = []
+    for (const [before, countSurplus] of watched) {
+      const after = later.find(({ table }) => table === before.table)
+      changes.push(
+        yield* describeChange(before, after ?? { ...before, rows: new Map() }, countSurplus),
+      )
+    }
+    return changes.filter((one) => one.hasReinserted || one.removed.length + one.updated.length > 0)
+  }
+}
+
+/** Returns a table that is not copied, and whose rows change when a row of `table` is deleted. */
+function findDependent(
+  set: ShardSet,
+  references: readonly Reference[],
+  table: string,
+): string | undefined {
+  const reached = new Set([table])
+  for (const name of reached) {
+    for (const { parent, child, onDelete } of references) {
+      if (onDelete === undefined || !isSameName(parent, name)) continue
+      if (!set.broadcast.some((copied) => isSameName(copied, child))) return child
+      if (onDelete === 'CASCADE') reached.add(child)
+    }
+  }
+  return undefined
+}
+
+function keyColumnsOf({ tables, tableShards }: ShardSet, table: string): string[] {
+  const name = [...tables.keys()].find((sharded) => isSameName(sharded, table)) ?? ''
+  const { keys = [] } = [...tableShards.values()].find(({ names }) => names.includes(name)) ?? {}
+  return [...(tables.get(name) ?? []), ...keys]
+}
+
+/** Returns conditions that select the rows whose shard key or table key this foreign key has changed. */
+function changedKeyConditions(
+  set: ShardSet,
+  { dialect: { quote } }: Shard,
+  reference: Reference,
+  { before, after, ...change }: TableChange,
+): string[] {
+  const { child, columns, parentColumns: referred, onDelete, onUpdate } = reference
+  const keys = keyColumnsOf(set, child)
+  const keyParts = columns.flatMap((name, at) =>
+    keys.some((key) => isSameName(key, name)) ? at : [],
+  )
+  if (keyParts.length === 0) return []
+  const fields = keyParts.map((at) =>
+    after.fields.findIndex(({ name }) => isSameName(name, referred[at])),
+  )
+  const ids = [
+    ...(change.hasChangedKey ? change.added : []),
+    ...change.updated.filter((id) =>
+      fields.some((at) => before.rows.get(id)?.[at] !== after.rows.get(id)?.[at]),
+    ),
+  ]
+  const actions = [change.removed.length > 0 && onDelete, ids.length > 0 && onUpdate]
+  if (actions.includes('SET DEFAULT')) return ['1 = 1']
+  const conditions = actions.includes('SET NULL')
+    ? keyParts.map((at) => `${quote(columns[at] ?? '')} IS NULL`)
+    : []
+  for (let at = 0; onUpdate === 'CASCADE' && at < ids.length; at += rowsPerQuery) {
+    conditions.push(`(${columns.map(quote)}) IN (SELECT ${referred.map(quote)} FROM ${quote(after.table)}
+      WHERE ${ids.slice(at, at + rowsPerQuery).join(' OR ')})`)
+  }
+  return conditions
+}
+
+/** Call it in each database, after the changes are written there. @throws {InvalidArgumentError} */
+export function* requireSafeCascades(
+  set: ShardSet,
+  shard: Shard,
+  changes: readonly TableChange[],
+): Steps<void> {
+  if (changes.length === 0) return
+  const references = yield* readReferences(shard, set.broadcast)
+  for (const change of changes) {
+    const { table } = change.after
+    const dependent = findDependent(set, references, table)
+    if (dependent !== undefined && change.hasChangedKey) {
+      throw new InvalidArgumentError(
+        `the broadcast both removes and adds primary keys of ${table}, so the copies could apply ON DELETE of ${dependent} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
+      )
+    }
+    if (dependent !== undefined && change.hasReinserted) {
+      throw new InvalidArgumentError(
+        `the broadcast deletes and inserts the same row of ${table}, so only one database would apply ON DELETE of ${dependent}; update the row, or delete and insert in two broadcasts`,
+      )
+    }
+    for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {
+      const child = shard.dialect.quote(reference.child)
+      for (const condition of changedKeyConditions(set, shard, reference, change)) {
+        if ((yield* query(`SELECT 1 FROM ${child} WHERE ${condition} LIMIT 1`)).length === 0)
+          continue
+        throw new InvalidArgumentError(
+          `the change of ${table} would cascade as a changed shard key in ${reference.child}; delete those rows, and insert them under the new key`,
+        )
+      }
+    }
+  }
+}

@@ -1,0 +1,68 @@
+/** Reads the foreign keys that refer to broadcast tables, with their actions. */
+import { textOf } from '../../../primitives/join/runner.ts'
+import { query, quoteNames } from '../../resharding/schema/engine.ts'
+import type { Shard, Steps } from '../shard.ts'
+
+/** `undefined` stands for RESTRICT and NO ACTION. */
+export type Action = 'CASCADE' | 'SET NULL' | 'SET DEFAULT' | undefined
+
+export interface Reference {
+  readonly child: string
+  readonly parent: string
+  readonly columns: string[]
+  readonly parentColumns: string[]
+  readonly onDelete: Action
+  readonly onUpdate: Action
+}
+
+const selects = {
+  postgres: (names: string) =>
+    `SELECT c.oid AS id, t.relname AS child, p.relname AS parent, a.attname AS own, b.attname AS referred,
+      confdeltype::text AS on_delete, confupdtype::text AS on_update
+    FROM pg_constraint c JOIN pg_class t ON t.oid = conrelid JOIN pg_class p ON p.oid = confrelid
+    CROSS JOIN unnest(conkey, confkey) k (own, referred)
+    JOIN pg_attribute a ON a.attrelid = conrelid AND a.attnum = k.own
+    JOIN pg_attribute b ON b.attrelid = confrelid AND b.attnum = k.referred
+    WHERE conparentid = 0 AND confrelid IN (SELECT to_regclass(quote_ident(name)) FROM unnest(ARRAY[${names}]) name)`,
+  mysql: (names: string) =>
+    `SELECT r.constraint_name AS id, r.table_name AS child, r.referenced_table_name AS parent, column_name AS own,
+      referenced_column_name AS referred, delete_rule AS on_delete, update_rule AS on_update
+    FROM information_schema.referential_constraints r
+    JOIN information_schema.key_column_usage k ON k.table_name = r.table_name AND k.constraint_name = r.constraint_name
+    WHERE r.constraint_schema = DATABASE() AND k.table_schema = DATABASE() AND referenced_column_name IS NOT NULL
+      AND r.referenced_table_name IN (${names})`,
+  sqlite: (names: string) =>
+    `SELECT f.id, m.name AS child, f."table" AS parent, f."from" AS own, on_delete, on_update,
+      coalesce(f."to", (SELECT name FROM pragma_table_info(f."table") WHERE pk = f.seq + 1)) AS referred
+    FROM sqlite_master m, pragma_foreign_key_list(m.name) f
+    WHERE m.type = 'table' AND f."table" COLLATE NOCASE IN (${names})`,
+}
+
+/** Postgres names an action with a letter. */
+const actions: Readonly<Record<string, Action>> = {
+  c: 'CASCADE',
+  n: 'SET NULL',
+  d: 'SET DEFAULT',
+  CASCADE: 'CASCADE',
+  'SET NULL': 'SET NULL',
+  'SET DEFAULT': 'SET DEFAULT',
+}
+
+export function* readReferences({ dialect }: Shard, tables: readonly string[]): Steps<Reference[]> {
+  const references = new Map<string, Reference>()
+  for (const row of yield* query(selects[dialect.name](quoteNames(tables)))) {
+    const id = `${textOf(row.child)} ${textOf(row.id)}`
+    const reference = references.get(id) ?? {
+      child: textOf(row.child),
+      parent: textOf(row.parent),
+      columns: [],
+      parentColumns: [],
+      onDelete: actions[textOf(row.on_delete)],
+      onUpdate: actions[textOf(row.on_update)],
+    }
+    reference.columns.push(textOf(row.own))
+    reference.parentColumns.push(textOf(row.referred))
+    references.set(id, reference)
+  }
+  return [...references.values()]
+}

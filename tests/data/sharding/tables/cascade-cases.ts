@@ -1,0 +1,110 @@
+/** Cascades from broadcast tables to sharded ones, for each engine. */
+import { expect, it } from 'vitest'
+import { byHash } from '../../../../src/data/index.ts'
+import { inTurn, rowsIn } from '../../resharding/moving.ts'
+import { sql } from '../connect.mjs'
+import type { Fixture } from '../fixture.ts'
+
+const broadcastTables = [
+  'CREATE TABLE regions (id INT PRIMARY KEY)',
+  `CREATE TABLE plans (id INT PRIMARY KEY, code INT UNIQUE, price INT, region INT,
+    FOREIGN KEY (region) REFERENCES regions (id) ON DELETE CASCADE)`,
+  'CREATE TABLE rates (id INT PRIMARY KEY)',
+]
+
+export function cascadeCases({ engine, databases, open }: Fixture): void {
+  const isMysql = engine === 'mysql' || engine === 'mariadb'
+
+  /** Plans 1 to 12 have one seat each, and 20 and 21 have none. */
+  async function openSeats(foreignKey: string, guard?: boolean) {
+    const { a, b } = await databases(
+      ['a', 'b'],
+      ...broadcastTables,
+      `CREATE TABLE seats (id INT PRIMARY KEY, owner INT, plan INT, FOREIGN KEY ${foreignKey})`,
+    )
+    const { broadcast, shard } = open({
+      databases: { a, b },
+      placement: byHash({ buckets: 8 }),
+      tables: { seats: 'owner' },
+      broadcast: ['regions', 'plans', 'rates'],
+      guard,
+    })
+    const change = (...texts: string[]) => broadcast((tx) => inTurn(tx, texts))
+    const used = Array.from({ length: 12 }, (_, at) => at + 1)
+    await change(
+      'INSERT INTO regions VALUES (1)',
+      'INSERT INTO rates VALUES (1)',
+      `INSERT INTO plans VALUES ${[...used, 20, 21].map((id) => `(${id}, ${id}, 0, 1)`)}`,
+    )
+    for (const id of used)
+      await shard(id).transaction((tx) => sql(tx, `INSERT INTO seats VALUES (${id}, ${id}, ${id})`))
+    const seats = () => rowsIn([a, b], 'SELECT * FROM seats')
+    const dump = async () => [await seats(), await rowsIn([a, b], 'SELECT * FROM plans')]
+    async function refused(message: RegExp, ...texts: string[]) {
+      const before = await dump()
+      await expect(change(...texts), String(texts)).rejects.toMatchObject({
+        outcome: 'invalid',
+        message: expect.stringMatching(message),
+      })
+      expect(await dump()).toEqual(before)
+    }
+    const [{ id: inB }] = await b.ask('SELECT id FROM seats')
+    const [{ id: inA }] = await a.ask('SELECT id FROM seats')
+    return { change, refused, seats, inA, inB }
+  }
+  const deleting = '(plan) REFERENCES plans (id) ON DELETE CASCADE'
+
+  it.each([undefined, false])(
+    'SH-4: refuses a changed primary key among other changes, with guard: %s',
+    async (guard) => {
+      const { change, refused, seats, inB } = await openSeats(deleting, guard)
+      await refused(
+        /removes and adds primary keys of plans/,
+        `UPDATE plans SET id = 99 WHERE id = ${inB}`,
+        'DELETE FROM plans WHERE id = 20',
+        'UPDATE plans SET price = 1 WHERE id = 21',
+        'INSERT INTO rates VALUES (2), (3)',
+      )
+      await change(
+        `DELETE FROM plans WHERE id = ${inB}`,
+        'INSERT INTO plans VALUES (99, 99, 0, 1)',
+        'UPDATE plans SET price = 2 WHERE id = 21',
+      )
+      expect(await seats()).toHaveLength(11)
+    },
+  )
+
+  it('SH-4: refuses a reinserted row, unless no sharded table depends on it', async () => {
+    const { change, refused, seats } = await openSeats(deleting)
+    const message = /deletes and inserts the same row of (plans|regions)/
+    const insert = 'INTO plans VALUES (1, 1, 0, 1)'
+    await refused(message, 'DELETE FROM plans WHERE id = 1', `INSERT ${insert}`)
+    if (engine !== 'postgres') await refused(message, `REPLACE ${insert}`)
+    await refused(
+      message,
+      'DELETE FROM regions',
+      'INSERT INTO regions VALUES (1)',
+      `INSERT ${insert}`,
+    )
+    await change(
+      'DELETE FROM rates',
+      'INSERT INTO rates VALUES (1), (2)',
+      `INSERT INTO plans VALUES (1, 1, 5, 1), (30, 30, 5, 1) ${isMysql ? 'ON DUPLICATE KEY UPDATE' : 'ON CONFLICT (id) DO UPDATE SET'} price = 5`,
+      'DELETE FROM plans WHERE id = 20',
+    )
+    expect(await seats()).toHaveLength(12)
+  })
+
+  it.each(['UPDATE CASCADE', 'UPDATE SET NULL', 'DELETE SET NULL'])(
+    'SH-4: refuses to change a shard key by ON %s, in any database',
+    async (action) => {
+      const { change, refused, inA, inB } = await openSeats(
+        `(owner) REFERENCES plans (code) ON ${action}`,
+      )
+      const verb = action.startsWith('DELETE') ? 'DELETE FROM plans' : 'UPDATE plans SET code = 99'
+      for (const id of [inA, inB])
+        await refused(/a changed shard key in seats/, `${verb} WHERE id = ${id}`)
+      await change(`${verb} WHERE id = 20`, 'UPDATE plans SET price = 1')
+    },
+  )
+}
