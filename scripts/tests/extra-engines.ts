@@ -6,11 +6,11 @@ import { relative } from 'node:path'
 import { expect } from 'vitest'
 
 const onExtraEngines =
-  /job|schedule|disturbances|batch-isolation|orms\/|move\/messages|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
+  /job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
 
 /** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on both. */
 const onOneExtraEngine =
-  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
+  /guarantees\/stores\/|jobs\/(attachments|unique-keys)|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
 
 const path = relative('.', expect.getState().testPath ?? '')
 const { HOLDFAST_TEST_ENGINES: engines, HOLDFAST_EXTRA_ENGINES: extra } = process.env

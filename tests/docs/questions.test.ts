@@ -1,6 +1,6 @@
 /**
  * The page of classic questions is complete and the same in both languages, and the index of the examples is current.
- * `tests/package/questions.live.test.ts` runs the commands.
+ * `tests/package/questions.long.test.ts` runs the commands.
  */
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
