@@ -8,6 +8,10 @@ export function unsupportedSql(reason: string, remedy: string): InvalidArgumentE
   return new InvalidArgumentError(`${sentence(reason)} ${sentence(remedy)}`)
 }
 
+/** @param index from 0. */
+export const missingValueError = (index: number): InvalidArgumentError =>
+  unsupportedSql(`Parameter ${index + 1} has no value`, 'Pass a value for each parameter')
+
 export const quotingModeRefusal = (mode: string): InvalidArgumentError =>
   unsupportedSql(
     `The sql_mode of a database has ${mode}, which changes the meaning of quotes or backslashes`,

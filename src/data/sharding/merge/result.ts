@@ -81,6 +81,9 @@ async function mergeOnMysql(
 ): Promise<SqlResult> {
   const { options, isPrepared } = run.request
   if (options?.nestTables) throw refusal('the option nestTables', 'Use aliases')
+  // A merge reads rows through a typeCast function, which cannot get the bytes of a binary number or time.
+  if (isPrepared && options?.typeCast === false)
+    throw refusal('typeCast: false in execute()', 'Use query(), or a typeCast function')
   // The client could take a question mark in a name for a parameter.
   const outputs = clauses.outputs.map(({ node }, at) => ({
     name: `holdfast_out_${at}`,

@@ -6,7 +6,7 @@ import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '..
 import { postgresProbe } from '../../../primitives/join/open-check.ts'
 import { noSettings } from '../../sql/pool/settings.ts'
 import type { PoolSession, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
-import { unsupportedSql } from '../../sql/refusal.ts'
+import { missingValueError, unsupportedSql } from '../../sql/refusal.ts'
 import type { Command, ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
 import { introspect, readsOnlyCatalog } from '../migrate/introspection.ts'
 import { completeCommit, executeInMigration } from '../migrate/pool.ts'
@@ -221,7 +221,8 @@ async function executeQuery(
 ): Promise<SqlResult> {
   const { open, set } = session.context
   const facts = factsOf(statement)
-  const { tables, effect } = facts
+  const { tables, effect, valueCount } = facts
+  if (request.values.length < valueCount) throw missingValueError(request.values.length)
   if (effect && tables.length === 0) return executeBound(session, facts, request)
   if (effect && !session.transaction?.lastWriter) throw lastValueError(facts)
 

@@ -30,6 +30,8 @@ const effectPatterns: Record<Effect, RegExp> = {
 export interface StatementFacts {
   readonly tables: readonly string[]
   readonly isWrite: boolean
+  /** How many values its parameters need. */
+  readonly valueCount: number
   /** How it depends on its connection, and the calls that do. */
   readonly effect: Effect | undefined
   readonly calls: readonly Call[]
@@ -65,7 +67,7 @@ function isLocalLockTimeout(call: Call): boolean {
   return call.name === 'set_config' && name === 'lock_timeout' && isLocal === 'true'
 }
 
-function findFacts({ tree, text }: ParsedStatement): StatementFacts {
+function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts {
   const nodes = descendants(tree)
   const tables = nodes.flatMap((node) =>
     node.kind === 'table' && !isCommonTable(tree, node) ? [node.name.name] : [],
@@ -106,7 +108,8 @@ function findFacts({ tree, text }: ParsedStatement): StatementFacts {
   const isWrite = nodes.some((node) => 'returning' in node || ('locking' in node && node.locking))
   const isOnlyOutput =
     tree.kind === 'select' && tree.outputs.every(({ expression }) => expression === calls[0])
-  return { tables, isWrite, effect, calls, isOnlyOutput }
+  const valueCount = parameters.reduce((count, { index }) => Math.max(count, index + 1), 0)
+  return { tables, isWrite, valueCount, effect, calls, isOnlyOutput }
 }
 
 const textAndComments = /'(?:[^'\\]|\\.)*'|\/\*.*?\*\/|--[^\n]*/gs

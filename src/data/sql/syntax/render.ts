@@ -1,5 +1,5 @@
 /** Rewrites SQL by position, so everything else stays as the user wrote it. */
-import { unsupportedSql } from '../refusal.ts'
+import { missingValueError } from '../refusal.ts'
 import type { Edit, Parameter, ParsedStatement, Span } from './tree.ts'
 
 function firstFrom(sorted: readonly Span[], offset: number): number {
@@ -33,11 +33,7 @@ export function render(
   const placeholder = ({ index, start }: Parameter) => {
     const isPositional = source[start] === '?'
     if (isPositional || !numbers.has(index)) {
-      if (index >= values.length)
-        throw unsupportedSql(
-          `Parameter ${index + 1} has no value`,
-          'Pass a value for each parameter',
-        )
+      if (index >= values.length) throw missingValueError(index)
       numbers.set(index, used.push(values[index]))
     }
     return isPositional ? '?' : `$${numbers.get(index)}`

@@ -115,6 +115,23 @@ export function mergeCases(fixture: PoolFixture): void {
     )
   })
 
+  it('refuses a parameter without a value', async () => {
+    const [first, second] = isPostgres ? ['$1', '$2'] : ['?', '?']
+    await fixture.refused(`SELECT id FROM orders WHERE user_id = ${first}`, /1 has no value/)
+    for (const start of ['SELECT count(*) FROM orders', 'DELETE FROM order_items'])
+      await fixture.refused(`${start} WHERE id > ${first} AND id < ${second}`, /2 has no/, [1])
+  })
+
+  it.runIf(!isPostgres)('refuses typeCast: false only in a merge of execute()', async () => {
+    const send = (method, where) => async (pool) => {
+      const sql = `SELECT id, status FROM orders WHERE ${where} ORDER BY id LIMIT 2`
+      return (await pool[method]({ sql, typeCast: false }, [21]))[0]
+    }
+    await fixture.refused(send('execute', 'id >= ?'), /typeCast: false.*Use query\(\)/)
+    await fixture.same(send('execute', 'user_id = 2 AND id = ?'))
+    await fixture.same(send('query', 'id >= ?'))
+  })
+
   async function sameByQuery(build) {
     let plain = { sql: '', parameters: [] }
     const rows = await fixture.shop.query((tables) => {
