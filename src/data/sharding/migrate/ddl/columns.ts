@@ -1,6 +1,6 @@
 /** The existing columns that an ALTER TABLE gives a new definition. */
 import type { TokenCursor } from '../../../sql/syntax/tokens.ts'
-import { skipIfExists } from './context.ts'
+import { readTablePath, skipIfExists } from './context.ts'
 
 export interface RedefinedColumn {
   readonly name: string
@@ -32,8 +32,6 @@ export function readRedefinedColumns(sql: TokenCursor): RedefinedColumn[] {
   if (!sql.take('alter')) return []
   sql.skipAny('online', 'ignore')
   if (!sql.take('table')) return []
-  skipIfExists(sql)
-  if (sql.isPostgres) sql.take('only')
-  sql.path()
+  readTablePath(sql)
   return sql.list(() => readAction(sql)).flat()
 }

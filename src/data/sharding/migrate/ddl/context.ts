@@ -61,11 +61,17 @@ export function skipIfExists(sql: TokenCursor): void {
   if (!sql.take('if', 'not', 'exists')) sql.take('if', 'exists')
 }
 
-export function readTable(context: DdlContext, sql: TokenCursor): NamedTable {
+/** On Postgres, `ONLY t` excludes the table's descendants, and `t *` includes them, as `t` does. */
+export function readTablePath(sql: TokenCursor): readonly Identifier[] {
   skipIfExists(sql)
   if (sql.isPostgres) sql.take('only')
-  return tableAt(context, sql.path())
+  const path = sql.path()
+  if (sql.isPostgres) sql.take('*')
+  return path
 }
+
+export const readTable = (context: DdlContext, sql: TokenCursor): NamedTable =>
+  tableAt(context, readTablePath(sql))
 
 /** The sharded tables that the rest of the statement may name. */
 export function mentionedTables({ definition }: DdlContext, sql: TokenCursor): string[] {

@@ -1,6 +1,6 @@
 /** Expands one statement of logical DDL to statements for physical tables and databases. */
 import { unsupportedSql } from '../../../sql/refusal.ts'
-import { keywords, type TokenCursor } from '../../../sql/syntax/tokens.ts'
+import { isName, keywords, type TokenCursor } from '../../../sql/syntax/tokens.ts'
 import type { Identifier } from '../../../sql/syntax/tree.ts'
 import { logicalName, physicalName } from '../names.ts'
 import {
@@ -103,6 +103,7 @@ function expandOwned(context: DdlContext, sql: TokenCursor, kind: string): Physi
       'Write one statement for each',
     )
   const renamed = sql.take('rename', 'to') ? sql.name() : undefined
+  if (renamed) requireRenamable(tableAt(context, [...path.slice(0, -1), renamed]))
   const column = skipPast(sql, 'owned') && sql.take('by') ? sql.path() : []
   const owner = findOwner(context, kind, path)
   if (column.length > 1) {
@@ -179,6 +180,19 @@ function expandTable(context: DdlContext, sql: TokenCursor, verb: string): Physi
   return new TableStatement(context, sql, readTable(context, sql)).readDefinitions().expand()
 }
 
+/** Postgres lets ALTER INDEX rename a table, and ALTER VIEW and ALTER TYPE its columns. It leaves the cursor where it is. */
+function requireNoTable(context: DdlContext, sql: TokenCursor, kind: string): void {
+  if (!sql.isPostgres || !/(index|view|type)$/.test(kind) || !isName(sql.peek())) return
+  const { position } = sql
+  const table = readTable(context, sql)
+  sql.position = position
+  if (table.kind !== 'unsharded')
+    throw unsupportedSql(
+      `ALTER ${kind.toUpperCase()} names the ${table.kind} table ${table.name}`,
+      'Use ALTER TABLE',
+    )
+}
+
 /** @throws {InvalidArgumentError} */
 export function expandDdl(context: DdlContext, sql: TokenCursor): PhysicalDdl[] {
   const verb = sql.next().key
@@ -191,6 +205,7 @@ export function expandDdl(context: DdlContext, sql: TokenCursor): PhysicalDdl[] 
       'A temporary object would exist on only one connection of one database',
       'Use it inside shard(key).transaction() or each()',
     )
+  if (verb === 'alter') requireNoTable(context, sql, kind)
   if (sharedObjects.has(kind)) return expandShared(sql, `${verb} ${kind}`)
   if (kind === 'table') return expandTable(context, sql, verb)
   if (kind.endsWith('view')) return expandView(context, sql, verb, kind !== 'view')

@@ -60,11 +60,9 @@ export class TableStatement {
     while (!sql.isDone) {
       const isFirst = sql.position === first || ['(', ','].includes(sql.peek(-1).key)
       if (isFirst && sql.take('like')) this.#readModel()
-      else if (
-        sql.take('partition', 'of') ||
-        (sql.isPostgres && sql.peek(1).key === '(' && sql.take('inherits', '('))
-      )
-        this.#readParent()
+      else if (sql.take('partition', 'of')) this.#readParent()
+      else if (sql.isPostgres && (sql.take('inherits', '(') || (isFirst && takeInherit(sql))))
+        this.#readInherited()
       else if (sql.take('references')) this.#readReference()
       else if (sql.take('foreign', 'key')) this.#readForeignKey()
       else if (sql.take('constraint')) this.#readConstraint()
@@ -131,6 +129,17 @@ export class TableStatement {
         useEach,
       )
     if (this.#table.kind === 'unsharded') this.#table = { ...this.#table, kind: parent.kind }
+  }
+
+  /** A child's rows appear in its parents, but are not placed by their keys. */
+  #readInherited(): void {
+    const parents = this.#sql.list(() => readTable(this.#context, this.#sql))
+    const shared = [this.#table, ...parents].find(({ kind }) => kind !== 'unsharded')
+    if (shared)
+      throw unsupportedSql(
+        `The ${shared.kind} table ${shared.name} cannot inherit or be inherited from`,
+        'Use LIKE to copy columns, or declarative partitions',
+      )
   }
 
   #readQuery(): void {
@@ -218,6 +227,14 @@ export class TableStatement {
     const newName = { alter: key, modify: column, change: sql.peek().value }[action]
     if (newName !== key) throw keyChangeError(name, key, 'it cannot be dropped or renamed')
   }
+}
+
+/** The action INHERIT of ALTER TABLE. In parentheses, the word is a column. */
+function takeInherit(sql: TokenCursor): boolean {
+  if (!sql.at('inherit')) return false
+  const count = (key: string) =>
+    sql.tokens.slice(0, sql.position).filter((token) => token.key === key).length
+  return count('(') === count(')') && sql.take('inherit')
 }
 
 export const keyChangeError = (table: string, key: string, rule: string): Error =>
