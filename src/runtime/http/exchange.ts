@@ -139,10 +139,10 @@ export interface ForwardRequest {
   readonly cookie: string | undefined
   /**
    * Called when the response headers arrive.
-   * @returns `true` if it has cancelled this request.
+   * @returns `true` to hold the response back until `cancel` or `commit`.
    */
   readonly declines?: ((status: number, hasRetryAfter: boolean) => boolean) | undefined
-  /** Called with the headers of a response that was not declined. */
+  /** Called with the headers of a response, unless `declines` has cancelled it. */
   readonly inspect?:
     | ((
         status: number,

@@ -17,7 +17,7 @@ export interface ReverseProxyOptions {
   readonly preference?: Preference | undefined
   readonly upstream?: HttpUpstream | undefined
   readonly namespace?: string | undefined
-  /** The time until the response begins. It is divided into one equal slice for each attempt. */
+  /** The time until the response begins. It is divided into equal slices: see `sliceCount`. */
   readonly timeoutMs: number
   /** How many endpoints may get one request. Connections that fail do not count. */
   readonly attemptsMax: number

@@ -7,19 +7,14 @@
 
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
-import type {
-  ForwardEnd,
-  Forwarded,
-  HttpExchange,
-  HttpHeaders,
-} from '../../runtime/http/exchange.ts'
+import type { ForwardEnd, HttpExchange } from '../../runtime/http/exchange.ts'
 import {
   createDeadlines,
   type Deadline,
   type Deadlines,
 } from '../../runtime/lifecycle/deadlines.ts'
-import { type Choice, causes } from '../balancing/picker.ts'
-import { type Problem, problem } from '../http/problem.ts'
+import type { Choice } from '../balancing/picker.ts'
+import type { Problem } from '../http/problem.ts'
 import {
   failedBy,
   hasTimedOut,
@@ -28,28 +23,26 @@ import {
   resultOfAbandonedBody,
   resultOfHttpStatus,
 } from '../http/response-result.ts'
-import { grpcTrailersOf } from '../http/rpc-problem.ts'
 import { isRpc, RpcResponse, rpcTimeoutMs } from '../http/rpc-response.ts'
+import { sliceCount } from '../http/timeout-slices.ts'
 import { forwardingHeaders, type Origin } from './forwarding.ts'
 import type { ReverseProxyOptions, UpstreamFailure } from './proxy-options.ts'
+import {
+  type Attempt,
+  abandoned,
+  broken,
+  grpcTrailers,
+  ignored,
+  late,
+  timedOut,
+  tooLarge,
+  unanswered,
+  unavailable,
+} from './proxy-results.ts'
 
 interface ProxyContext extends ReverseProxyOptions {
   readonly deadlines: Deadlines
   readonly budget: RetryBudget
-}
-
-interface Attempt {
-  readonly choice: Choice
-  readonly forwarded: Forwarded
-  readonly beganMs: number
-  /** An earlier attempt was sent. If this one fails too, the request is the likely fault, and the endpoint is not blamed. */
-  readonly isRepeat: boolean
-  /** It has used up its slice of the timeout. */
-  isLate: boolean
-  /** For gRPC and Connect, once the headers have arrived. */
-  response?: RpcResponse
-  /** Its response has begun, and is neither a stream nor a WebSocket. */
-  isExpectedToEnd?: boolean
 }
 
 /** Not PUT and DELETE: a first attempt that lands late would undo what the client has written since. */
@@ -62,27 +55,6 @@ const misdirected = 421
 const triedMax = 20
 /** After so many refused HTTP/2 streams, a request avoids each further endpoint that refuses it. */
 const refusalsMax = 10
-
-const late = failedBy('no response in time')
-/** The client has stopped waiting. That may be its timeout, so a rollout counts an excess on the canary. */
-const abandoned: ResponseResult = { result: 'cancelled', isError: false }
-/** The same, after the whole request was sent. */
-const unanswered: ResponseResult = { ...abandoned, cause: causes.abandoned }
-/** It says nothing about the endpoint or its release. */
-const ignored: ResponseResult = { ...abandoned }
-
-const tooLarge = problem(
-  413,
-  'too-large',
-  'unknown',
-  "The request is over the gateway's bodyBytesMax. A part of it may have been applied.",
-)
-const broken = problem(502, 'outcome-unknown', 'unknown')
-const timedOut = problem(504, 'deadline-exceeded', 'unknown')
-const unavailable = problem(503, 'unavailable', 'not-applied')
-
-const grpcTrailers = (end: ForwardEnd): HttpHeaders =>
-  grpcTrailersOf((end === 'too-large' ? tooLarge : broken).body)
 
 export function reverseProxy(
   options: ReverseProxyOptions,
@@ -112,6 +84,8 @@ class ProxiedRequest implements Deadline {
   #misdirected = 0
   /** An endpoint that may get the request once more, if no other can be reached. */
   #fallback: string | undefined
+  /** An attempt that was declined with `Retry-After`. The client gets its response if no later one is sent. */
+  #kept: Attempt | undefined
   #refusals = 0
   #slicesUsed = 0
   #beganMs = 0
@@ -150,6 +124,10 @@ class ProxiedRequest implements Deadline {
     const { attemptsMax, timeoutMs, runtime } = this.#shared
     const { isComplete } = this.#exchange
     this.#shared.deadlines.remove(this)
+    const slices = sliceCount(attemptsMax)
+    const isLast = ++this.#slicesUsed >= slices
+    if (attemptsMax === 1 && !isLast && this.#sentCount() > 0)
+      return void this.#armDeadline(runtime.clock.monotonicMs())
     // An endpoint that waits for a slow client has done nothing wrong.
     for (const attempt of this.#attempts) attempt.isLate = isComplete || !attempt.forwarded.isSent
     const waiting = this.#attempts
@@ -159,8 +137,8 @@ class ProxiedRequest implements Deadline {
         ? 'no response'
         : 'the upload did not end'
       : 'no connection'
-    const cause = `${missing} within ${Math.round((++this.#slicesUsed * timeoutMs) / attemptsMax)} ms`
-    if (this.#slicesUsed >= attemptsMax) {
+    const cause = `${missing} within ${Math.round((this.#slicesUsed * timeoutMs) / slices)} ms`
+    if (isLast) {
       if (waiting.some(({ forwarded }) => forwarded.commit())) return
       this.#fail(timedOut, cause, waiting)
       return
@@ -184,7 +162,7 @@ class ProxiedRequest implements Deadline {
 
   #armDeadline(nowMs: number): void {
     const { deadlines, timeoutMs, attemptsMax } = this.#shared
-    this.atMs = nowMs + timeoutMs / attemptsMax
+    this.atMs = nowMs + timeoutMs / sliceCount(attemptsMax)
     deadlines.add(this)
   }
 
@@ -275,14 +253,23 @@ class ProxiedRequest implements Deadline {
     if (choice === undefined && this.#attempts.length === 1) return false
     this.#declined += 1
     if (status === misdirected) this.#misdirected += 1
+    // An unfinished upload would go on flowing to that endpoint.
+    const isKept = hasRetryAfter && status !== misdirected && this.#exchange.isComplete
+    this.#keep(isKept ? attempt : undefined)
     this.#drop(attempt, resultOfHttpStatus(status))
     this.#report([attempt], `it answered ${status}`, 'retried')
     if (choice !== undefined) this.#retry(choice)
     return true
   }
 
+  #keep(attempt: Attempt | undefined): void {
+    this.#kept?.forwarded.cancel()
+    this.#kept = attempt
+  }
+
   #onResponse(winner: Attempt, status: number): void {
     const { runtime, observer, route } = this.#shared
+    this.#keep(undefined)
     for (const attempt of this.#attempts) {
       // An attempt that had less time than the winner has shown nothing.
       if (attempt.beganMs > winner.beganMs) this.#drop(attempt, ignored)
@@ -295,6 +282,7 @@ class ProxiedRequest implements Deadline {
   }
 
   #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
+    if (attempt === this.#kept) return void this.#keep(undefined)
     if (end === 'failed') this.#drop(attempt, failedBy(errorMessage(cause)))
     else this.#drop(attempt, end === 'refused' ? ignored : undefined)
     if (end === 'completed' || (end === 'refused' && this.#resend(attempt))) return
@@ -327,6 +315,7 @@ class ProxiedRequest implements Deadline {
   #onOver(): void {
     const { runtime, markFailed } = this.#shared
     const exchange = this.#exchange
+    this.#keep(undefined)
     for (const attempt of this.#isRpc ? this.#attempts : []) {
       const { response, forwarded } = attempt
       if (response?.result !== undefined) continue
@@ -365,7 +354,10 @@ class ProxiedRequest implements Deadline {
 
   #drop(attempt: Attempt, judged = this.#resultOf(attempt)): void {
     this.#attempts = this.#attempts.filter((other) => other !== attempt)
-    attempt.forwarded.cancel()
+    if (attempt !== this.#kept) {
+      attempt.forwarded.cancel()
+      if (attempt.forwarded.isSent) this.#keep(undefined)
+    }
     if (attempt.forwarded.isSent) this.#abandoned += 1
     const endedMs = this.#respondedMs ?? this.#shared.runtime.clock.monotonicMs()
     const { result, isError, cause } = judged
@@ -387,6 +379,15 @@ class ProxiedRequest implements Deadline {
   /** Responds with this problem if the request may have been applied. Otherwise it responds with 503, `not-applied`. */
   #fail(ifSent: Problem, cause: unknown, attempts: readonly Attempt[] = []): void {
     this.#stop()
+    const kept = this.#kept
+    if (kept !== undefined) {
+      this.#kept = undefined
+      // The response has already counted for its endpoint.
+      kept.choice = { endpoint: kept.choice.endpoint, finish() {} }
+      this.#attempts = [kept]
+      kept.forwarded.commit()
+      return void this.#report(attempts, cause, this.#status)
+    }
     const failure = this.#abandoned > this.#misdirected ? ifSent : unavailable
     this.#report(attempts, cause, failure.status)
     this.#shared.fail(this.#exchange, failure)

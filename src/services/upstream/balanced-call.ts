@@ -20,6 +20,7 @@ import type { Choice, EndpointFilter } from '../balancing/picker.ts'
 import type { EndpointPool } from '../health/endpoint-pool.ts'
 import type { Preference } from '../health/preference.ts'
 import type { ResponseResult } from '../http/response-result.ts'
+import { sliceCount } from '../http/timeout-slices.ts'
 
 export interface CallContext {
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random' | 'network'>
@@ -183,7 +184,9 @@ class BalancedCall<Result> {
   }
 
   #awaitShare(): void {
-    this.#schedule((this.#scope.deadlineMs - this.#beganMs) / this.#context.attemptsMax, () => {
+    const { attemptsMax } = this.#context
+    this.#schedule((this.#scope.deadlineMs - this.#beganMs) / sliceCount(attemptsMax), () => {
+      if (attemptsMax === 1 && this.#sentCount() > 0) return this.#awaitShare()
       for (const attempt of this.#running) attempt.isLate = !attempt.sending.isWaitingForCaller
       const late = this.#running.at(-1)
       const isBlocked = late?.sending.isSent && this.#plan.repeats !== 'concurrently'

@@ -29,7 +29,13 @@ const firstFaults: Readonly<Record<string, 'broken' | number>> = {
 }
 const mixes = names.flatMap((a) => names.flatMap((b) => names.map((c) => [a, b, c])))
 
-async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5_000) {
+async function run(
+  runtime: Runtime,
+  method: string,
+  mix: string[],
+  leavesMs = 5_000,
+  attemptsMax = 3,
+) {
   const seen = {
     arrivals: 0,
     unfinished: 0,
@@ -102,7 +108,7 @@ async function run(runtime: Runtime, method: string, mix: string[], leavesMs = 5
     pool,
     route: '/*',
     timeoutMs: 3_000,
-    attemptsMax: 3,
+    attemptsMax,
     idempotent: false,
     isSticky: false,
     retryStatuses: new Set([503]),
@@ -144,6 +150,19 @@ it(
     if (reached === 'well') expect(responses, `${mix}`).toEqual(['served'])
   }),
 )
+
+it('DS-2: with one attempt, a slow connection is replaced, and a slow response is awaited', () =>
+  inVirtualTime(async (_, runtime) => {
+    for (const mix of [
+      ['distant', 'well'],
+      ['slow', 'well'],
+    ])
+      expect(await run(runtime, 'GET', mix, 5_000, 1)).toMatchObject({
+        arrivals: 1,
+        answers: ['served'],
+        reports: mix[0] === 'slow' ? [] : ['retried'],
+      })
+  }))
 
 it('DS-2: when the client leaves, all attempts end and no other begins', async () => {
   await inVirtualTime(async (_, runtime) => {

@@ -100,6 +100,36 @@ it('DS-2: requests share a connection up to its limit of streams', async () => {
   expect(await Promise.all(responses)).toMatchObject(Array(3).fill({ body: 'ok' }))
 })
 
+it.each([
+  ['http/1.1', 0],
+  ['http/1.1', 200_000],
+  ['http/2', 0],
+  ['http/2', 4],
+  ['http/2', 200_000],
+] as const)(
+  'DS-2: a 503 with Retry-After over %s, of %i bytes, is passed on if its retry reaches no endpoint',
+  async (protocol, sizeBytes) => {
+    const body = 'x'.repeat(sizeBytes)
+    let requests = 0
+    function busy(_, response) {
+      requests += 1
+      response.writeHead(503, { 'retry-after': '7' }).end(body)
+    }
+    const address = await (protocol === 'http/2' ? http2Backend(createServer(busy)) : backend(busy))
+    const { url, failures } = await front([address, dead], {
+      protocol,
+      retry: { statuses: [503] },
+      prefer: (endpoint) => endpoint.address === address,
+    })
+    expect(await sendRequest(url)).toMatchObject({
+      status: 503,
+      headers: { 'retry-after': '7' },
+      body,
+    })
+    expect([requests, failures]).toMatchObject([1, [{ endpoint: address }, { endpoint: dead }]])
+  },
+)
+
 it('DS-2: a POST is sent again only if the endpoint has not processed it', async () => {
   const codes = [constants.NGHTTP2_REFUSED_STREAM, undefined, constants.NGHTTP2_INTERNAL_ERROR]
   const address = await streaming((stream) => {

@@ -2,13 +2,14 @@ import { getEventListeners, once } from 'node:events'
 import { createReadStream, openAsBlob, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
+import { createServer as createTcpServer } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { inspect } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { client, procedure, service } from '../../../src/services/index.ts'
 import { certificateAuthority } from '../../../src/testing/engines/index.ts'
 import { remoteBranch } from '../../../src/transactions/index.ts'
@@ -250,6 +251,21 @@ it('verifies the server name, and sends nothing to a server that lacks it', asyn
   await expect(
     upstreamTo([address], { tls: { ca: issued.ca } }).users.fetch('/', post),
   ).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('leaves a connection that hangs, also with attemptsMax: 1', async () => {
+  const issued = certificateAuthority().issue(['web.internal'])
+  const silent = createTcpServer((socket) => socket.on('error', () => {}).resume())
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void silent.close())
+  const hanging = `127.0.0.1:${silent.address().port}`
+  const { users } = upstreamTo([hanging, await backend(createHttpsServer(issued, echo))], {
+    attemptsMax: 1,
+    timeoutMs: 6_000,
+    tls: { ca: issued.ca, servername: 'web.internal' },
+    prefer: ({ address }) => address === hanging,
+  })
+  expect(await (await users.fetch('/', post)).json()).toMatchObject({ body: 'pay' })
 })
 
 it('checks health, sends the trace context, and counts calls', async () => {

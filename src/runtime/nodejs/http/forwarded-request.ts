@@ -43,6 +43,8 @@ export abstract class ForwardedRequest implements Forwarded {
   #body: Readable | undefined
   /** The buffered chunks of a short response. */
   #held: Buffer[] | undefined
+  /** Set while a declined response waits for `commit` or `cancel`. An empty body ends although it is paused. */
+  #declined: { complete?: () => void } | undefined
   #reader: ResponseReader | undefined
   #isResponding = false
   /** When the body last moved. `undefined` while it is paused, and once it is complete. */
@@ -70,6 +72,13 @@ export abstract class ForwardedRequest implements Forwarded {
   commit(): boolean {
     const held = this.#held
     if (held === undefined || this.isOver) return false
+    const declined = this.#declined
+    this.#declined = undefined
+    if (declined?.complete) {
+      declined.complete()
+      return true
+    }
+    if (declined) this.#body?.resume()
     this.#held = undefined
     this.#stream()
     for (const chunk of held) this.#forwardChunk(chunk)
@@ -77,7 +86,7 @@ export abstract class ForwardedRequest implements Forwarded {
   }
 
   protected end(end: ForwardEnd, cause?: unknown): void {
-    if (this.isOver) return
+    if (this.isOver || this.#declined?.complete) return
     this.cancel()
     if (this.#isResponding && end !== 'completed') this.#cutOff(end)
     this.attempt.ended(end, cause)
@@ -117,7 +126,13 @@ export abstract class ForwardedRequest implements Forwarded {
       this.end('failed', new Error(`the response has ${fault}`))
       return
     }
-    if (this.isOver || this.attempt.declines?.(status, headers['retry-after'] !== undefined)) return
+    if (this.isOver) return
+    const isDeclined = this.attempt.declines?.(status, headers['retry-after'] !== undefined)
+    if (this.isOver) return
+    if (isDeclined) {
+      this.#declined = {}
+      body.pause()
+    }
     this.#head = head
     this.#body = body
     this.#movedMs = performance.now()
@@ -127,12 +142,16 @@ export abstract class ForwardedRequest implements Forwarded {
       this.#reader?.read(chunk)
       this.#forwardChunk(chunk)
     })
-    if (Number(headers['content-length']) <= bufferedBytesMax) this.#held = []
+    if (isDeclined || Number(headers['content-length']) <= bufferedBytesMax) this.#held = []
     // What has arrived with the head is parsed first, and may still turn out to be malformed.
     else process.nextTick(() => this.#stream())
   }
 
   protected complete(trailers?: IncomingHttpHeaders): void {
+    if (this.#declined) {
+      this.#declined.complete = () => this.complete(trailers)
+      return
+    }
     if (!this.respond(this.#head)) return
     this.#movedMs = undefined
     this.#reader?.end(trailers)
