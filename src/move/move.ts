@@ -288,8 +288,10 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
     highest: String(highest),
     gap: String(gap),
     mustClear: options.replace ?? false,
-    mustClearRates: await hasOldRates(source, claim.mark().ports.rates, options.replace ?? false),
+    mustClearRates: hasOldRates(claim.mark().ports.rates, options.replace ?? false),
   }
+  const keepsRates =
+    move.ports.includes('rates') && !checkpoint.mustClearRates && !(await hasRates(source))
   await claim.update((mark) => {
     const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
       const {
@@ -302,6 +304,7 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
       return {
         offset: hasNumbers && offset > 0n ? String(offset) : undefined,
         additionsUntilMs,
+        isUntouched: (port === 'rates' && keepsRates) || undefined,
         earlierEngines: [...new Set([...earlierEngines, source.driver.name])],
       }
     })

@@ -7,15 +7,9 @@ import { readPages, type Store } from './store.ts'
 const writesMax = 500
 
 /** Whether the target's limits are left from an earlier move, so that they may have blocks which were ended since. */
-export async function hasOldRates(
-  source: Store,
-  mark: PortMark | undefined,
-  replace: boolean,
-): Promise<boolean> {
-  // An abandoned move has copied none if the source has none, as when the target has always served that port.
-  if (mark?.state === 'arriving') return replace && hasRates(source)
-  return mark?.state === 'left' || (replace && mark?.state === 'arrived')
-}
+export const hasOldRates = (mark: PortMark | undefined, replace: boolean): boolean =>
+  mark?.state === 'left' ||
+  (replace && (mark?.state === 'arrived' || (mark?.state === 'arriving' && !mark.isUntouched)))
 
 export async function hasRates({ rates }: Store): Promise<boolean> {
   if (rates === undefined) return false

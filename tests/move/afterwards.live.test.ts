@@ -74,24 +74,33 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
     ])
   })
 
-  test('--replace deletes the blocks that an abandoned move has copied', async ({ expect }) => {
-    const [from, to] = [await newStore('sqlite'), await newStore('sqlite')]
-    const rate = tokenBucket({ count: 2, everyMs: 3_600_000 })
-    const logins = (node) => limiter(node, 'logins', { rate, outage: 'refuse' })
-    await withNode(from, async (node) => {
-      await (await node.port('records')).add('sums', 'total', { by: 1 })
-      for (const key of ['ann', 'bob']) await logins(node).block(key, { forMs: 3_600_000 })
+  const rate = tokenBucket({ count: 2, everyMs: 3_600_000 })
+  const logins = (node) => limiter(node, 'logins', { rate, outage: 'refuse' })
+  function crash(text: string) {
+    if (text.startsWith('compared')) throw new Error('crashed')
+  }
+  for (const [title, onSource, onTarget, blocked] of [
+    ['deletes the blocks that an abandoned move has copied', ['ann', 'bob'], [], ['bob']],
+    ['deletes such blocks even if the source has no limits left', ['ann'], [], []],
+    ["keeps the target's blocks if an abandoned move has copied none", [], ['bob'], ['bob']],
+  ] as [string, string[], string[], string[]][]) {
+    test(`--replace ${title}`, async ({ expect }) => {
+      const [from, to] = [await newStore('sqlite'), await newStore('sqlite')]
+      const block = (keys) => (node) =>
+        Promise.all(keys.map((key) => logins(node).block(key, { forMs: 3_600_000 })))
+      await withNode(from, async (node) => (await node.port('records')).add('sums', 'a', { by: 1 }))
+      await withNode(from, block(onSource))
+      await withNode(to, block(onTarget))
+      await expect(move(from, to, { progress: crash })).rejects.toThrow('crashed')
+      await unlockSource({ runtime: nodeRuntime(), namespace: 'shop', from: await addressIn(from) })
+      await withNode(from, (node) => logins(node).reset('ann'))
+      await move(from, to, { replace: true })
+      await withNode(to, async (node) => {
+        for (const key of ['ann', 'bob'])
+          expect((await logins(node).take(key)).allowed, key).toBe(!blocked.includes(key))
+      })
     })
-    function progress(text: string) {
-      if (text.startsWith('compared')) throw new Error('crashed')
-    }
-    await expect(move(from, to, { progress })).rejects.toThrow('crashed')
-    await unlockSource({ runtime: nodeRuntime(), namespace: 'shop', from: await addressIn(from) })
-    await withNode(from, (node) => logins(node).reset('ann'))
-    await move(from, to, { replace: true })
-    const rates = (node) => Promise.all(['ann', 'bob'].map((key) => logins(node).take(key)))
-    expect(await withNode(to, rates)).toMatchObject([{ allowed: true }, { allowed: false }])
-  })
+  }
 
   test('counters, their remembered ids and sequences go on, and records expire', async ({
     expect,

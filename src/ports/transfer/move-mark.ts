@@ -35,6 +35,8 @@ export interface PortMark {
   readonly earlierEngines?: readonly string[] | undefined
   /** Until then, `additionSpace` has ids that were added on the source. */
   readonly additionsUntilMs?: number | undefined
+  /** While `rates` are arriving: the move has none to copy or delete, so those in this store are its own. */
+  readonly isUntouched?: true | undefined
 }
 
 /**
