@@ -7,6 +7,7 @@ import { queue } from 'holdfast/messaging'
 import { test } from 'vitest'
 import { freePorts } from '../../src/testing/engines/ports.ts'
 import { runSql } from '../golden/stores.mjs'
+import { expectProcessFound } from './processes.ts'
 import {
   addressIn,
   command,
@@ -99,6 +100,10 @@ suiteOn(['postgres', 'redis'], 'holdfast move refuses', () => {
       expect(existsSync(to.store)).toBe(false)
     })
   }
+
+  test('a process without workers, beside another namespace', async ({ expect }) => {
+    await expectProcessFound(expect, await newStore('postgres'), await newStore('sqlite'))
+  })
 
   test('a worker on the target, beside another namespace', async ({ expect }) => {
     const [from, to] = [await withJob('sqlite'), await newStore('postgres')]

@@ -15,6 +15,7 @@ import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { requireFits } from './packets.ts'
 import {
   type CheckedConnections,
+  type CheckedConnectionsOptions,
   createCheckedConnections,
   type StatementOptions,
 } from './server/checked-connections.ts'
@@ -33,7 +34,7 @@ import type { ServerKind } from './sql.ts'
 export { toMysqlError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'
 
-export interface MysqlConnectionOptions {
+export interface MysqlConnectionOptions extends Pick<CheckedConnectionsOptions, 'onFirstUse'> {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   /** Default: `'MariaDB'`. */
   readonly product?: Product
@@ -105,9 +106,9 @@ export function createMysqlConnection(
   options: MysqlConnectionOptions,
 ): MysqlConnection {
   const { runtime, product = 'MariaDB', prepare, tables = [], context } = options
-  const { responseTimeoutMs: withinMs = 5_000, outages = unreported } = options
+  const { responseTimeoutMs: withinMs = 5_000, outages = unreported, onFirstUse } = options
   const driver = product.toLowerCase()
-  const connections = createCheckedConnections(pool, { runtime, product, outages })
+  const connections = createCheckedConnections(pool, { runtime, product, outages, onFirstUse })
   /** A procedure takes its row locks before it commits, so this timeout is `not-applied`. MySQL has no such clause. */
   const rowLockTimeout = `set statement innodb_lock_wait_timeout = ${Math.max(1, Math.floor(withinMs / 1_000) - 1)} for `
   const reportReset = (lost: string): void =>

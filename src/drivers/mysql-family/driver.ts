@@ -28,7 +28,7 @@ import { mysqlRecords } from './records.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
 import { diagnoseServer } from './server/diagnose.ts'
 import { type Product, toMysqlError } from './server/errors.ts'
-import { readMoveMarker, requireNotMoved } from './server/move-marker.ts'
+import { createMoveGuard } from './server/move-marker.ts'
 import { corePool } from './server/mysql2.ts'
 import { ensureStoreSchema } from './server/pending-migrations.ts'
 import { createUrlPool } from './server/url-pool.ts'
@@ -94,7 +94,7 @@ export function createMysql2Driver(
       const { timers } = runtime
       const { pool, release } = await retain(timers)
       const { outages, close: closeOutages } = driverOutages(context)
-      let wasDown = false
+      const moveGuard = createMoveGuard(context, owned !== undefined)
       let fallback: CallFallback | undefined
       const connection = createMysqlConnection(pool, {
         runtime,
@@ -102,8 +102,9 @@ export function createMysql2Driver(
         outages,
         context,
         fallback: () => fallback,
+        onFirstUse: moveGuard.onFirstUse,
         async prepare(kind) {
-          if (wasDown) await requireNotMoved(database, context)
+          await moveGuard.ensureChecked(database)
           const schema = kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema
           const { query } = connection
           fallback = await ensureStoreSchema(context, database, schema, { driver: name, query })
@@ -113,11 +114,8 @@ export function createMysql2Driver(
       // A server that is down does not stop the node from starting. The first call reads the settings again, and fails.
       const pendingSettings = context.ports?.length ? connection.settings() : undefined
       const moveMark = await pendingSettings
-        ?.then(() => readMoveMarker(database, context))
-        .catch(() => {
-          wasDown = true
-          return undefined
-        })
+        ?.then(() => moveGuard.open(database))
+        .catch(() => undefined)
       const records = mysqlRecords(connection, { timers, namespace })
       const queues = mysqlQueues(connection, { runtime, namespace })
       const logs = mysqlLogs(connection, { runtime, namespace })

@@ -82,6 +82,8 @@ export interface PostgresConnection extends PostgresStatements {
    * @param columns extra columns to select in the same statement.
    */
   adapt<Row = unknown>(columns?: readonly string[]): Promise<SessionDefaults & Row>
+  /** From now on, `check` must pass once on each connection before it runs a statement. */
+  onFirstUse(check: (connection: BorrowedConnection) => Promise<void>): void
   /** Opens connections whose session state lasts, unless they go through a pooler. */
   readonly sessions: SessionSource
   /** Reports failures of the stores' background work. */
@@ -129,6 +131,8 @@ export function createPostgresConnection(
     outage,
   })
   const growth = watchTableGrowth({ timers, schema, query: run })
+  const checked = new WeakSet<object>()
+  let check: ((connection: BorrowedConnection) => Promise<void>) | undefined
   let isClosed = false
 
   function requireOpen(): void {
@@ -155,6 +159,12 @@ export function createPostgresConnection(
       notifications.onStatement()
       const statement = buildStatement(text, values)
       const work = (connection: BorrowedConnection): Promise<readonly unknown[]> => {
+        if (check !== undefined && !checked.has(connection.identity)) {
+          return check(connection).then(() => {
+            checked.add(connection.identity)
+            return work(connection)
+          })
+        }
         const discarding =
           statement.name === undefined ? undefined : growth.beforeStatement(connection)
         return discarding?.then(() => connection.send(statement)) ?? connection.send(statement)
@@ -195,6 +205,9 @@ export function createPostgresConnection(
     query: (text, values = []) => run(text, values),
     urgent: { query: (text, values = []) => run(text, values, true) },
     queryUnprepared: (text) => run(text, undefined),
+    onFirstUse(given) {
+      check = given
+    },
     async migrate(script) {
       // One message is one transaction, so a failure leaves none open on a connection of the pool.
       await run(`select pg_advisory_xact_lock(${postgresMigrationLock}); ${script}`, undefined)

@@ -35,7 +35,7 @@ export function postgres(
 ): Driver<PostgresPort> & BackupSource & BranchDatabase<PgTransaction> & Database<PgTransaction> {
   const source = createClientSource(server)
   const { client } = source
-  const settings = resolveSettings(options)
+  const settings = { ...resolveSettings(options), ownsPool: typeof server === 'string' }
   const { migrate, schema } = settings
   const direct =
     options.direct === undefined

@@ -37,6 +37,10 @@ export interface CheckedConnectionsOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   readonly product: Product
   readonly outages: Outages
+  /** Must pass once on each connection before `use` runs a statement on it. `isDirect` is `false` behind a proxy. */
+  readonly onFirstUse?:
+    | ((connection: Mysql2PoolConnection, isDirect: boolean) => Promise<void>)
+    | undefined
 }
 
 export interface StatementOptions {
@@ -91,13 +95,14 @@ const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb
 
 export function createCheckedConnections(
   pool: Mysql2Pool,
-  { runtime: { clock, timers }, product, outages }: CheckedConnectionsOptions,
+  { runtime: { clock, timers }, product, outages, onFirstUse }: CheckedConnectionsOptions,
 ): CheckedConnections {
   const outage = () => outages(`opening a spare connection to ${product}`)
   const source = withSpareConnections(pool, { clock, timers, outage })
   const killQuery = createQueryKiller(timers, source.takeExtra)
   const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
+  const withFirstUse = firstUseCheck(onFirstUse)
   let failures = 0
   let hasConnected = false
   /** A pool for a replica never sees a writable server, and keeps its connections. */
@@ -227,9 +232,10 @@ export function createCheckedConnections(
     const discard = (): void => {
       isReusable = false
     }
+    const run = withFirstUse(work, connection, thread !== undefined)
     const working = session
-      ? withSessionSettings(connection, session, work, discard)
-      : callAsync(work, connection)
+      ? withSessionSettings(connection, session, run, discard)
+      : callAsync(run, connection)
     try {
       return await awaitResponse(
         timers,
@@ -283,6 +289,24 @@ export function createCheckedConnections(
       isDrained = true
       source.close()
     },
+  }
+}
+
+/** @returns a function that puts `check` before the work, until it has passed on that connection. */
+function firstUseCheck(check: CheckedConnectionsOptions['onFirstUse']) {
+  const checked = new WeakSet<object>()
+  return <Value>(
+    work: (connection: Mysql2PoolConnection) => Promise<Value>,
+    connection: Mysql2PoolConnection,
+    isDirect: boolean,
+  ): typeof work => {
+    const key = coreConnection(connection)
+    if (check === undefined || checked.has(key)) return work
+    return async () => {
+      await check(connection, isDirect)
+      checked.add(key)
+      return work(connection)
+    }
   }
 }
 

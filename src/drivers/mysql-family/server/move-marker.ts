@@ -1,52 +1,72 @@
 /**
- * Reads what `holdfast move` has stored about a namespace on MariaDB or MySQL.
+ * What a node and `holdfast move` know of each other on MariaDB or MySQL. See `shared/connection/move-guard.ts`.
  */
-import { ConfigurationError } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
+import { requireNotMoved, servesMovablePorts } from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { errnoOf } from './errors.ts'
+import { type Mysql2PoolConnection, queryRows, type Rows } from './mysql2.ts'
 
 /** The table is missing, or not yet readable. The first call of a store creates it, or reports what is missing. */
 const unreadableCodes: readonly unknown[] = [1146, 1142, 1046]
-
-export async function readMoveMarker(
-  database: DatabaseStore,
-  { namespace, ports }: DriverContext,
-): Promise<string | undefined> {
-  if (ports?.every((port) => ['database', 'cache'].includes(port))) return undefined
-  const text = `select value from holdfast_record where space = ? and name = 'move'`
-  try {
-    const [row] = (await database.run({ text, values: [scopeOf(namespace, '')] })).rows
-    return row && String(row.value)
-  } catch (error) {
-    if (unreadableCodes.includes(errnoOf(error))) return undefined
-    throw error
-  }
-}
+/** Galera may have no named locks. */
+const notSupported = 1235
 
 /**
- * Checks the marker for a node that opened its stores while the server was down, and so could not read it.
- * @throws {ConfigurationError}
+ * The name of a connection's lock, which is a format between releases. Its parameter is the namespace. Named locks are exclusive
+ * and span the server, so it includes the connection and the database.
  */
-export async function requireNotMoved(
-  database: DatabaseStore,
-  context: DriverContext,
-): Promise<void> {
-  const text = await readMoveMarker(database, context)
-  if (text === undefined) return
-  const { movedError, parseMark } = await import('../../../ports/transfer/move-mark.ts')
-  for (const [port, marker] of Object.entries(parseMark(text).ports)) {
-    if (context.ports?.some((name) => name === port) === false) continue
-    const refusal = movedError(context.namespace, port, marker)
-    if (refusal) throw refusal
-    if (
-      marker.offset !== undefined ||
-      (marker.additionsUntilMs ?? 0) > context.runtime.clock.wallMs()
-    ) {
-      throw new ConfigurationError(
-        `the ${port} of "${context.namespace}" were moved here, which this process could not read while the server was down; restart it`,
-      )
+export const presenceLock = (connectionId: string): string =>
+  `concat('holdfast_node_', crc32(ifnull(database(), '')), '_', crc32(?), '_', ${connectionId})`
+
+export interface MoveGuard {
+  /** Reads the mark with which the node opens its stores. */
+  open(database: DatabaseStore): Promise<string | undefined>
+  /** Checks the mark if `open` could not read it, because the server was down. @throws {ConfigurationError} */
+  ensureChecked(database: DatabaseStore): Promise<void>
+  /** @throws {ConfigurationError} */
+  onFirstUse(connection: Mysql2PoolConnection, isDirect: boolean): Promise<void>
+}
+
+export function createMoveGuard(context: DriverContext, ownsPool: boolean): MoveGuard {
+  const { namespace } = context
+  const isNeeded = servesMovablePorts(context)
+  let known: { readonly mark: string | undefined } | undefined
+
+  async function readMark(query: (text: string, values: string[]) => Promise<Rows>) {
+    if (!isNeeded) return undefined
+    const text = `select value from holdfast_record where space = ? and name = 'move'`
+    try {
+      const [row] = await query(text, [scopeOf(namespace, '')])
+      return row && String(row.value)
+    } catch (error) {
+      if (unreadableCodes.includes(errnoOf(error))) return undefined
+      throw error
     }
+  }
+  const readMarkIn = (database: DatabaseStore) =>
+    readMark(async (text, values) => (await database.run({ text, values })).rows)
+
+  return {
+    async open(database) {
+      known = { mark: await readMarkIn(database) }
+      return known.mark
+    },
+    async ensureChecked(database) {
+      if (known !== undefined) return
+      await requireNotMoved(context, undefined, await readMarkIn(database))
+      known = { mark: undefined }
+    },
+    async onFirstUse(connection, isDirect) {
+      const query = (text: string, values: string[]) => queryRows(connection, text, values)
+      if (isNeeded && ownsPool && isDirect) {
+        const text = `do get_lock(${presenceLock('connection_id()')}, 0)`
+        await query(text, [namespace]).catch((error: unknown) => {
+          if (errnoOf(error) !== notSupported) throw error
+        })
+      }
+      if (known !== undefined) await requireNotMoved(context, known.mark, await readMark(query))
+    },
   }
 }

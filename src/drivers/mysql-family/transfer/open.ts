@@ -18,6 +18,7 @@ import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
+import { presenceLock } from '../server/move-marker.ts'
 import { serverKindOf } from '../server/preflight.ts'
 import { nowUs } from '../sql.ts'
 import { mysqlCollections } from './index.ts'
@@ -90,6 +91,8 @@ const searches: readonly ActivitySearch[] = [
   },
 ]
 
+/** Without the privilege `PROCESS`, the list has only the connections of the same account. */
+const LOCK_HOLDERS = `select id as id, host as host from information_schema.processlist where is_used_lock(${presenceLock('id')}) = id`
 const SERVER = `select concat_ws(' ', @@hostname, @@port, @@datadir, database()) as server`
 /** With the default packet, every value of every engine fits. */
 const packetBytesDefault = 16 * 2 ** 20
@@ -131,7 +134,13 @@ export async function mysqlTransfer(
       packetBytes < packetBytesDefault ? { jobs: max, queues: max, logs: max, records: max } : {},
     namespaces: () => listNamespaces(store),
     foreignTest: () => loadForeignTest(store),
-    activity: async () => sqlActivity(store, searches, await nowMs()),
+    async activity() {
+      const holders = (await query(LOCK_HOLDERS, [namespace])).map(({ id, host }) => ({
+        what: `a connection from ${host} (id ${id})`,
+        id: `session ${id}`,
+      }))
+      return [...(await sqlActivity(store, searches, await nowMs())), ...holders]
+    },
     async highestNumber() {
       const highest = (table: string, number: string, name: string) =>
         store.queryIfExists(

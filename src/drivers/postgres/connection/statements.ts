@@ -65,7 +65,7 @@ function encodeArgument(value: PostgresArgument): unknown {
   return `{${items.join()}}`
 }
 
-const withLiterals = (text: string, values: readonly unknown[]): string =>
+export const withLiterals = (text: string, values: readonly unknown[]): string =>
   mapSqlCode(text, 'postgres', (code) =>
     code.replaceAll(
       /(?<![\w$])\$(\d+)/g,

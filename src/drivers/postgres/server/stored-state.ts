@@ -47,13 +47,16 @@ const columns: readonly { readonly table: string; readonly column: string }[] = 
 const parseNames = (names: string | null | undefined): ReadonlySet<string> =>
   new Set(names?.split(' '))
 
+/** @param calls expressions that the same statement evaluates first. */
 export async function readStoredState(
   connection: PostgresConnection,
   facts: Pick<ServerFacts, 'tables' | 'functions'>,
   namespace: string,
+  calls: readonly string[] = [],
 ): Promise<StoredState> {
   const [tables, functions] = [parseNames(facts.tables), parseNames(facts.functions)]
-  const selected = columns.filter(({ table }) => tables.has(table)).map(({ column }) => column)
+  const existing = columns.filter(({ table }) => tables.has(table))
+  const selected = [...calls, ...existing.map(({ column }) => column)]
   const values = tables.has('holdfast_record') ? [scopeOf(namespace, '')] : []
   const [row] =
     selected.length === 0

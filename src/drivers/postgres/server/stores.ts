@@ -32,6 +32,7 @@ import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
 import { postgresRecords } from '../records.ts'
 import { postgresRegistry } from '../registry.ts'
+import { readStateAndGuard } from './move-guard.ts'
 import type { PostgresSettings } from './options.ts'
 import {
   finding,
@@ -58,7 +59,7 @@ import {
   sequenceOwnerMigration,
   vacuumMigration,
 } from './schema.ts'
-import { readStoredState, type StoredState } from './stored-state.ts'
+import type { StoredState } from './stored-state.ts'
 
 export type PostgresPort =
   | 'leases'
@@ -83,7 +84,7 @@ const lazyPorts: readonly Port[] = ['database', 'search', 'cache', 'jobs']
 export async function openStores(
   { client, direct }: PostgresClients,
   context: DriverContext & { readonly outages: Outages },
-  { locks, migrate, schema, pollMs }: PostgresSettings,
+  { locks, migrate, schema, pollMs, ownsPool }: PostgresSettings & { readonly ownsPool: boolean },
 ): Promise<DriverStores<PostgresPort>> {
   const { runtime, namespace, ports, observer, outages } = context
   const { timers } = runtime
@@ -114,7 +115,7 @@ export async function openStores(
     const clientFindings = (await rawConnection.sessions.isDedicated()) ? [] : [sharedClientFinding]
     reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...clientFindings])
     if (direct !== undefined) await requireSameDatabase(rawConnection)
-    state = await readStoredState(rawConnection, facts, namespace)
+    state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool })
     if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
         pending = await ensureStoreTables(context, database)

@@ -64,9 +64,14 @@ const searches: readonly ActivitySearch[] = [
   },
 ]
 
+/** Sessions with the lock of `server/move-guard.ts`. Every role can read `pg_locks`, which shows the two halves of a key. */
+const LOCK_HOLDERS = `select pid from pg_locks where locktype = 'advisory' and objsubid = 1
+  and database = (select oid from pg_database where datname = current_database())
+  and (classid::bigint << 32 | objid::bigint) = ?::bigint`
+
 /**
- * Sessions whose last statement was a recent one of Holdfast. The age limits how long a pooler's idle connection, or that of a
- * machine that has lost power, looks like a process. The pattern is a parameter, which the schema option does not rewrite.
+ * Sessions whose last statement was a recent one of Holdfast, for those that take no lock. The age limits how long a pooler's idle
+ * connection looks like a process. The pattern is a parameter, which the schema option does not rewrite.
  */
 const SESSIONS = `select pid, coalesce(host(client_addr), 'this machine') as address from pg_stat_activity
   where datname = current_database() and backend_type = 'client backend' and state_change > now() - interval '30 s'
@@ -74,13 +79,17 @@ const SESSIONS = `select pid, coalesce(host(client_addr), 'this machine') as add
 
 export async function postgresActivity(
   store: SqlStore,
-  schema: string | undefined,
+  { schema, key }: { readonly schema: string | undefined; readonly key: bigint },
   nowMs: number,
 ): Promise<readonly Activity[]> {
-  const stored = await sqlActivity(store, searches, nowMs)
+  const holders = (await store.query(LOCK_HOLDERS, [String(key)])).map(({ pid }) => ({
+    what: `a connection (backend ${pid})`,
+    id: `session ${pid}`,
+  }))
+  const certain = [...(await sqlActivity(store, searches, nowMs)), ...holders]
   // The text of a statement does not show its namespace.
   const namespaces = await listNamespaces(store)
-  if (namespaces.length !== 1 || namespaces[0] !== store.namespace) return stored
+  if (namespaces.length !== 1 || namespaces[0] !== store.namespace) return certain
   const tables = 'holdfast_(job|queue|log|record|lease)'
   const pattern = schema === undefined ? `(^|[^.'"])${tables}` : `"${schema}"[.]${tables}`
   const sessions = (await store.query(SESSIONS, [pattern, moveComment])).map(
@@ -89,5 +98,5 @@ export async function postgresActivity(
       id: `session ${pid}`,
     }),
   )
-  return [...stored, ...sessions]
+  return [...certain, ...sessions]
 }

@@ -17,6 +17,7 @@ import { createPostgresConnection, type PostgresConnection } from '../client.ts'
 import { postgresDatabase } from '../database.ts'
 import { postgresJobSchema } from '../jobs/schema.ts'
 import type { ClientSource } from '../server/client-source.ts'
+import { presenceKey, schemaOf } from '../server/move-guard.ts'
 import type { PostgresSettings } from '../server/options.ts'
 import { findServerError, readServerFacts } from '../server/preflight.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
@@ -66,14 +67,15 @@ export async function postgresTransfer(
   })
   const nowMs = async (): Promise<number> =>
     Number((await queryRows(`select ${toEpochMs('clock_timestamp()')} as now`))[0]?.now)
-  async function identify(): Promise<string> {
+  async function identify() {
     const facts = await readServerFacts(rawConnection)
     const error = findServerError(facts)
     if (error) throw error
     const [row] = await queryRows(SERVER)
-    return `postgres ${row?.server} ${schema ?? facts.found_schema ?? facts.first_schema}`
+    const found = schemaOf(facts, schema)
+    return { identity: `postgres ${row?.server} ${found}`, key: presenceKey(found, namespace) }
   }
-  const identity = await identify().catch(async (error: unknown) => {
+  const { identity, key } = await identify().catch(async (error: unknown) => {
     await close()
     throw error
   })
@@ -89,7 +91,7 @@ export async function postgresTransfer(
     valueBytesMax: {},
     namespaces: () => listNamespaces(store),
     foreignTest: () => loadForeignTest(store),
-    activity: async () => postgresActivity(store, schema, await nowMs()),
+    activity: async () => postgresActivity(store, { schema, key }, await nowMs()),
     async highestNumber() {
       const range = prefixRange(scopeOf(namespace, ''))
       const requests = numberColumns.map(([table, number, name]) => {

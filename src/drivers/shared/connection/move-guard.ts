@@ -1,0 +1,42 @@
+/**
+ * Keeps a node on a SQL server from writing to a store that `holdfast move` has copied. Before its first statement, a connection
+ * takes a session lock of the namespace, and then reads the move mark. A move writes the mark, and then looks for these locks. So
+ * one of the two sees the other, even if the node has no connection during the move.
+ *
+ * Only the connections of a pool that the driver has opened take the lock. On the user's pool it would outlast the node.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
+
+/** The other ports stay usable during and after a move. */
+export const servesMovablePorts = ({ ports }: DriverContext): boolean =>
+  ports?.some((port) => !['database', 'cache', 'search'].includes(port)) ?? false
+
+/**
+ * @param known the mark with which the node has opened its stores.
+ * @throws {ConfigurationError} a port of the node has moved since.
+ */
+export async function requireNotMoved(
+  { namespace, ports, runtime }: DriverContext,
+  known: string | undefined,
+  current: string | undefined,
+): Promise<void> {
+  if (current === known) return
+  const { movablePorts, movedError, parseMark } = await import(
+    '../../../ports/transfer/move-mark.ts'
+  )
+  for (const port of movablePorts) {
+    const [before, mark] = [known, current].map((text) => parseMark(text).ports[port])
+    if (mark === undefined || ports?.includes(port) === false) continue
+    // The node has refused this port from its start, and may use the others.
+    if (before !== undefined && movedError(namespace, port, before)) continue
+    const refusal = movedError(namespace, port, mark)
+    if (refusal) throw refusal
+    const knownUntilMs = Math.max(before?.additionsUntilMs ?? 0, runtime.clock.wallMs())
+    if (mark.offset !== before?.offset || (mark.additionsUntilMs ?? 0) > knownUntilMs) {
+      throw new ConfigurationError(
+        `the ${port} of "${namespace}" were moved here, which this process could not read when it started; restart it`,
+      )
+    }
+  }
+}
