@@ -10,8 +10,8 @@ import { type Mysql2PoolConnection, queryRows, type Rows } from './mysql2.ts'
 
 /** The table is missing, or not yet readable. The first call of a store creates it, or reports what is missing. */
 const unreadableCodes: readonly unknown[] = [1146, 1142, 1046]
-/** Galera may have no named locks. */
-const notSupported = 1235
+/** MariaDB's Galera and the strict mode of Percona XtraDB Cluster refuse named locks with these. */
+const unsupportedCodes: readonly unknown[] = [1235, 1105]
 
 /**
  * The name of a connection's lock, which is a format between releases. Its parameter is the namespace. Named locks are exclusive
@@ -63,7 +63,7 @@ export function createMoveGuard(context: DriverContext, ownsPool: boolean): Move
       if (isNeeded && ownsPool && isDirect) {
         const text = `do get_lock(${presenceLock('connection_id()')}, 0)`
         await query(text, [namespace]).catch((error: unknown) => {
-          if (errnoOf(error) !== notSupported) throw error
+          if (!unsupportedCodes.includes(errnoOf(error))) throw error
         })
       }
       if (known !== undefined) await requireNotMoved(context, known.mark, await readMark(query))
