@@ -10,7 +10,7 @@ const onExtraEngines =
 
 /** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on both. */
 const onOneExtraEngine =
-  /guarantees\/stores\/|jobs\/(attachments|unique-keys)|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
+  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
 
 const path = relative('.', expect.getState().testPath ?? '')
 const { HOLDFAST_TEST_ENGINES: engines, HOLDFAST_EXTRA_ENGINES: extra } = process.env
