@@ -54,7 +54,10 @@ for (const [engine, [start, driverOf]] of Object.entries(engines)) {
     afterAll(() => server.stop())
     const open = (context) => driverOf(server.url).open({ ...context, ports: ['jobs'] })
     test('has output and tags', () => expectOutput(driverOf(server.url)))
+    // The cases expect each call to do its maintenance. Postgres leaves it to the next call after waiting 10 ms for a lock,
+    // such as that of another case which is extending the table.
+    const concurrent = engine !== 'postgres'
     for (const { name, run } of conformance({ name: engine, offers: {}, open }, 'jobs'))
-      test.concurrent(name, run)
+      test(name, { concurrent }, run)
   })
 }
