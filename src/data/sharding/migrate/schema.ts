@@ -24,6 +24,7 @@ const postgresObjects = `SELECT kind, name, relname::text AS owner FROM (
     UNION ALL SELECT 'partition', relname, pg_partition_root(oid) FROM pg_class WHERE relispartition
     UNION ALL SELECT 'sequence', relname, refobjid FROM pg_class JOIN pg_depend ON objid = oid
       WHERE relkind = 'S' AND classid = 'pg_class'::regclass AND refclassid = classid
+    UNION ALL SELECT 'any sequence', relname, oid FROM pg_class WHERE relkind = 'S'
   ) AS objects JOIN pg_class ON oid = id WHERE pg_table_is_visible(oid) AND relnamespace <> 'pg_catalog'::regnamespace`
 
 const mysqlObjects = [

@@ -1,5 +1,5 @@
 /** Other spellings of DDL on Postgres get the checks of the plain ones. */
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 import type { PoolFixture } from './fixture.ts'
 
 export function postgresDdlCases(fixture: PoolFixture): void {
@@ -33,4 +33,23 @@ export function postgresDdlCases(fixture: PoolFixture): void {
     'CREATE TABLE drafts () INHERITS (notes)',
     'ALTER TABLE users ADD inherit int, ADD CHECK (inherit BETWEEN 1 AND 2) NO INHERIT',
   ])('accepts the spelling %s', (text) => tried(text)(fixture.pool))
+
+  it('renames indexes and sequences in every database with ALTER TABLE', async () => {
+    const { shop } = await fixture.open()
+    await shop.migrate(`CREATE INDEX by_id ON users (id); CREATE INDEX by_user ON orders (user_id);
+      CREATE SEQUENCE owned_numbers OWNED BY users.id; CREATE SEQUENCE numbers`)
+    const kinds = {
+      by_id: 'INDEX',
+      by_user: 'INDEX',
+      owned_numbers: 'SEQUENCE',
+      numbers: 'SEQUENCE',
+    }
+    for (const [name, kind] of Object.entries(kinds)) {
+      await shop.migrate(`ALTER TABLE ${name} RENAME TO renamed`)
+      await shop.migrate('ALTER TABLE IF EXISTS ONLY public.renamed OWNER TO CURRENT_USER')
+      // It fails if any database lacks the new name.
+      await shop.migrate(`DROP ${kind} renamed`)
+      await expect(shop.migrate(`DROP ${kind} ${name}`)).rejects.toThrow(/does not exist/)
+    }
+  })
 }

@@ -6,7 +6,7 @@ import type { Edit, Identifier, Span } from '../../../sql/syntax/tree.ts'
 import type { Definition } from '../../definition.ts'
 import type { Dialect } from '../../dialects.ts'
 
-/** An index, constraint, trigger, sequence or partition. */
+/** An index, constraint, trigger, sequence or partition of a table. `any sequence` also lists those that no table owns. */
 export interface SchemaObject {
   readonly kind: string
   readonly name: string

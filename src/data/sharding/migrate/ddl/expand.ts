@@ -174,9 +174,25 @@ function readObjectKind(sql: TokenCursor): string {
   return key === 'schema' && !sql.isPostgres ? 'database' : key
 }
 
+/** Postgres lets ALTER TABLE name an index or a sequence, as `pg_dump` does. It leaves the cursor at the name. */
+function alteredKind(context: DdlContext, sql: TokenCursor): string {
+  sql.take('only')
+  const { position } = sql
+  const path = sql.path()
+  sql.position = position
+  const schema = path.at(-2)?.name
+  if (schema !== undefined && !context.schemas.includes(schema)) return 'table'
+  if (findOwner(context, 'index', path)) return 'index'
+  return ['sequence', 'any sequence'].some((kind) => findOwner(context, kind, path))
+    ? 'sequence'
+    : 'table'
+}
+
 function expandTable(context: DdlContext, sql: TokenCursor, verb: string): PhysicalDdl[] {
   if (verb === 'rename') return expandRename(context, sql)
   if (verb === 'drop' || (verb === 'truncate' && sql.isPostgres)) return expandList(context, sql)
+  const kind = verb === 'alter' && sql.isPostgres ? alteredKind(context, sql) : 'table'
+  if (kind !== 'table') return expandOwned(context, sql, kind)
   return new TableStatement(context, sql, readTable(context, sql)).readDefinitions().expand()
 }
 
