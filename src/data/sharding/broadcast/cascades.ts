@@ -7,18 +7,16 @@ import { query } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import { type Reference, readReferences } from './foreign-keys.ts'
-import { type CountSurplus, watchRows } from './row-counters.ts'
+import { type KeyChanges, type ReadKeyChanges, watchRows } from './row-counters.ts'
 import type { TableCopy } from './rows.ts'
 
 /** What the statements did to one table. Rows are given by the conditions that select them. */
-export interface TableChange {
+export interface TableChange extends KeyChanges {
   readonly before: TableCopy
   readonly after: TableCopy
   readonly added: readonly string[]
   readonly removed: readonly string[]
   readonly updated: readonly string[]
-  readonly hasChangedKey: boolean
-  readonly hasReinserted: boolean
 }
 
 const rowsPerQuery = 100
@@ -28,17 +26,23 @@ const isSameName = (one: string, other = ''): boolean => one.toLowerCase() === o
 function* describeChange(
   before: TableCopy,
   after: TableCopy,
-  countSurplus: CountSurplus,
+  readKeyChanges: ReadKeyChanges,
 ): Steps<TableChange> {
   const added = [...after.rows.keys()].filter((id) => !before.rows.has(id))
   const removed = [...before.rows.keys()].filter((id) => !after.rows.has(id))
   const kept = [...before.rows.keys()].filter((id) => after.rows.has(id))
   const updated = kept.filter((id) => String(before.rows.get(id)) !== String(after.rows.get(id)))
   const counts = { added: added.length, removed: removed.length, updated: updated.length }
-  const surplus = yield* countSurplus(counts)
-  const hasChangedKey = surplus < 0 && added.length > 0 && removed.length > 0
-  const hasReinserted = surplus > 0 && kept.length > 0
-  return { before, after, added, removed, updated, hasChangedKey, hasReinserted }
+  const { hasChangedKey, hasReusedKey } = yield* readKeyChanges(counts)
+  return {
+    before,
+    after,
+    added,
+    removed,
+    updated,
+    hasChangedKey,
+    hasReusedKey: hasReusedKey && kept.length > 0,
+  }
 }
 
 /** Call it at the source before the statements, and its result with the copies after them. Insertions alone are no change. */
@@ -47,33 +51,37 @@ export function* watchChanges(
   source: Shard,
   copies: readonly TableCopy[],
 ): Steps<(later: readonly TableCopy[]) => Steps<TableChange[]>> {
-  const watched: [TableCopy, CountSurplus][] = []
+  const watched: [TableCopy, ReadKeyChanges][] = []
   for (const copy of copies.filter(({ rows }) => rows.size > 0))
-    watched.push([copy, yield* watchRows[source.dialect.name](source, copy.table, set)])
+    watched.push([copy, yield* watchRows[source.dialect.name](source, copy, set)])
   return function* (later) {
     const changes: TableChange[] = []
-    for (const [before, countSurplus] of watched) {
+    for (const [before, readKeyChanges] of watched) {
       const after = later.find(({ table }) => table === before.table)
       changes.push(
-        yield* describeChange(before, after ?? { ...before, rows: new Map() }, countSurplus),
+        yield* describeChange(before, after ?? { ...before, rows: new Map() }, readKeyChanges),
       )
     }
-    return changes.filter((one) => one.hasReinserted || one.removed.length + one.updated.length > 0)
+    return changes.filter((one) => one.hasReusedKey || one.removed.length + one.updated.length > 0)
   }
 }
 
-/** Returns a table that is not copied, and whose rows change when a row of `table` is deleted. */
+/**
+ * Returns a table that is not copied, and that an event in `table` reaches. A deletion reaches the tables that it changes. An update
+ * reaches all that refer to the row, because a copy would not restrict it either.
+ */
 function findDependent(
   set: ShardSet,
   references: readonly Reference[],
   table: string,
+  event: 'onDelete' | 'onUpdate',
 ): string | undefined {
   const reached = new Set([table])
   for (const name of reached) {
-    for (const { parent, child, onDelete } of references) {
-      if (onDelete === undefined || !isSameName(parent, name)) continue
+    for (const { parent, child, [event]: action } of references) {
+      if ((event === 'onDelete' && action === undefined) || !isSameName(parent, name)) continue
       if (!set.broadcast.some((copied) => isSameName(copied, child))) return child
-      if (onDelete === 'CASCADE') reached.add(child)
+      if (action === 'CASCADE') reached.add(child)
     }
   }
   return undefined
@@ -129,15 +137,21 @@ export function* requireSafeCascades(
   const references = yield* readReferences(shard, set.broadcast)
   for (const change of changes) {
     const { table } = change.after
-    const dependent = findDependent(set, references, table)
+    const dependent = findDependent(set, references, table, 'onDelete')
     if (dependent !== undefined && change.hasChangedKey) {
       throw new InvalidArgumentError(
         `the broadcast both removes and adds primary keys of ${table}, so the copies could apply ON DELETE of ${dependent} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
       )
     }
-    if (dependent !== undefined && change.hasReinserted) {
+    if (dependent !== undefined && change.hasReusedKey) {
       throw new InvalidArgumentError(
         `the broadcast deletes and inserts the same row of ${table}, so only one database would apply ON DELETE of ${dependent}; update the row, or delete and insert in two broadcasts`,
+      )
+    }
+    const referrer = findDependent(set, references, table, 'onUpdate')
+    if (referrer !== undefined && change.hasChangedKey && change.hasReusedKey) {
+      throw new InvalidArgumentError(
+        `the broadcast gives a primary key of ${table} to another row, so ${referrer} would refer to different rows in different databases; insert a row with the new key, and update ${referrer} to refer to it`,
       )
     }
     for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {

@@ -1,13 +1,14 @@
 /**
  * A changed primary key leaves the same rows as a deletion and an insertion, and a row that is deleted and inserted again looks
- * updated. Counting the rows that the statements inserted or deleted tells these apart.
+ * updated. Counting the rows that the statements inserted, deleted or gave a new key tells these apart.
  */
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
-import { deletedRowsVariable, digestOf } from '../guard/settings.ts'
+import { changedKeysVariable, deletedRowsVariable, digestOf } from '../guard/settings.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
+import type { TableCopy } from './rows.ts'
 
 /** How many rows differ between two copies of a table, by primary key. */
 export interface RowCounts {
@@ -16,53 +17,107 @@ export interface RowCounts {
   readonly updated: number
 }
 
-/**
- * Returns how many more rows the statements replaced than the copies show: positive for reinserted rows, and negative for changed
- * primary keys. Call it once.
- */
-export type CountSurplus = (counts: RowCounts) => Steps<number>
+/** What a comparison of the copies cannot show. */
+export interface KeyChanges {
+  readonly hasChangedKey: boolean
+  /** A row has got the primary key that another row gave up, by a deletion or an update. */
+  readonly hasReusedKey: boolean
+}
 
-function* watchOnPostgres({ dialect }: Shard, table: string): Steps<CountSurplus> {
-  const oid = `to_regclass(${textLiteral(dialect, dialect.quote(table))})`
-  const select = `SELECT pg_stat_get_xact_tuples_inserted(${oid}) AS inserted, pg_stat_get_xact_tuples_deleted(${oid}) AS deleted`
-  const [before] = yield* query(select)
-  return function* ({ added, removed }) {
-    const [after] = yield* query(select)
-    const increase = (name: string): number => Number(after?.[name]) - Number(before?.[name])
-    // Each counter includes attempts that were rolled back to a savepoint.
-    return Math.min(increase('inserted') - added, increase('deleted') - removed)
+/** Call it once, after the statements. */
+export type ReadKeyChanges = (counts: RowCounts) => Steps<KeyChanges>
+
+/**
+ * @param surplus how many more rows the statements deleted than the copies show. It reveals a changed key that no trigger counted,
+ * unless that key was reused.
+ */
+function classify({ added, removed }: RowCounts, surplus: number, changedKeys: number): KeyChanges {
+  return {
+    hasChangedKey: changedKeys > 0 || (surplus < 0 && added > 0 && removed > 0),
+    hasReusedKey: surplus + changedKeys > 0,
   }
 }
 
-/** The guard's trigger counts the deletions. The server's own counters cover all tables together. */
-function* watchOnMysql(_: Shard, table: string, set: ShardSet): Steps<CountSurplus> {
+/** The guard's trigger counts the changed keys, except in a migration. */
+function* watchOnPostgres(
+  { dialect }: Shard,
+  { table }: TableCopy,
+  set: ShardSet,
+): Steps<ReadKeyChanges> {
+  const oid = `to_regclass(${textLiteral(dialect, dialect.quote(table))})`
+  const counters = ['inserted', 'deleted', 'updated'].map(
+    (name) => `sum(pg_stat_get_xact_tuples_${name}(id)) AS ${name}`,
+  )
+  const select = `SELECT ${counters}, count(*) AS relations, current_setting('${changedKeysVariable(dialect, set, table)}', true) AS keys
+    FROM (SELECT ${oid} AS id UNION SELECT relid FROM pg_partition_tree(${oid})) AS tree`
+  const [before] = yield* query(select)
+  return function* (counts) {
+    const [after] = yield* query(select)
+    const increase = (name: string): number => Number(after?.[name]) - Number(before?.[name])
+    const [inserted, deleted] = [increase('inserted'), increase('deleted')]
+    // The server's counters include attempts that were rolled back to a savepoint.
+    const surplus = Math.min(inserted - counts.added, deleted - counts.removed)
+    const changedKeys = increase('keys') || (surplus < 0 ? increase('updated') : 0)
+    const changes = classify(counts, surplus, changedKeys)
+    // To counters and triggers, an update that moves a row to another partition is a deletion and an insertion.
+    const mayHaveMoved = Number(after?.relations) > 1 && inserted > 0 && deleted > 0
+    return mayHaveMoved ? { ...changes, hasChangedKey: true } : changes
+  }
+}
+
+/** The guard's triggers count the deletions and the changed keys. The server's own counters cover all tables together. */
+function* watchOnMysql(
+  { dialect }: Shard,
+  { table }: TableCopy,
+  set: ShardSet,
+): Steps<ReadKeyChanges> {
   function* countUpdates(): Steps<number> {
     return Number((yield* query("SHOW SESSION STATUS LIKE 'Handler_update'"))[0]?.Value)
   }
-  yield* query(`SET ${deletedRowsVariable(set, table)} = 0`)
+  const deleted = deletedRowsVariable(set, table)
+  const keys = changedKeysVariable(dialect, set, table)
+  yield* query(`SET ${deleted} = 0, ${keys} = 0`)
   const updatesBefore = yield* countUpdates()
-  return function* ({ removed, updated }) {
-    const [row] = yield* query(`SELECT ${deletedRowsVariable(set, table)} AS deleted`)
-    const surplus = Number(row?.deleted) - removed
-    // The trigger may be absent, and a cascade does not fire it. But each changed key takes an update.
-    return surplus < 0 && (yield* countUpdates()) - updatesBefore <= updated ? 0 : surplus
+  return function* (counts) {
+    const [row] = yield* query(`SELECT ${deleted} AS deleted, ${keys} AS changed_keys`)
+    const surplus = Number(row?.deleted) - counts.removed
+    const changedKeys = Number(row?.changed_keys)
+    // The triggers may be absent, and a cascade does not fire them. But each changed key takes an update.
+    const hasUncountedDeletions =
+      surplus < 0 && changedKeys === 0 && (yield* countUpdates()) - updatesBefore <= counts.updated
+    return classify(counts, hasUncountedDeletions ? 0 : surplus, changedKeys)
   }
 }
 
 /** It counts insertions, because REPLACE fires no trigger for what it deletes. */
-function* watchOnSqlite({ dialect }: Shard, table: string): Steps<CountSurplus> {
+function* watchOnSqlite(
+  { dialect: { quote } }: Shard,
+  { table, primaryKey }: TableCopy,
+): Steps<ReadKeyChanges> {
   const id = digestOf(table)
-  yield* query('CREATE TEMP TABLE IF NOT EXISTS holdfast_inserted (id TEXT PRIMARY KEY, count INT)')
-  yield* query(`INSERT OR REPLACE INTO holdfast_inserted VALUES ('${id}', 0)`)
-  yield* query(`CREATE TEMP TRIGGER IF NOT EXISTS holdfast_count_${id} AFTER INSERT ON main.${dialect.quote(table)}
-    BEGIN UPDATE holdfast_inserted SET count = count + 1 WHERE id = '${id}'; END`)
-  return function* ({ added }) {
-    yield* query(`DROP TRIGGER IF EXISTS holdfast_count_${id}`)
-    const [row] = yield* query(`SELECT count FROM holdfast_inserted WHERE id = '${id}'`)
-    return Number(row?.count) - added
+  const differences = primaryKey
+    .map(quote)
+    .map((name) => `NEW.${name} IS NOT OLD.${name} COLLATE BINARY`)
+  const events = {
+    inserted: `INSERT ON main.${quote(table)}`,
+    changed_keys: `UPDATE ON main.${quote(table)} WHEN ${differences.join(' OR ')}`,
+  }
+  yield* query(
+    'CREATE TEMP TABLE IF NOT EXISTS holdfast_counts (id TEXT PRIMARY KEY, inserted INT, changed_keys INT)',
+  )
+  yield* query(`INSERT OR REPLACE INTO holdfast_counts VALUES ('${id}', 0, 0)`)
+  for (const [counter, event] of Object.entries(events)) {
+    yield* query(`CREATE TEMP TRIGGER IF NOT EXISTS holdfast_${counter}_${id} AFTER ${event}
+      BEGIN UPDATE holdfast_counts SET ${counter} = ${counter} + 1 WHERE id = '${id}'; END`)
+  }
+  return function* (counts) {
+    for (const counter of Object.keys(events))
+      yield* query(`DROP TRIGGER IF EXISTS holdfast_${counter}_${id}`)
+    const [row] = yield* query(`SELECT * FROM holdfast_counts WHERE id = '${id}'`)
+    return classify(counts, Number(row?.inserted) - counts.added, Number(row?.changed_keys))
   }
 }
 
 export const watchRows: Readonly<
-  Record<SqlDialect, (shard: Shard, table: string, set: ShardSet) => Steps<CountSurplus>>
+  Record<SqlDialect, (shard: Shard, copy: TableCopy, set: ShardSet) => Steps<ReadKeyChanges>>
 > = { postgres: watchOnPostgres, mysql: watchOnMysql, sqlite: watchOnSqlite }

@@ -41,6 +41,10 @@ export const guardTag = ({ name }: ShardSet): string => digestOf(name)
 export const deletedRowsVariable = (set: ShardSet, table: string): string =>
   `@holdfast_deleted_${guardTag(set)}_${digestOf(table)}`
 
+/** The trigger of a broadcast table counts the rows that get a new primary key in this variable. */
+export const changedKeysVariable = ({ name }: Dialect, set: ShardSet, table: string): string =>
+  `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}changed_keys_${guardTag(set)}_${digestOf(table)}`
+
 export function readVariable({ name: dialect }: Dialect, name: Variable): string {
   if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`
   if (dialect === 'mysql') return `CAST(@holdfast_guard_${name} AS BINARY)`

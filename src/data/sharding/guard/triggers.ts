@@ -6,10 +6,12 @@ import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
+import { readPrimaryKey } from '../catalog.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { reportOf, type Violation } from './errors.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
 import {
+  changedKeysVariable,
   createSqliteVariables,
   deletedRowsVariable,
   digestOf,
@@ -29,6 +31,17 @@ const prefixOf = ({ set }: RuleContext, table: string): string =>
 
 const isActive = ({ set, dialect }: RuleContext): string =>
   `substr(${readVariable(dialect, 'keys')}, 1, ${guardTag(set).length}) = '${guardTag(set)}'`
+
+/** For `../broadcast/row-counters.ts`. It names no column, so that the user can rename or drop any. */
+function countChangedKeyOnPostgres({ set, dialect }: RuleContext, table: string): string {
+  const variable = `'${changedKeysVariable(dialect, set, table)}'`
+  return `DECLARE differs text; has_changed boolean; BEGIN
+    SELECT string_agg(format('($1).%1$I::text COLLATE "C" <> ($2).%1$I::text', attname), ' OR ') INTO differs
+      FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = TG_RELID AND contype = 'p';
+    EXECUTE 'SELECT ' || coalesce(differs, 'false') INTO has_changed USING OLD, NEW;
+    IF has_changed THEN PERFORM set_config(${variable}, (concat(0, current_setting(${variable}, true))::int + 1)::text, true); END IF;
+  END;`
+}
 
 /** @param relation the table's name with its schema. */
 function postgresBody(context: RuleContext, table: string, relation: string): string {
@@ -55,6 +68,8 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
           PERFORM set_config('holdfast.guard_recent', '', true);
         END IF; END IF;`)
     }
+    if (event === 'UPDATE' && !set.tables.has(table))
+      steps.push(countChangedKeyOnPostgres(context, table))
     return `ELSIF TG_OP = '${event}' THEN ${steps.join('\n')}`
   })
   const truncate = set.tables.has(table)
@@ -100,7 +115,27 @@ function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): St
 
 const mysqlErrors = { noColumn: 1054, noTable: 1146, triggerExists: 1359 }
 
-function mysqlBody(context: RuleContext, table: string, event: TriggerEvent): string {
+/** For `../broadcast/row-counters.ts`. */
+function countChangedKeyOnMysql(
+  { set, dialect }: RuleContext,
+  table: string,
+  primaryKey: readonly string[],
+): string {
+  const variable = changedKeysVariable(dialect, set, table)
+  const differences = primaryKey
+    .map(dialect.quote)
+    .map((name) => `CAST(NEW.${name} AS BINARY) <> CAST(OLD.${name} AS BINARY)`)
+  return `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn} BEGIN END;
+    IF ${differences.join(' OR ') || 'FALSE'} THEN SET ${variable} = ${variable} + 1; END IF; END`
+}
+
+/** @param primaryKey of a broadcast table. */
+function mysqlBody(
+  context: RuleContext,
+  table: string,
+  event: TriggerEvent,
+  primaryKey: readonly string[],
+): string {
   const { dialect } = context
   const { refusals, record } = rulesOf(context, table, event)
   const steps = refusals.map(({ when, violation, foreignKey }) => {
@@ -118,7 +153,9 @@ function mysqlBody(context: RuleContext, table: string, event: TriggerEvent): st
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
   const check = `IF @holdfast_resharding IS NULL AND ${isActive(context)} THEN ${steps.join('\n')} END IF`
-  if (event !== 'DELETE' || context.set.tables.has(table)) return check
+  if (event === 'INSERT' || context.set.tables.has(table)) return check
+  if (event === 'UPDATE')
+    return `BEGIN ${countChangedKeyOnMysql(context, table, primaryKey)}; ${check}; END`
   const deleted = deletedRowsVariable(context.set, table)
   return `BEGIN SET ${deleted} = ${deleted} + 1; ${check}; END`
 }
@@ -156,7 +193,8 @@ function* readTriggers({ set }: RuleContext, select: string): Steps<Map<string, 
   return new Map(rows.map(({ name, target }) => [textOf(name), textOf(target)]))
 }
 
-function* planOnMysql({ dialect }: Shard, context: RuleContext): Steps<Plan> {
+function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
+  const { dialect } = shard
   const present = yield* readTriggers(
     context,
     'SELECT trigger_name AS name, event_object_table AS target FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND trigger_name',
@@ -176,12 +214,13 @@ function* planOnMysql({ dialect }: Shard, context: RuleContext): Steps<Plan> {
   }
   const plan: Plan = new Map()
   for (const table of guardedTables(context)) {
+    const primaryKey = context.set.tables.has(table) ? [] : yield* readPrimaryKey(shard, table)
     const changes = listChanges(
       context,
       table,
       present,
       (event) =>
-        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event)}`,
+        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, primaryKey)}`,
     )
     if (changes.length > 0) plan.set(table, install(changes))
   }

@@ -161,6 +161,18 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
     await same('SELECT * FROM seats ORDER BY user_id')
   })
 
+  it('refuses shifted primary keys, which the rows of other databases would not follow', async () => {
+    const { shop, same, refused, usersIn } = await openSeats(
+      'FOREIGN KEY (plan_id) REFERENCES plans (id) ON UPDATE CASCADE',
+    )
+    await same('INSERT INTO plans VALUES (1), (2)')
+    for (const [user] of [usersIn.a, usersIn.b]) await same(`INSERT INTO seats VALUES (${user}, 1)`)
+    const text = 'UPDATE plans SET id = id - 1'
+    await refused(text, /gives a primary key of plans to another row/)
+    await refused(() => shop.migrate(text), /gives a primary key of plans to another row/)
+    await same('SELECT * FROM seats ORDER BY user_id')
+  })
+
   it('guards the shard keys in a broadcast', async () => {
     const { same, refused, usersIn } = await openSeats(
       'FOREIGN KEY (user_id) REFERENCES plans (id) ON UPDATE CASCADE',

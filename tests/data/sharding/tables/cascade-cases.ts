@@ -12,14 +12,21 @@ const broadcastTables = [
   'CREATE TABLE rates (id INT PRIMARY KEY)',
 ]
 
+const partitionedTables = [
+  ...broadcastTables.filter((text) => !text.includes('plans')),
+  'CREATE TABLE plans (id INT PRIMARY KEY, code INT, price INT, region INT) PARTITION BY RANGE (id)',
+  'CREATE TABLE plans_low PARTITION OF plans FOR VALUES FROM (0) TO (50)',
+  'CREATE TABLE plans_high PARTITION OF plans DEFAULT',
+]
+
 export function cascadeCases({ engine, databases, open }: Fixture): void {
   const isMysql = engine === 'mysql' || engine === 'mariadb'
 
   /** Plans 1 to 12 have one seat each, and 20 and 21 have none. */
-  async function openSeats(foreignKey: string, guard?: boolean) {
+  async function openSeats(foreignKey: string, guard?: boolean, tables = broadcastTables) {
     const { a, b } = await databases(
       ['a', 'b'],
-      ...broadcastTables,
+      ...tables,
       `CREATE TABLE seats (id INT PRIMARY KEY, owner INT, plan INT, FOREIGN KEY ${foreignKey})`,
     )
     const { broadcast, shard } = open({
@@ -50,7 +57,7 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     }
     const [{ id: inB }] = await b.ask('SELECT id FROM seats')
     const [{ id: inA }] = await a.ask('SELECT id FROM seats')
-    return { change, refused, seats, inA, inB }
+    return { change, refused, seats, inA, inB, a, b }
   }
   const deleting = '(plan) REFERENCES plans (id) ON DELETE CASCADE'
 
@@ -93,6 +100,52 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
       'DELETE FROM plans WHERE id = 20',
     )
     expect(await seats()).toHaveLength(12)
+  })
+
+  it('SH-4: refuses a changed primary key beside a reinserted row', async () => {
+    const { refused, inB } = await openSeats(deleting)
+    await refused(
+      /primary keys of plans/,
+      `UPDATE plans SET id = 99 WHERE id = ${inB}`,
+      'DELETE FROM plans WHERE id = 20',
+      'INSERT INTO plans VALUES (20, 20, 0, 1)',
+    )
+  })
+
+  it.each([
+    '(id) ON UPDATE CASCADE',
+    '(id) ON UPDATE SET NULL',
+    '(id)',
+    '(code) ON UPDATE CASCADE',
+  ])('SH-4: refuses to give a primary key to another row, under REFERENCES %s', async (target) => {
+    const { change, refused, inB } = await openSeats(`(plan) REFERENCES plans ${target}`)
+    const message = /gives a primary key of plans to another row.*seats/
+    const renumber = (from: number, to: number) => `UPDATE plans SET id = ${to} WHERE id = ${from}`
+    await refused(message, renumber(inB, 99), `INSERT INTO plans VALUES (${inB}, 99, 5, 1)`)
+    await refused(message, renumber(inB, 99), renumber(20, inB), renumber(99, 20))
+    await refused(message, renumber(inB, 99), renumber(20, inB))
+    await change(renumber(20, 99))
+    await change('UPDATE plans SET id = id, price = 1', 'INSERT INTO plans VALUES (30, 30, 0, 1)')
+    await change('INSERT INTO plans VALUES (20, 99, 5, 1)')
+    await change('UPDATE rates SET id = 2', 'INSERT INTO rates VALUES (1)')
+  })
+
+  it('SH-4: updates a broadcast table whose primary key has been renamed', async () => {
+    const { change, a, b } = await openSeats(deleting)
+    for (const database of [a, b]) await database.ask('ALTER TABLE rates RENAME COLUMN id TO rate')
+    await change('UPDATE rates SET rate = 2')
+    expect(await b.ask('SELECT * FROM rates')).toEqual([{ rate: 2 }])
+  })
+
+  it.runIf(engine === 'postgres')('SH-4: checks the rows of partitions', async () => {
+    const { change, refused, seats, inB } = await openSeats(deleting, true, partitionedTables)
+    const message = /primary keys of plans/
+    const remove = `DELETE FROM plans WHERE id = ${inB}`
+    await refused(message, remove, `INSERT INTO plans VALUES (${inB}, 0, 0, 1)`)
+    for (const id of [49, 99])
+      await refused(message, `UPDATE plans SET id = ${id} WHERE id = ${inB}`)
+    await change(remove, 'UPDATE plans SET price = 1')
+    expect(await seats()).toHaveLength(11)
   })
 
   it.each(['UPDATE CASCADE', 'UPDATE SET NULL', 'DELETE SET NULL'])(
