@@ -62,7 +62,8 @@ const contracts: { readonly [Name in Port]: readonly ContractCase<Stores[Name]>[
 }
 
 /**
- * The cases of a port for this driver. Opens nothing until a case runs. With Vitest as with `node:test`:
+ * The cases of a port for this driver. Opens nothing until a case runs. Run those of `jobs` one at a time: a store may postpone its
+ * maintenance while another case holds a lock. With Vitest as with `node:test`:
  *
  *     for (const { name, run } of conformance(myDriver, 'leases')) {
  *       test(name, async (context) => {
