@@ -89,7 +89,7 @@ const rules: readonly Rule[] = [
     severity: 'warning',
     isSatisfied: isOff,
     breaks:
-      'row locks do not span Galera nodes, so processes on different nodes conflict and read stale data',
+      'row locks do not span Galera nodes, so processes on different nodes conflict and read stale data; without named locks, holdfast move can miss a process',
     change: 'send all connections to one node',
   },
   {
