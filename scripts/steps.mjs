@@ -2,13 +2,20 @@
  * Runs the steps of CI or of the checks, and ends with their times and `N passed, N failed`. It counts tests where a step
  * reports them, and otherwise the step itself. A step is `[name, command, environment]`.
  */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import process from 'node:process'
 import { root } from './sources.mjs'
 
 export const npx = (...command) => ['npx', '--no-install', ...command]
 export const node = (...command) => [process.execPath, ...command]
 export const npmRun = (script) => ['npm', 'run', '--silent', script]
+
+/** Parsing extra certificates can triple the start-up time of Node. Only npm may need them, unless it has its own. */
+export function dropExtraCertificates() {
+  const cafile = execFileSync('npm', ['config', 'get', 'cafile'], { encoding: 'utf8' }).trim()
+  if (existsSync(cafile)) delete process.env.NODE_EXTRA_CA_CERTS
+}
 
 export function run(command, environment, onText) {
   const [file, ...parameters] = command

@@ -10,7 +10,7 @@ import { dirname, relative } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { needsIdleMachine, root } from '../sources.mjs'
-import { node, npmRun } from '../steps.mjs'
+import { dropExtraCertificates, node, npmRun } from '../steps.mjs'
 import { openRecord } from './resumable/record.mjs'
 import { reporterFlags, resume } from './resumable/resume.mjs'
 import { summarize } from './resumable/summary.mjs'
@@ -155,6 +155,7 @@ const parts = chosen.map((name) => ({
 
 console.log(`The seed is ${seed}. Results and logs are in ${record.folder}`)
 if (!options.summary) {
+  dropExtraCertificates()
   execFileSync(process.execPath, ['scripts/build/build.mjs'], { cwd: root, stdio: 'inherit' })
   Object.assign(process.env, { HOLDFAST_BUILT_CHECKOUT: root, HOLDFAST_LONG_SEED: seed })
   await resume(record, parts, { rerunFailed: options['rerun-failed'] })

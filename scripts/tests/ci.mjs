@@ -1,13 +1,12 @@
 /**
  * The steps of CI. Two lanes keep both cores busy: the live tests, which often wait, and everything else at a lower priority.
  */
-import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { build, checks } from '../checks/checks.mjs'
 import { needsIdleMachine, root, sourceFiles } from '../sources.mjs'
-import { node, npmRun, report, step } from '../steps.mjs'
+import { dropExtraCertificates, node, npmRun, report, step } from '../steps.mjs'
 
 const timesPath = 'out/test-times.tsv'
 const timesFile = join(root, timesPath)
@@ -43,12 +42,6 @@ async function runAtLowPriority(steps) {
   for (const [name, command] of steps) {
     await step([name, ['nice', '-n', '10', ...command]], { buffered: true })
   }
-}
-
-/** Parsing extra certificates can triple the start-up time of Node. Only npm may need them, unless it has its own. */
-function dropExtraCertificates() {
-  const cafile = execFileSync('npm', ['config', 'get', 'cafile'], { encoding: 'utf8' }).trim()
-  if (existsSync(cafile)) delete process.env.NODE_EXTRA_CA_CERTS
 }
 
 function printSlowestFiles() {
