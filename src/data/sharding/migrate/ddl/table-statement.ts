@@ -63,6 +63,7 @@ export class TableStatement {
       else if (sql.take('partition', 'of')) this.#readParent()
       else if (sql.isPostgres && (sql.take('inherits', '(') || (isFirst && takeInherit(sql))))
         this.#readInherited()
+      else if (isFirst && sql.take('detach', 'partition')) this.#readDetached()
       else if (sql.take('references')) this.#readReference()
       else if (sql.take('foreign', 'key')) this.#readForeignKey()
       else if (sql.take('constraint')) this.#readConstraint()
@@ -139,6 +140,15 @@ export class TableStatement {
       throw unsupportedSql(
         `The ${shared.kind} table ${shared.name} cannot inherit or be inherited from`,
         'Use LIKE to copy columns, or declarative partitions',
+      )
+  }
+
+  #readDetached(): void {
+    const { name, kind } = readTable({ ...this.#context, objects: [] }, this.#sql)
+    if (this.#table.kind !== kind)
+      throw unsupportedSql(
+        `Detached from ${this.#table.name}, ${name} would count as unsharded, although every database has it`,
+        'Drop the partition without detaching it, or detach and archive it with each()',
       )
   }
 
