@@ -4,7 +4,11 @@
 
 import { ConfigurationError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { requireSameShapes, requireSuccessor } from '../sharding/broadcast/membership.ts'
+import {
+  requireCopiesInDefault,
+  requireSameShapes,
+  requireSuccessor,
+} from '../sharding/broadcast/membership.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../sharding/catalog.ts'
 import { installGuard } from '../sharding/guard/install.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../sharding/ownership.ts'
@@ -44,6 +48,7 @@ export async function preflight(
   for (const { shard } of sides) await requireKnownStandbys({ ...set, ...options, appShard }, shard)
   await requireSameShapes(set, shards)
   await requireSuccessor(set, goal)
+  await requireCopiesInDefault(set, map.owners, goal)
   for (const side of sides)
     await requireNoCrossKeyLinks(side, { tables: set.tables, kinds: map.kinds })
   for (const [at, shard] of shards.entries()) {

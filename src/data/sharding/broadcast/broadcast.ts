@@ -16,14 +16,15 @@ import { notAShardError } from '../ownership.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
 import { requireSafeCascades, type TableChange, watchChanges } from './cascades.ts'
+import { checkDrift } from './drift.ts'
 import {
   applySnapshot,
   catchUp,
-  findSource,
+  findSourceForWrite,
   hopsMax,
+  missingMigrationError,
   readCopies,
   replicate,
-  reportDrift,
   type Snapshot,
   unstableSourceError,
 } from './replication.ts'
@@ -108,7 +109,7 @@ async function commitAtSource<Result>(
   signal: AbortSignal | undefined,
 ): Promise<{ source: Shard; result: Result }> {
   for (let hop = 0; hop < hopsMax; hop++) {
-    const source = (await findSource(set, signal))?.shard
+    const source = await findSourceForWrite(set, signal)
     if (source === undefined) throw notAShardError([...set.shards.values()][0] as Shard)
     let hasBegun = false
     const begin: Work<Result> = (tx) => {
@@ -147,18 +148,21 @@ export function beginAtSource(
     if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
-    const before = yield* readInUserTx(source, readCopies(set, source, state))
+    const before = yield* readInUserTx(source, readCopies(set, source, state, { isLatest: true }))
     const listChanges = yield* watchChanges(set, source, before)
     return function* () {
       try {
-        const copies = yield* readInUserTx(source, readCopies(set, source, state, set.rowsMax))
+        const copies = yield* readInUserTx(
+          source,
+          readCopies(set, source, state, { rowsMax: set.rowsMax, isLatest: true }),
+        )
         const changes = yield* listChanges(copies)
         yield* requireSafeCascades(set, source, changes)
         return {
           state,
           copies,
           changes,
-          inspect: (target, present) => reportDrift(set, source, before, target, present),
+          inspect: checkDrift(set, source, before),
         }
       } catch (error) {
         throw shardError(source.name, error)
@@ -195,12 +199,17 @@ function runAtSource<Result>(
   })
 }
 
-/**
- * Reads inside the user's transaction, whose settings must not change. On MySQL a failure would leave ours in the session,
- * so it reads without them: a TIMESTAMP in another time zone serves a dry run as well.
- */
+/** Reads inside the user's transaction, whose settings must not change. */
 function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
-  if (source.dialect.name !== 'postgres') return yield* steps
+  if (source.dialect.name === 'sqlite') return yield* steps
+  if (source.dialect.name === 'mysql') {
+    yield* query("SET @holdfast_user_zone = @@time_zone, time_zone = '+00:00'")
+    try {
+      return yield* steps
+    } finally {
+      yield* query('SET time_zone = @holdfast_user_zone')
+    }
+  }
   yield* query('SAVEPOINT broadcast_read')
   const result = yield* withSettings(source, steps)
   yield* query('ROLLBACK TO SAVEPOINT broadcast_read')
@@ -210,7 +219,8 @@ function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Resul
 function dryRun(set: ShardSet, target: Shard, proposal: Proposal): Steps<void> {
   function* steps(): Steps<void> {
     yield* query('SAVEPOINT broadcast_dry_run')
-    yield* applySnapshot(target, proposal)
+    if (!(yield* applySnapshot(target, proposal)))
+      throw missingMigrationError(proposal.state.source)
     yield* requireSafeCascades(set, target, proposal.changes)
     if (target.dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
     yield* query('ROLLBACK TO SAVEPOINT broadcast_dry_run')

@@ -3,10 +3,17 @@
  * that differ. And a cascade that changes a shard key leaves the row in its old shard.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { query } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
-import { type Reference, readReferences } from './foreign-keys.ts'
+import {
+  enforcesForeignKeys,
+  findDependent,
+  hasMatch,
+  isSameName,
+  type Reference,
+  readReferences,
+  referringConditions,
+} from './foreign-keys.ts'
 import { type KeyChanges, type ReadKeyChanges, watchRows } from './row-counters.ts'
 import type { TableCopy } from './rows.ts'
 
@@ -17,16 +24,15 @@ export interface TableChange extends KeyChanges {
   readonly added: readonly string[]
   readonly removed: readonly string[]
   readonly updated: readonly string[]
+  /** Whether the source had foreign keys switched on, before and after the statements. */
+  readonly isEnforced: boolean
 }
-
-const rowsPerQuery = 100
-
-const isSameName = (one: string, other = ''): boolean => one.toLowerCase() === other.toLowerCase()
 
 function* describeChange(
   before: TableCopy,
   after: TableCopy,
   readKeyChanges: ReadKeyChanges,
+  isEnforced: boolean,
 ): Steps<TableChange> {
   const added = [...after.rows.keys()].filter((id) => !before.rows.has(id))
   const removed = [...before.rows.keys()].filter((id) => !after.rows.has(id))
@@ -40,6 +46,7 @@ function* describeChange(
     added,
     removed,
     updated,
+    isEnforced,
     hasChangedKey,
     hasReusedKey: hasReusedKey && kept.length > 0,
   }
@@ -54,37 +61,23 @@ export function* watchChanges(
   const watched: [TableCopy, ReadKeyChanges][] = []
   for (const copy of copies.filter(({ rows }) => rows.size > 0))
     watched.push([copy, yield* watchRows[source.dialect.name](source, copy, set)])
+  const wasEnforced = yield* enforcesForeignKeys(source)
   return function* (later) {
+    const isEnforced = wasEnforced && (yield* enforcesForeignKeys(source))
     const changes: TableChange[] = []
     for (const [before, readKeyChanges] of watched) {
       const after = later.find(({ table }) => table === before.table)
       changes.push(
-        yield* describeChange(before, after ?? { ...before, rows: new Map() }, readKeyChanges),
+        yield* describeChange(
+          before,
+          after ?? { ...before, rows: new Map() },
+          readKeyChanges,
+          isEnforced,
+        ),
       )
     }
     return changes.filter((one) => one.hasReusedKey || one.removed.length + one.updated.length > 0)
   }
-}
-
-/**
- * Returns a table that is not copied, and that an event in `table` reaches. A deletion reaches the tables that it changes. An update
- * reaches all that refer to the row, because a copy would not restrict it either.
- */
-function findDependent(
-  set: ShardSet,
-  references: readonly Reference[],
-  table: string,
-  event: 'onDelete' | 'onUpdate',
-): string | undefined {
-  const reached = new Set([table])
-  for (const name of reached) {
-    for (const { parent, child, [event]: action } of references) {
-      if ((event === 'onDelete' && action === undefined) || !isSameName(parent, name)) continue
-      if (!set.broadcast.some((copied) => isSameName(copied, child))) return child
-      if (action === 'CASCADE') reached.add(child)
-    }
-  }
-  return undefined
 }
 
 function keyColumnsOf({ tables, tableShards }: ShardSet, table: string): string[] {
@@ -96,7 +89,7 @@ function keyColumnsOf({ tables, tableShards }: ShardSet, table: string): string[
 /** Returns conditions that select the rows whose shard key or table key this foreign key has changed. */
 function changedKeyConditions(
   set: ShardSet,
-  { dialect: { quote } }: Shard,
+  shard: Shard,
   reference: Reference,
   { before, after, ...change }: TableChange,
 ): string[] {
@@ -118,13 +111,12 @@ function changedKeyConditions(
   const actions = [change.removed.length > 0 && onDelete, ids.length > 0 && onUpdate]
   if (actions.includes('SET DEFAULT')) return ['1 = 1']
   const conditions = actions.includes('SET NULL')
-    ? keyParts.map((at) => `${quote(columns[at] ?? '')} IS NULL`)
+    ? keyParts.map((at) => `${shard.dialect.quote(columns[at] ?? '')} IS NULL`)
     : []
-  for (let at = 0; onUpdate === 'CASCADE' && at < ids.length; at += rowsPerQuery) {
-    conditions.push(`(${columns.map(quote)}) IN (SELECT ${referred.map(quote)} FROM ${quote(after.table)}
-      WHERE ${ids.slice(at, at + rowsPerQuery).join(' OR ')})`)
-  }
-  return conditions
+  return [
+    ...conditions,
+    ...(onUpdate === 'CASCADE' ? referringConditions(shard, reference, ids) : []),
+  ]
 }
 
 /** Call it in each database, after the changes are written there. @throws {InvalidArgumentError} */
@@ -134,10 +126,21 @@ export function* requireSafeCascades(
   changes: readonly TableChange[],
 ): Steps<void> {
   if (changes.length === 0) return
-  const references = yield* readReferences(shard, set.broadcast)
+  // Another process may broadcast more tables than this one lists.
+  const references = yield* readReferences(shard, [
+    ...set.broadcast,
+    ...changes.map(({ after }) => after.table),
+  ])
   for (const change of changes) {
     const { table } = change.after
     const dependent = findDependent(set, references, table, 'onDelete')
+    const hasSkippedCascade =
+      dependent !== undefined && change.removed.length > 0 && !change.isEnforced
+    if (hasSkippedCascade && (yield* enforcesForeignKeys(shard))) {
+      throw new InvalidArgumentError(
+        `the broadcast deletes rows of ${table} while foreign keys are switched off, but the copies would apply ON DELETE of ${dependent}; leave them on, and reload the table with an upsert`,
+      )
+    }
     if (dependent !== undefined && change.hasChangedKey) {
       throw new InvalidArgumentError(
         `the broadcast both removes and adds primary keys of ${table}, so the copies could apply ON DELETE of ${dependent} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
@@ -155,10 +158,9 @@ export function* requireSafeCascades(
       )
     }
     for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {
-      const child = shard.dialect.quote(reference.child)
-      for (const condition of changedKeyConditions(set, shard, reference, change)) {
-        if ((yield* query(`SELECT 1 FROM ${child} WHERE ${condition} LIMIT 1`)).length === 0)
-          continue
+      if (
+        yield* hasMatch(shard, reference.child, changedKeyConditions(set, shard, reference, change))
+      ) {
         throw new InvalidArgumentError(
           `the change of ${table} would cascade as a changed shard key in ${reference.child}; delete those rows, and insert them under the new key`,
         )

@@ -1,7 +1,9 @@
-/** Reads the foreign keys that refer to broadcast tables, with their actions. */
+/** The foreign keys that refer to broadcast tables, and what their actions reach. */
+
 import { textOf } from '../../../primitives/join/runner.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
+import type { ShardSet } from '../shard-map.ts'
 
 /** `undefined` stands for RESTRICT and NO ACTION. */
 export type Action = 'CASCADE' | 'SET NULL' | 'SET DEFAULT' | undefined
@@ -65,4 +67,66 @@ export function* readReferences({ dialect }: Shard, tables: readonly string[]): 
     references.set(id, reference)
   }
   return [...references.values()]
+}
+
+const enforcementChecks = {
+  postgres: "SELECT 1 WHERE current_setting('session_replication_role') <> 'replica'",
+  mysql: 'SELECT 1 FROM DUAL WHERE @@foreign_key_checks',
+  sqlite: 'SELECT 1 FROM pragma_foreign_keys WHERE foreign_keys',
+}
+
+export function* enforcesForeignKeys({ dialect }: Shard): Steps<boolean> {
+  return (yield* query(enforcementChecks[dialect.name])).length > 0
+}
+
+const rowsPerQuery = 100
+
+export const isSameName = (one: string, other = ''): boolean =>
+  one.toLowerCase() === other.toLowerCase()
+
+/**
+ * Returns a table that is not copied, and that an event in `table` reaches. A deletion reaches the tables that it changes. An update
+ * reaches all that refer to the row, because a copy would not restrict it either.
+ */
+export function findDependent(
+  set: ShardSet,
+  references: readonly Reference[],
+  table: string,
+  event: 'onDelete' | 'onUpdate',
+): string | undefined {
+  const reached = new Set([table])
+  for (const name of reached) {
+    for (const { parent, child, [event]: action } of references) {
+      if ((event === 'onDelete' && action === undefined) || !isSameName(parent, name)) continue
+      if (!set.broadcast.some((copied) => isSameName(copied, child))) return child
+      if (action === 'CASCADE') reached.add(child)
+    }
+  }
+  return undefined
+}
+
+/** Returns conditions that select the children of the parent rows that `ids` select. */
+export function referringConditions(
+  { dialect: { quote } }: Shard,
+  { parent, columns, parentColumns }: Reference,
+  ids: readonly string[],
+): string[] {
+  const conditions: string[] = []
+  for (let at = 0; at < ids.length; at += rowsPerQuery) {
+    conditions.push(`(${columns.map(quote)}) IN (SELECT ${parentColumns.map(quote)} FROM ${quote(parent)}
+      WHERE ${ids.slice(at, at + rowsPerQuery).join(' OR ')})`)
+  }
+  return conditions
+}
+
+export function* hasMatch(
+  { dialect }: Shard,
+  table: string,
+  conditions: readonly string[],
+): Steps<boolean> {
+  for (const condition of conditions) {
+    const rows = yield* query(`SELECT 1 FROM ${dialect.quote(table)} WHERE ${condition} LIMIT 1`)
+    if (rows.length > 0) return true
+  }
+  return false
 }

@@ -1,6 +1,7 @@
 /**
  * Changes which tables are broadcast, which databases hold them, and which of these is the source.
  */
+
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
 import { advanceSequences } from '../../resharding/auxiliary/sequences.ts'
 import { openMoverShard } from '../../resharding/mover-shards.ts'
@@ -14,6 +15,7 @@ import {
   type StoredMap,
   writeMap,
 } from '../shard-map.ts'
+import { isSameName, readReferences } from './foreign-keys.ts'
 import { findSource, type Holder, hopsMax, replicate, unstableSourceError } from './replication.ts'
 import {
   formatShape,
@@ -71,6 +73,23 @@ export async function requireSuccessor(set: ShardSet, names: readonly string[]):
     await readSuccessor(set, [...names].sort()[0] ?? '')
 }
 
+/** @throws {ConfigurationError} the default database would stop getting copies to which its own tables refer. */
+export async function requireCopiesInDefault(
+  set: ShardSet,
+  owners: readonly string[],
+  goal: readonly string[],
+): Promise<void> {
+  const { defaultDatabase: name = '', broadcast, tables } = set
+  if (broadcast.length === 0 || !owners.includes(name) || goal.includes(name)) return
+  const shard = getShard(set, name)
+  for (const { child, parent } of await shard.read(readReferences(shard, broadcast))) {
+    if ([...tables.keys(), ...broadcast].some((table) => isSameName(table, child))) continue
+    throw new ConfigurationError(
+      `${child} in the default database refers to the broadcast table ${parent}, which only databases with buckets get; leave a bucket in "${name}", or drop that foreign key`,
+    )
+  }
+}
+
 /** @throws {ConfigurationError} */
 export async function requireSameShapes(set: ShardSet, shards: readonly Shard[]): Promise<void> {
   for (const table of set.broadcast) {
@@ -84,6 +103,11 @@ export async function requireSameShapes(set: ShardSet, shards: readonly Shard[])
   }
 }
 
+export const differentCopiesError = (table: string, databases: readonly string[]): Error =>
+  new ConfigurationError(
+    `the broadcast table ${table} has different rows in the databases ${databases}; make them equal, or empty all but one`,
+  )
+
 /** Returns the rows that all non-empty copies share, or `undefined` if they differ. */
 async function findAgreedCopy(
   set: ShardSet,
@@ -91,7 +115,9 @@ async function findAgreedCopy(
   table: string,
 ): Promise<TableCopy | undefined> {
   const copies = await Promise.all(
-    members.map((shard) => shard.read(withSettings(shard, readCopy(shard, table, set.rowsMax)))),
+    members.map((shard) =>
+      shard.read(withSettings(shard, readCopy(shard, table, { rowsMax: set.rowsMax }))),
+    ),
   )
   const [first = copies[0] as TableCopy, ...others] = copies.filter(({ rows }) => rows.size > 0)
   return others.every((other) => hasSameRows(first, other)) ? first : undefined
@@ -109,11 +135,7 @@ async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
     const copy = await findAgreedCopy(set, members, table)
     if (copy !== undefined) copies.push(copy)
     else if ((await shard.read(readState(shard)))?.version !== state.version) return false
-    else {
-      throw new ConfigurationError(
-        `the broadcast table ${table} has different rows in the databases ${state.members}; make them equal, or empty all but one`,
-      )
-    }
+    else throw differentCopiesError(table, state.members)
   }
   return changeState(source, { tables: [...state.tables, ...added] }, copies)
 }
@@ -163,7 +185,8 @@ export async function setMembers(
       await prepareSource(await readSuccessor(set, source))
     }
     await proveOwnership()
-    if (await changeState(holder, { members, source })) return shard
+    // A resharding has completed all migrations, and a new member may have no journal.
+    if (await changeState(holder, { members, source, migration: undefined })) return shard
   }
   throw unstableSourceError(set)
 }

@@ -2,18 +2,20 @@
  * Finds the source of the broadcast tables, and copies its newest version to the other databases. Any process may do so
  * at any time: a database takes only a version that is newer than its own.
  */
-import { UnavailableError } from '../../../errors.ts'
+
+import { outcomeOf, StoreBusyError, UnavailableError } from '../../../errors.ts'
 import { findColumns } from '../catalog.ts'
+import { readPosition } from '../migrate/journal.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { getShard, openMap, ownerShards, type ShardSet } from '../shard-map.ts'
-import { readCopy, type TableCopy, withSettings, writeCopies } from './rows.ts'
+import { type ReadOptions, readCopy, type TableCopy, withSettings, writeCopies } from './rows.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
 
 export interface Snapshot {
   readonly state: BroadcastState
   readonly copies: readonly TableCopy[]
   /** Gets each table of a database that has the previous version, before it is written. */
-  inspect?(target: Shard, present: TableCopy): void
+  readonly inspect?: (target: Shard, present: TableCopy, wanted: TableCopy) => Steps<void>
 }
 
 export interface Holder {
@@ -28,51 +30,36 @@ export function* readCopies(
   { broadcast }: ShardSet,
   shard: Shard,
   { tables }: BroadcastState,
-  rowsMax?: number,
+  options: ReadOptions = {},
 ): Steps<TableCopy[]> {
   const copies: TableCopy[] = []
   for (const table of tables) {
     if (broadcast.includes(table) || (yield* findColumns(shard, table)).length > 0)
-      copies.push(yield* readCopy(shard, table, rowsMax))
+      copies.push(yield* readCopy(shard, table, options))
   }
   return copies
 }
 
-/** Does nothing if the database already has this version. */
-export function* applySnapshot(target: Shard, { state, copies, inspect }: Snapshot): Steps<void> {
+export const missingMigrationError = (database: string): Error =>
+  new StoreBusyError(
+    `"${database}" lacks an interrupted migration that changes broadcast tables; run the migrations again`,
+  )
+
+/** @returns `false` if the database already has this version. */
+export function* applySnapshot(
+  target: Shard,
+  { state, copies, inspect }: Snapshot,
+): Steps<boolean> {
   const current = yield* lockState(target, { ...state, tables: [] })
-  if (current.version >= state.version) return
-  yield* writeCopies(target, copies, (present) => {
-    if (current.version === state.version - 1) inspect?.(target, present)
+  if (current.version >= state.version) return false
+  // The journal writes these rows in order with the sharded rows that refer to them.
+  if (state.migration !== undefined && (yield* readPosition(target)) < state.migration)
+    throw missingMigrationError(target.name)
+  yield* writeCopies(target, copies, function* (present, wanted) {
+    if (inspect && current.version === state.version - 1) yield* inspect(target, present, wanted)
   })
   yield writeState(target, state)
-}
-
-/** Copies of one version differ only after a write that bypassed `broadcast()`. */
-export function reportDrift(
-  set: ShardSet,
-  source: Shard,
-  before: readonly TableCopy[],
-  target: Shard,
-  present: TableCopy,
-): void {
-  const { table } = present
-  // On MySQL the source has been read in the user's time zone.
-  const isZoned = (type = ''): boolean =>
-    source.dialect.name === 'mysql' && type.startsWith('timestamp')
-  const contentOf = ({ fields, rows }: TableCopy): string =>
-    [...rows.values()]
-      .map((parts) => parts.filter((_, at) => !isZoned(fields[at]?.type)).join())
-      .sort()
-      .join()
-  if (contentOf(present) === contentOf(before.find((copy) => copy.table === table) ?? present))
-    return
-  set.node.observer.event('shardCopyDiffered', {
-    name: set.name,
-    table,
-    database: target.name,
-    source: source.name,
-  })
+  return true
 }
 
 /** Brings all members to the version of this database. One that fails does not hold up the others. */
@@ -112,18 +99,40 @@ async function pollStates(
 }
 
 /** Also completes an unfinished handover. Returns `undefined` if no database has a state yet. */
-export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
-  const { newest, failures } = await pollStates(ownerShards(set, (await openMap(set)).map), signal)
+export async function findSource(
+  set: ShardSet,
+  signal?: AbortSignal,
+): Promise<(Holder & { readonly isLevel: boolean }) | undefined> {
+  const { newest, isLevel, failures } = await pollStates(
+    ownerShards(set, (await openMap(set)).map),
+    signal,
+  )
   if (newest === undefined && failures.length > 0) throw failures[0]
   let holder = newest
   for (let hop = 0; hop < hopsMax; hop++) {
-    if (holder === undefined || holder.state.source === holder.shard.name) return holder
+    if (holder === undefined || holder.state.source === holder.shard.name)
+      return holder && { ...holder, isLevel }
     const shard = getShard(set, holder.state.source)
     const state = await shard.read(readState(shard), signal)
     if (state !== undefined && state.version >= holder.state.version) holder = { shard, state }
     else await replicate(set, holder.shard, signal)
   }
   throw unstableSourceError(set)
+}
+
+/** Completes an interrupted copy first, because a database that gets two versions at once can miss a cascade. */
+export async function findSourceForWrite(
+  set: ShardSet,
+  signal?: AbortSignal,
+): Promise<Shard | undefined> {
+  const source = await findSource(set, signal)
+  if (source?.isLevel === false) {
+    await replicate(set, source.shard, signal).catch((error: unknown) => {
+      // The write may repair what a database rejects. Otherwise its dry run reports it.
+      if (outcomeOf(error) !== 'invalid') throw error
+    })
+  }
+  return source?.shard
 }
 
 export const unstableSourceError = ({ name }: ShardSet): Error =>

@@ -5,7 +5,7 @@
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
-import { changedKeysVariable, deletedRowsVariable, digestOf } from '../guard/settings.ts'
+import { counterVariable, digestOf } from '../guard/settings.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import type { TableCopy } from './rows.ts'
@@ -48,7 +48,7 @@ function* watchOnPostgres(
   const counters = ['inserted', 'deleted', 'updated'].map(
     (name) => `sum(pg_stat_get_xact_tuples_${name}(id)) AS ${name}`,
   )
-  const select = `SELECT ${counters}, count(*) AS relations, current_setting('${changedKeysVariable(dialect, set, table)}', true) AS keys
+  const select = `SELECT ${counters}, count(*) AS relations, current_setting('${counterVariable(dialect, set, table, 'changed_keys')}', true) AS keys
     FROM (SELECT ${oid} AS id UNION SELECT relid FROM pg_partition_tree(${oid})) AS tree`
   const [before] = yield* query(select)
   return function* (counts) {
@@ -65,26 +65,32 @@ function* watchOnPostgres(
   }
 }
 
-/** The guard's triggers count the deletions and the changed keys. The server's own counters cover all tables together. */
+/** The guard's triggers count the rows. The server's own counters cover all tables together. */
 function* watchOnMysql(
   { dialect }: Shard,
   { table }: TableCopy,
   set: ShardSet,
 ): Steps<ReadKeyChanges> {
-  function* countUpdates(): Steps<number> {
-    return Number((yield* query("SHOW SESSION STATUS LIKE 'Handler_update'"))[0]?.Value)
+  function* readStatus(name: string): Steps<number> {
+    return Number((yield* query(`SHOW SESSION STATUS LIKE 'Handler_${name}'`))[0]?.Value)
   }
-  const deleted = deletedRowsVariable(set, table)
-  const keys = changedKeysVariable(dialect, set, table)
-  yield* query(`SET ${deleted} = 0, ${keys} = 0`)
-  const updatesBefore = yield* countUpdates()
+  const names = ['inserted', 'deleted', 'changed_keys'] as const
+  const variables = names.map((name) => counterVariable(dialect, set, table, name))
+  yield* query(`SET ${variables.map((variable) => `${variable} = 0`)}`)
+  const updatesBefore = yield* readStatus('update')
+  const deletesBefore = yield* readStatus('delete')
   return function* (counts) {
-    const [row] = yield* query(`SELECT ${deleted} AS deleted, ${keys} AS changed_keys`)
-    const surplus = Number(row?.deleted) - counts.removed
-    const changedKeys = Number(row?.changed_keys)
-    // The triggers may be absent, and a cascade does not fire them. But each changed key takes an update.
+    const [row] = yield* query(`SELECT ${names.map((name, at) => `${variables[at]} AS ${name}`)}`)
+    const [inserted = 0, deleted = 0, changedKeys = 0] = names.map((name) => Number(row?.[name]))
+    // A cascade fires no trigger, but never inserts. Without any deletion, surplus insertions were rolled back.
+    if (inserted > 0 && (yield* readStatus('delete')) > deletesBefore)
+      return classify(counts, inserted - counts.added, changedKeys)
+    const surplus = deleted - counts.removed
+    // The triggers may be absent. But each changed key takes an update.
     const hasUncountedDeletions =
-      surplus < 0 && changedKeys === 0 && (yield* countUpdates()) - updatesBefore <= counts.updated
+      surplus < 0 &&
+      changedKeys === 0 &&
+      (yield* readStatus('update')) - updatesBefore <= counts.updated
     return classify(counts, hasUncountedDeletions ? 0 : surplus, changedKeys)
   }
 }

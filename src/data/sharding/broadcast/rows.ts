@@ -2,12 +2,14 @@
  * Reads the rows of broadcast tables, and makes a copy equal to them. It writes only the rows that differ, with foreign keys
  * enforced, so each database restricts or cascades for its own sharded rows.
  */
+
 import { ConfigurationError, LimitExceededError, outcomeOf } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { escapeForCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
+import type { Statement } from '../dialects.ts'
 import { type Shard, type Steps, shardError } from '../shard.ts'
 
 export interface TableCopy {
@@ -15,6 +17,8 @@ export interface TableCopy {
   /** The stored columns, in alphabetical order. */
   readonly fields: readonly Column[]
   readonly primaryKey: readonly string[]
+  /** The generated columns of the primary key. They select a row, but are not written. */
+  readonly generatedKeys: readonly Column[]
   /** The SQL literals of each row, by the condition that selects it. */
   readonly rows: ReadonlyMap<string, readonly string[]>
 }
@@ -30,12 +34,15 @@ const insertLengthMax = 500_000
 
 /** @throws {ConfigurationError} */
 export function* readShape(shard: Shard, table: string): Steps<Omit<TableCopy, 'rows'>> {
-  const columns = (yield* readCatalog(shard, new Map([[table, []]]))).get(table) ?? []
-  const fields = columns
-    .filter(({ isGenerated }) => !isGenerated)
-    .sort((one, other) => (one.name < other.name ? -1 : 1))
+  const catalog = yield* readCatalog(shard, new Map([[table, []]]))
+  const columns = [...(catalog.get(table) ?? [])].sort((one, other) =>
+    one.name < other.name ? -1 : 1,
+  )
+  const fields = columns.filter(({ isGenerated }) => !isGenerated)
   const primaryKey = yield* readPrimaryKey(shard, table)
-  if (fields.some(({ name }) => primaryKey.includes(name))) return { table, fields, primaryKey }
+  const isKey = ({ name }: Column): boolean => primaryKey.includes(name)
+  const generatedKeys = columns.filter((column) => column.isGenerated && isKey(column))
+  if (fields.some(isKey)) return { table, fields, primaryKey, generatedKeys }
   throw new ConfigurationError(
     `the broadcast table ${table} in "${shard.name}" has no primary key; add one`,
   )
@@ -44,14 +51,32 @@ export function* readShape(shard: Shard, table: string): Steps<Omit<TableCopy, '
 export const formatShape = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): string =>
   `(${fields.map(({ name, type }) => `${name} ${type}`).join(', ')}, PRIMARY KEY (${primaryKey}))`
 
+export interface ReadOptions {
+  readonly rowsMax?: number | undefined
+  /** For a transaction that writes. */
+  readonly isLatest?: boolean
+}
+
+/** On MySQL a transaction writes the latest rows, but without a lock it reads those of its snapshot, which may predate a broadcast. */
+export const selectLatest = ({ dialect }: Shard, text: string): Statement =>
+  dialect.name === 'mysql'
+    ? { text: `${text} LOCK IN SHARE MODE`, values: [], readsLatest: true }
+    : { text, values: [] }
+
 /** @throws {LimitExceededError} */
-export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<TableCopy> {
+export function* readCopy(
+  shard: Shard,
+  table: string,
+  { rowsMax, isLatest }: ReadOptions,
+): Steps<TableCopy> {
   const { dialect } = shard
   const shape = yield* readShape(shard, table)
-  const { fields, primaryKey } = shape
-  const literals = fields.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)
+  const { fields, primaryKey, generatedKeys } = shape
+  const columns = [...fields, ...generatedKeys]
+  const literals = columns.map((column, at) => `${tupleSql(dialect, [column])} AS part_${at}`)
   const limit = rowsMax === undefined ? '' : ` LIMIT ${rowsMax + 1}`
-  const selected = yield* query(`SELECT ${literals} FROM ${dialect.quote(table)}${limit}`)
+  const text = `SELECT ${literals} FROM ${dialect.quote(table)}${limit}`
+  const selected = isLatest ? (yield selectLatest(shard, text)).rows : yield* query(text)
   if (rowsMax !== undefined && selected.length > rowsMax) {
     throw new LimitExceededError(
       `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
@@ -59,11 +84,11 @@ export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<
   }
   const rows = new Map<string, readonly string[]>()
   for (const row of selected) {
-    const parts = fields.map((_, at) => textOf(row[`part_${at}`]))
-    const equal = fields.flatMap(({ name }, at) =>
+    const parts = columns.map((_, at) => textOf(row[`part_${at}`]))
+    const equal = columns.flatMap(({ name }, at) =>
       primaryKey.includes(name) ? [`${dialect.quote(name)} = ${parts[at]}`] : [],
     )
-    rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts)
+    rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts.slice(0, fields.length))
   }
   return { ...shape, rows }
 }
@@ -141,17 +166,17 @@ function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<void>
 export function* writeCopies(
   shard: Shard,
   copies: readonly TableCopy[],
-  inspect?: (present: TableCopy) => void,
+  inspect?: (present: TableCopy, wanted: TableCopy) => Steps<void>,
 ): Steps<void> {
   const changed: ({ wanted: TableCopy } & ReturnType<typeof diffRows>)[] = []
   for (const wanted of copies) {
-    const present = yield* readCopy(shard, wanted.table)
+    const present = yield* readCopy(shard, wanted.table, { isLatest: true })
     if (formatShape(present) !== formatShape(wanted)) {
       throw new ConfigurationError(
         `the broadcast table ${wanted.table} in "${shard.name}" is ${formatShape(present)}; expected ${formatShape(wanted)}`,
       )
     }
-    inspect?.(present)
+    if (inspect) yield* inspect(present, wanted)
     changed.push({ wanted, ...diffRows(shard, present, wanted) })
   }
   // Deletions come last, so that they do not cascade to rows that are about to refer to something else.
@@ -161,7 +186,7 @@ export function* writeCopies(
   if (changes.length === 0) return
   yield* applyInAnyOrder(shard, changes)
   for (const wanted of copies) {
-    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table))) continue
+    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table, { isLatest: true }))) continue
     throw new ConfigurationError(
       `"${shard.name}" changes rows that are copied to the broadcast table ${wanted.table}, as a trigger would; drop that trigger, and set the value in the work`,
     )

@@ -13,19 +13,21 @@ export interface BroadcastState {
   /** The databases that hold copies, with the source. */
   readonly members: readonly string[]
   readonly tables: readonly string[]
+  /** The position in the journal of the last migration that wrote the tables. Every member took part in it. */
+  readonly migration?: number | undefined
 }
 
 const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
-const encodeLists = ({ members, tables }: BroadcastState): string =>
-  JSON.stringify({ members, tables })
+const encodeLists = ({ members, tables, migration }: BroadcastState): string =>
+  JSON.stringify({ members, tables, migration })
 
 export function* readState(shard: Shard, isLocking = false): Steps<BroadcastState | undefined> {
   const lock = isLocking && shard.dialect.name !== 'sqlite' ? ' FOR UPDATE' : ''
   const text = `SELECT version, name, scanned FROM holdfast_shard WHERE scope = ?${lock}`
   const [row] = (yield { ...shard.sql(text, scopeOf(shard)), readsLatest: isLocking }).rows
   if (row === undefined) return undefined
-  const { members, tables } = JSON.parse(String(row.scanned))
-  return { version: Number(row.version), source: String(row.name), members, tables }
+  const { members, tables, migration } = JSON.parse(String(row.scanned))
+  return { version: Number(row.version), source: String(row.name), members, tables, migration }
 }
 
 /**

@@ -37,13 +37,14 @@ export const digestOf = (text: string): string => hash(text).high.toString(16).p
 /** Tells apart sets of shards in one database. */
 export const guardTag = ({ name }: ShardSet): string => digestOf(name)
 
-/** On MySQL the trigger of a broadcast table counts the deleted rows in this variable, once it is set. */
-export const deletedRowsVariable = (set: ShardSet, table: string): string =>
-  `@holdfast_deleted_${guardTag(set)}_${digestOf(table)}`
-
-/** The trigger of a broadcast table counts the rows that get a new primary key in this variable. */
-export const changedKeysVariable = ({ name }: Dialect, set: ShardSet, table: string): string =>
-  `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}changed_keys_${guardTag(set)}_${digestOf(table)}`
+/** The triggers of a broadcast table count rows in these variables. On Postgres they count only changed primary keys. */
+export const counterVariable = (
+  { name }: Dialect,
+  set: ShardSet,
+  table: string,
+  counter: 'inserted' | 'deleted' | 'changed_keys',
+): string =>
+  `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}${counter}_${guardTag(set)}_${digestOf(table)}`
 
 export function readVariable({ name: dialect }: Dialect, name: Variable): string {
   if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`

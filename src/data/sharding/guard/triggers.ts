@@ -11,9 +11,8 @@ import type { Shard, Steps } from '../shard.ts'
 import { reportOf, type Violation } from './errors.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
 import {
-  changedKeysVariable,
+  counterVariable,
   createSqliteVariables,
-  deletedRowsVariable,
   digestOf,
   guardTag,
   readVariable,
@@ -34,7 +33,7 @@ const isActive = ({ set, dialect }: RuleContext): string =>
 
 /** For `../broadcast/row-counters.ts`. It names no column, so that the user can rename or drop any. */
 function countChangedKeyOnPostgres({ set, dialect }: RuleContext, table: string): string {
-  const variable = `'${changedKeysVariable(dialect, set, table)}'`
+  const variable = `'${counterVariable(dialect, set, table, 'changed_keys')}'`
   return `DECLARE differs text; has_changed boolean; BEGIN
     SELECT string_agg(format('($1).%1$I::text COLLATE "C" <> ($2).%1$I::text', attname), ' OR ') INTO differs
       FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = TG_RELID AND contype = 'p';
@@ -121,7 +120,7 @@ function countChangedKeyOnMysql(
   table: string,
   primaryKey: readonly string[],
 ): string {
-  const variable = changedKeysVariable(dialect, set, table)
+  const variable = counterVariable(dialect, set, table, 'changed_keys')
   const differences = primaryKey
     .map(dialect.quote)
     .map((name) => `CAST(NEW.${name} AS BINARY) <> CAST(OLD.${name} AS BINARY)`)
@@ -153,11 +152,16 @@ function mysqlBody(
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
   const check = `IF @holdfast_resharding IS NULL AND ${isActive(context)} THEN ${steps.join('\n')} END IF`
-  if (event === 'INSERT' || context.set.tables.has(table)) return check
+  if (context.set.tables.has(table)) return check
   if (event === 'UPDATE')
     return `BEGIN ${countChangedKeyOnMysql(context, table, primaryKey)}; ${check}; END`
-  const deleted = deletedRowsVariable(context.set, table)
-  return `BEGIN SET ${deleted} = ${deleted} + 1; ${check}; END`
+  const counter = counterVariable(
+    dialect,
+    context.set,
+    table,
+    event === 'INSERT' ? 'inserted' : 'deleted',
+  )
+  return `BEGIN SET ${counter} = ${counter} + 1; ${check}; END`
 }
 
 /**

@@ -1,7 +1,18 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
+
 import { requireSafeCascades, watchChanges } from '../broadcast/cascades.ts'
-import { readCopy, type TableCopy, withSettings, writeCopies } from '../broadcast/rows.ts'
-import { readState, writeState } from '../broadcast/state.ts'
+import { checkDrift } from '../broadcast/drift.ts'
+import { differentCopiesError } from '../broadcast/membership.ts'
+import {
+  hasSameRows,
+  readCopy,
+  selectLatest,
+  type TableCopy,
+  withSettings,
+  writeCopies,
+} from '../broadcast/rows.ts'
+import { type BroadcastState, readState, writeState } from '../broadcast/state.ts'
+import { readPrimaryKey } from '../catalog.ts'
 import type { Dialect } from '../dialects.ts'
 import { runSteps, type Steps } from '../shard.ts'
 import { ask, type ConnectedShard } from './connections.ts'
@@ -29,9 +40,21 @@ async function dryRun<Result>(shard: ConnectedShard, steps: Steps<Result>) {
 
 async function hasRows(shards: readonly ConnectedShard[], table: string): Promise<boolean> {
   const samples = await Promise.all(
-    shards.map((shard) => ask(shard, `SELECT 1 FROM ${shard.dialect.quote(table)} LIMIT 1`)),
+    shards.map((shard) =>
+      shard.run(selectLatest(shard, `SELECT 1 FROM ${shard.dialect.quote(table)} LIMIT 1`)),
+    ),
   )
-  return samples.flat().length > 0
+  return samples.some(({ rows }) => rows.length > 0)
+}
+
+/** On MySQL it also works outside a transaction. */
+async function readTable(
+  shard: ConnectedShard,
+  table: string,
+  rowsMax?: number,
+): Promise<TableCopy> {
+  const steps = readCopy(shard, table, { rowsMax, isLatest: true })
+  return shard.dialect.name === 'mysql' ? shard.read(steps) : (await dryRun(shard, steps)).result
 }
 
 /** An empty table may get its primary key later. */
@@ -43,46 +66,138 @@ async function readFilledTables(
 ): Promise<TableCopy[]> {
   const copies: TableCopy[] = []
   for (const table of tables)
-    if (await hasRows(holders, table))
-      copies.push((await dryRun(source, readCopy(source, table, rowsMax))).result)
+    if (await hasRows(holders, table)) copies.push(await readTable(source, table, rowsMax))
   return copies
 }
 
+const hasPrimaryKey = async (shard: ConnectedShard, table: string): Promise<boolean> =>
+  (await shard.read(readPrimaryKey(shard, table))).length > 0
+
+async function writeToJournal(
+  draft: Draft,
+  target: ConnectedShard,
+  steps: Steps<void>,
+): Promise<void> {
+  for (const text of (await dryRun(target, steps)).writes)
+    await draft.sender(target)({ text, values: [] })
+}
+
+interface Versions {
+  /** After a restore, a database with a newer version stands in for the source. */
+  readonly source: ConnectedShard
+  readonly state: BroadcastState | undefined
+  readonly upToDate: readonly ConnectedShard[]
+}
+
+/** Locks the source first, as `broadcast()` does. */
+async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Versions> {
+  const first = holders[0] as ConnectedShard
+  const known = await first.read(readState(first))
+  const states = new Map<ConnectedShard, BroadcastState | undefined>()
+  for (const shard of new Set([
+    ...holders.filter(({ name }) => name === known?.source),
+    ...holders,
+  ]))
+    states.set(shard, await shard.read(readState(shard, isLocking)))
+  const versionOf = (shard: ConnectedShard): number => states.get(shard)?.version ?? -1
+  const newest = Math.max(...holders.map(versionOf))
+  const upToDate = [...states.keys()].filter((shard) => versionOf(shard) === newest)
+  const [source = first] = upToDate
+  return { source, state: states.get(source), upToDate }
+}
+
+/** Gives every database the next version, so that it ignores the late copy of an earlier broadcast. */
+async function raiseVersion(
+  draft: Draft,
+  source: ConnectedShard,
+  state: BroadcastState,
+): Promise<void> {
+  const next = { ...state, version: state.version + 1, migration: draft.position + 1 }
+  for (const shard of draft.holders) {
+    await shard.run(writeState(shard, next))
+    // A source that repeats its statements from the journal can generate other values, which must be copied again.
+    const { text, values } = writeState(
+      shard,
+      shard === source ? { ...next, version: next.version + 1 } : next,
+    )
+    draft.steps.push({ text, values, only: shard.name })
+  }
+}
+
+/** @param altered the tables that DDL has just changed. */
 export async function writeBroadcast<Result>(
   draft: Draft,
   work: (source: ConnectedShard) => Promise<Result>,
+  altered: readonly string[] = [],
 ): Promise<Result> {
   const { set, holders } = draft
-  const first = holders[0] as ConnectedShard
-  const known = await first.read(readState(first))
-  const source = holders.find(({ name }) => name === known?.source) ?? first
-  // The lock excludes broadcast(), and with the new version any process repairs a copy that differs after a crash.
-  const state = await source.read(readState(source, true))
-  if (state) await source.run(writeState(source, { ...state, version: state.version + 1 }))
-  const existing = (await existingTables(set, source)).filter((table) =>
-    set.broadcast.includes(table),
-  )
+  const { source, state, upToDate } = await readVersions(draft, true)
+  if (state) await raiseVersion(draft, source, state)
   const tables: string[] = []
-  // Until a table is adopted, its rows may be in another database alone.
-  for (const table of existing)
+  for (const table of await existingTables(set, source)) {
+    if (!set.broadcast.includes(table)) continue
+    // The statement that gives it a new primary key repairs it.
+    if (altered.length > 0 && !(await hasPrimaryKey(source, table))) continue
+    // Until a table is adopted, its rows may be in another database alone.
     if (
       state?.tables.includes(table) ||
       (await hasRows([source], table)) ||
       !(await hasRows(holders, table))
     )
       tables.push(table)
+  }
   const before = await readFilledTables(draft, source, tables)
   const listChanges = await source.read(watchChanges(set, source, before))
   const result = await work(source)
   const copies = await readFilledTables(draft, source, tables, set.rowsMax)
   const changes = await source.read(listChanges(copies))
   await source.read(requireSafeCascades(set, source, changes))
+  const inspect = checkDrift(set, source, before, altered)
   function* write(target: ConnectedShard): Steps<void> {
-    yield* writeCopies(target, copies)
+    yield* writeCopies(target, copies, function* (present, wanted) {
+      if (upToDate.includes(target) && present.rows.size > 0)
+        yield* inspect(target, present, wanted)
+    })
     yield* requireSafeCascades(set, target, changes)
   }
   for (const target of holders.filter((shard) => shard !== source))
-    for (const text of (await dryRun(target, write(target))).writes)
-      await draft.sender(target)({ text, values: [] })
+    await writeToJournal(draft, target, write(target))
   return result
+}
+
+export const repairCopies = (draft: Draft, altered?: readonly string[]): Promise<void> =>
+  writeBroadcast(draft, async () => {}, altered)
+
+/**
+ * Compares the tables that no start has adopted yet, as the start does.
+ * @returns those that some database has only empty. @throws {ConfigurationError}
+ */
+export async function compareNewTables({ set, map, holders }: Draft): Promise<TableCopy[]> {
+  const partial: TableCopy[] = []
+  for (const table of set.broadcast) {
+    if (map?.tables.some(([name]) => name === table)) continue
+    if ((await Promise.all(holders.map((shard) => hasPrimaryKey(shard, table)))).includes(false))
+      continue
+    const copies = await Promise.all(holders.map((shard) => readTable(shard, table)))
+    const [first, ...others] = copies.filter(({ rows }) => rows.size > 0)
+    if (first === undefined) continue
+    if (others.some((other) => !hasSameRows(first, other)))
+      throw differentCopiesError(
+        table,
+        holders.map(({ name }) => name),
+      )
+    if (others.length + 1 < holders.length) partial.push(first)
+  }
+  return partial
+}
+
+/** A migration can run before a started process has filled new copies, or has completed those of an interrupted broadcast. */
+export async function completeCopies(draft: Draft): Promise<void> {
+  const { holders } = draft
+  if ((await readVersions(draft, false)).upToDate.length < holders.length) await repairCopies(draft)
+  if (draft.hasComparedNewTables) return
+  const partial = await compareNewTables(draft)
+  draft.hasComparedNewTables = partial.length === 0
+  for (const target of partial.length > 0 ? holders : [])
+    await writeToJournal(draft, target, writeCopies(target, partial))
 }

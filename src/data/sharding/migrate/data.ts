@@ -6,6 +6,7 @@
 import { ConfigurationError } from '../../../errors.ts'
 import { sqlClients } from '../../sql/pool/clients.ts'
 import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
@@ -18,8 +19,8 @@ import { executeStatement } from '../routing/execute.ts'
 import type { Shard } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 import { bucketsAt, type ShardSet } from '../shard-map.ts'
-import { writeBroadcast } from './broadcast.ts'
-import { engineOf } from './connections.ts'
+import { completeCopies, writeBroadcast } from './broadcast.ts'
+import { type ConnectedShard, engineOf } from './connections.ts'
 import { type Draft, requireDefaultDatabase } from './draft.ts'
 
 type Statement = ParsedStatement<Query | Write>
@@ -61,14 +62,34 @@ async function readRouter(draft: Draft): Promise<Router> {
   return { ...router, refreshTables: () => undefined }
 }
 
-function createAccess(draft: Draft, router: Router): ShardAccess {
+const lastValueCalls = ['currval', 'lastval', 'last_insert_id']
+
+/** Sends the parts of one statement, unless it needs a generated id that their database does not know. */
+function statementSender(draft: Draft, { tree }: Statement): Draft['sender'] {
+  const needsLastValue = descendants(tree).some(
+    (node) => node.kind === 'call' && lastValueCalls.includes(node.name),
+  )
+  const { lastInsertedIn: previous = new Set([draft.home]) } = draft
+  const reached = new Set<ConnectedShard>()
+  return (shard) => async (request) => {
+    if (needsLastValue && (previous.size > 1 || !previous.has(shard)))
+      throw unsupportedSql(
+        `The last generated id is not known in "${shard.name}"`,
+        'Select the id with a subquery, or insert the row with a constant id',
+      )
+    if (tree.kind === 'insert') draft.lastInsertedIn = reached.add(shard)
+    return draft.sender(shard)(request)
+  }
+}
+
+function createAccess(draft: Draft, router: Router, sender: Draft['sender']): ShardAccess {
   const { set, home, holders, owners } = draft
   const owned: Bucket = { state: 'owned', peer: '', moveId: '' }
   const groupsOf = (keys: readonly CanonicalKey[]) =>
     holders
       .map((shard) => ({
         shard,
-        send: draft.sender(shard),
+        send: sender(shard),
         keys: keys.filter((key) => owners[router.bucketOf(key)] === shard.name),
       }))
       .filter((group) => group.keys.length > 0)
@@ -104,10 +125,10 @@ function createAccess(draft: Draft, router: Router): ShardAccess {
     readPrimary: read,
     write: (keys, work) => work(groupsOf(keys)),
     writeOne: (key, request) => (groupsOf([key])[0] as { send: Send }).send(request),
-    broadcast: (request) => writeBroadcast(draft, (source) => draft.sender(source)(request)),
+    broadcast: (request) => writeBroadcast(draft, (source) => sender(source)(request)),
     unsharded(request, isWrite) {
       if (isWrite) requireDefaultDatabase(set)
-      return isWrite ? draft.sender(home)(request) : home.send(request)
+      return isWrite ? sender(home)(request) : home.send(request)
     },
     tableless: home.send,
   }
@@ -141,7 +162,7 @@ function perTableRequests(
     userFunctions.has(call) || (call === 'nextval' && set.guard !== false)
   const isLocal = (node: (typeof nodes)[number]) =>
     node.kind === 'table'
-      ? node === table || set.broadcast.includes(node.name.name)
+      ? node === table || (set.broadcast.includes(node.name.name) && node.alias?.name !== name)
       : node.kind !== 'variable' && !(node.kind === 'call' && isShared(node.name))
   if (!shardKey || assigned.some((column) => keys.includes(column)) || !nodes.every(isLocal))
     return undefined
@@ -170,14 +191,16 @@ export async function executeData(
   draft.requireNoResharding()
   const { set, home } = draft
   draft.router ??= await readRouter(draft)
-  const access = createAccess(draft, draft.router)
+  const named = descendants(statement.tree).flatMap((node) =>
+    node.kind === 'table' ? node.name.name : [],
+  )
+  if (named.some((table) => set.broadcast.includes(table))) await completeCopies(draft)
+  const sender = statementSender(draft, statement)
+  const access = createAccess(draft, draft.router, sender)
   // It waits for all databases, because the next statement needs their connections.
   const { userFunctions } = await access.read('all', catalogOf(draft.router).get)
   const requests = perTableRequests(draft, statement, request, userFunctions)
   if (requests === undefined) {
-    const named = descendants(statement.tree).flatMap((node) =>
-      node.kind === 'table' ? node.name.name : [],
-    )
     for (const [table, keys] of set.logicalTables)
       if (named.includes(table))
         await home.read(
@@ -187,6 +210,6 @@ export async function executeData(
   }
   const results = []
   for (const shard of draft.holders)
-    for (const part of requests) results.push(await draft.sender(shard)(part))
+    for (const part of requests) results.push(await sender(shard)(part))
   return access.client.combine(results)
 }

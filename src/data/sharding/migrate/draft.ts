@@ -35,6 +35,10 @@ export interface Draft extends Layout, JournalState {
   readonly steps: Step[]
   /** For the schema as it is now. */
   router?: Router | undefined
+  /** The databases of the last INSERT, where `currval()` and `LAST_INSERT_ID()` have their values. */
+  lastInsertedIn?: ReadonlySet<ConnectedShard>
+  /** Whether the copies of the broadcast tables that no start has adopted are known to be equal. */
+  hasComparedNewTables?: boolean
   /** Sends and collects writes. */
   sender(shard: ConnectedShard): Send
 }

@@ -8,7 +8,7 @@
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
-import type { Shard } from '../shard.ts'
+import type { Shard, Steps } from '../shard.ts'
 
 /** A physical statement. */
 export interface Step {
@@ -86,6 +86,13 @@ export async function readRecord<Key extends keyof Records>(
     text += textOf(row.scanned)
   }
   return JSON.parse(text, reviver)
+}
+
+/** Returns the last change that this database has, from inside a transaction. */
+export function* readPosition(shard: Shard): Steps<number> {
+  const text = 'SELECT scanned FROM holdfast_shard WHERE scope = ?'
+  const [row] = (yield shard.sql(text, scopeOf(shard, 'head', 0))).rows
+  return row === undefined ? 0 : (JSON.parse(textOf(row.scanned)) as Head).position
 }
 
 export async function findRecord<Key extends keyof Records>(

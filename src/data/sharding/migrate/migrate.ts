@@ -2,6 +2,7 @@
  * Runs a text of SQL as a series of changes. A change is one transaction in each database, or one statement that cannot run in a
  * transaction. The journal has each change before it takes effect anywhere, so any process can complete it.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
@@ -9,9 +10,10 @@ import { applySettings, noSettings, type Settings } from '../../sql/pool/setting
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadLexer, parseStatement } from '../../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
-import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
+import type { ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
 import { installGuardIn, warnUnguarded } from '../guard/install.ts'
 import { findMap, getShard, type ShardSet } from '../shard-map.ts'
+import { repairCopies } from './broadcast.ts'
 import {
   ask,
   type ConnectedShard,
@@ -35,12 +37,11 @@ import {
   unfinishedError,
 } from './recovery.ts'
 import {
+  alteredCopies,
   applyInTransaction,
   applyStepByStep,
   expand,
   isTransactional,
-  mayChangeCopies,
-  repairCopies,
 } from './statements.ts'
 import type { ShardMigrationOptions } from './types.ts'
 
@@ -49,10 +50,21 @@ interface Statement {
   readonly parsed: ParsedStatement
 }
 
-/** The statements of one change. Without any, it repairs the copies of broadcast tables. */
+/** The statements of one change. */
 interface Part {
   readonly isAtomic: boolean
   readonly statements: Statement[]
+  /** Broadcast tables that the previous part has altered, and whose copies this one repairs. */
+  readonly altered?: readonly string[]
+}
+
+/** Each database evaluates a SET by itself. */
+function requireSameValue({ names }: Setting, { tokens }: TokenizedStatement): void {
+  if (names.some((name) => /^@[^@]/.test(name)) && tokens.some(({ key }) => key === '('))
+    throw unsupportedSql(
+      'A variable that is set by a function or a query could differ between the databases',
+      'Use a subquery in its place, or a constant',
+    )
 }
 
 async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
@@ -61,6 +73,7 @@ async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   for (const source of (await loadLexer(engineOf(set))).tokenize(text)) {
     const parsed = parseStatement(source, engineOf(set))
     const { tree } = parsed
+    if (tree.kind === 'setting') requireSameValue(tree, source)
     if (tree.kind === 'transaction' && tree.action === 'begin') continue
     if (tree.kind === 'transaction' && tree.action === 'commit') open = undefined
     else if (['transaction', 'show', 'other'].includes(tree.kind))
@@ -71,7 +84,8 @@ async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
     else if (tree.kind === 'ddl' && !isTransactional(set, source)) {
       open = undefined
       parts.push({ isAtomic: false, statements: [{ source, parsed }] })
-      if (mayChangeCopies(set, source)) parts.push({ isAtomic: true, statements: [] })
+      const altered = alteredCopies(set, source)
+      if (altered.length > 0) parts.push({ isAtomic: true, statements: [], altered })
     } else {
       open ??= { isAtomic: true, statements: [] }
       if (open.statements.push({ source, parsed }) === 1) parts.push(open)
@@ -82,11 +96,11 @@ async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
 
 async function applyPart(
   draft: Draft,
-  { isAtomic, statements }: Part,
+  { isAtomic, statements, altered }: Part,
   file: Change['file'],
 ): Promise<Change> {
   if (!isAtomic) return applyStepByStep(draft, (statements[0] as Statement).source, file)
-  if (statements.length === 0) await repairCopies(draft)
+  if (altered) await repairCopies(draft, altered)
   for (const { source, parsed } of statements) {
     if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)
     else if (parsed.tree.kind === 'setting')

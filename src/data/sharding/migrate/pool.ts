@@ -2,6 +2,7 @@
  * Migrations through the pool. At its first DDL for shards, a transaction on Postgres takes the locks of all databases and
  * becomes one change of the journal, so the runner's ROLLBACK undoes it everywhere.
  */
+
 import { StoreBusyError } from '../../../errors.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
@@ -15,6 +16,7 @@ import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import { migratingNodes } from '../shard-map.ts'
+import { repairCopies } from './broadcast.ts'
 import {
   connectedShard,
   lockAll,
@@ -33,7 +35,7 @@ import {
   readJournal,
   recover,
 } from './recovery.ts'
-import { applyInTransaction, expand, isTransactional, repairCopies } from './statements.ts'
+import { applyInTransaction, expand, isTransactional } from './statements.ts'
 
 const connected = (local: LocalTransaction) =>
   connectedShard(local.shard, (work) => local.use(work))
@@ -44,6 +46,7 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   const { context, progress, session } = transaction
   const { set } = context
   requireWritable(transaction)
+  await progress.broadcast?.verify()
   // As in `exclusively`. The databases that the transaction has used already keep their level.
   if (context.engine === 'mysql' && !transaction.characteristics.isolation)
     transaction.characteristics = { ...transaction.characteristics, isolation: 'read committed' }

@@ -5,7 +5,7 @@ import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts
 import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
-import { writeBroadcast } from './broadcast.ts'
+import { compareNewTables, completeCopies, repairCopies } from './broadcast.ts'
 import { engineOf } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
@@ -24,13 +24,19 @@ const hasKeyword = ({ tokens }: TokenizedStatement, keyword: string) =>
 export const isTransactional = (set: ShardSet, ddl: TokenizedStatement): boolean =>
   engineOf(set) === 'postgres' && !hasKeyword(ddl, 'concurrently')
 
-/** A new column's default, such as now(), can give each copy of a broadcast table other values. */
-export const mayChangeCopies = (set: ShardSet, ddl: TokenizedStatement): boolean =>
-  ddl.tokens[0]?.key === 'alter' &&
-  hasKeyword(ddl, 'add') &&
-  ddl.tokens.slice(2, 8).some(({ value }) => set.broadcast.includes(value))
-
-export const repairCopies = (draft: Draft): Promise<void> => writeBroadcast(draft, async () => {})
+/** The broadcast tables whose rows it may change. A default such as now(), or USING, can give each copy other values. */
+export function alteredCopies(set: ShardSet, ddl: TokenizedStatement): string[] {
+  const { tokens } = ddl
+  const verb = tokens[0]?.key
+  const names = tokens.map(({ value }) => value)
+  if (verb === 'do') {
+    const words = names.join(' ').toLowerCase().split(/\W+/)
+    return set.broadcast.filter((table) => words.includes(table.toLowerCase()))
+  }
+  if (verb === 'truncate') return set.broadcast.filter((table) => names.includes(table))
+  const computes = verb === 'alter' && (hasKeyword(ddl, 'add') || hasKeyword(ddl, 'using'))
+  return set.broadcast.filter((table) => computes && names.slice(2, 8).includes(table))
+}
 
 /** @param shard whose catalog resolves the names. */
 export async function expand(
@@ -57,10 +63,14 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
     !sql.at('drop', 'index')
   )
     requireDefaultDatabase(set)
-  checkKeyColumns(draft, ddl, expanded)
-  await checkExistingRows(draft, ddl, expanded)
-  return expanded.map(({ on, ...step }) => ({
-    ...step,
+  for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }]) {
+    checkKeyColumns(draft, statement.ddl, statement.expanded)
+    await checkExistingRows(draft, statement.ddl, statement.expanded)
+  }
+  return expanded.map(({ on, text, table, index }) => ({
+    text,
+    table,
+    index,
     only: on === 'default' ? home.name : undefined,
     except: on === 'others' ? home.name : undefined,
   }))
@@ -85,6 +95,8 @@ async function repeatingColumns(
 export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
   const planned = await plan(draft, ddl)
   const repeating = await repeatingColumns(draft, ddl)
+  const altered = alteredCopies(draft.set, ddl)
+  if (altered.length > 0) await completeCopies(draft)
   draft.router = undefined
   for (const shard of draft.members) {
     const steps = stepsFor(planned, shard)
@@ -100,7 +112,7 @@ export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement):
       'Leave the sequences as they are, or give each its own START WITH and RESTART through each()',
     )
   draft.steps.push(...planned)
-  if (mayChangeCopies(draft.set, ddl)) await repairCopies(draft)
+  if (altered.length > 0) await repairCopies(draft, altered)
 }
 
 /** For DDL that commits by itself. If the first physical statement is rejected, nothing is left to continue. */
@@ -111,6 +123,7 @@ export async function applyStepByStep(
 ): Promise<Change> {
   const { set, home, steps } = draft
   steps.push(...(await plan(draft, ddl)))
+  if (engineOf(set) === 'mysql' && alteredCopies(set, ddl).length > 0) await compareNewTables(draft)
   let isUndone = false
   try {
     const change = await recordPending(draft, false, file)

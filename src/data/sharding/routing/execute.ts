@@ -102,6 +102,7 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
   if (other === undefined) {
     const wasSharded = await requireNotSharded(call)
+    requireCurrentCopies(call)
     await requireLocalEffects(call)
     const writes = isWrite || plan.targets.size > 0
     return access
@@ -123,6 +124,16 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     `The statement combines the ${other.kind} table ${other.table} with ${name ?? `a table in ${plan.functions[0]}()`}, which is in only one database`,
     `${separately}, or list that table in "tables" or "broadcast"`,
   )
+}
+
+function requireCurrentCopies({ access: { router }, plan }: RoutedCall): void {
+  const { defaultDatabase } = router.set
+  const copied = plan.sources.find(({ kind }) => kind === 'broadcast')
+  if (copied && defaultDatabase !== undefined && !router.isStoredOwner(defaultDatabase))
+    throw unsupportedSql(
+      `The statement needs the default database, which has no buckets and so no current copy of ${copied.table}`,
+      `${separately}, or move a bucket to "${defaultDatabase}"`,
+    )
 }
 
 const unlistedRefusal = (table: string): Error =>

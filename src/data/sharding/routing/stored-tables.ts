@@ -9,7 +9,9 @@ import { findMap, mapLeaseMs, type ShardMap, type ShardSet } from '../shard-map.
 export interface StoredTables {
   /** The physical tables, if the map has this table as a sharded one, or is getting it. */
   storedTables(table: string): readonly string[]
-  /** Renews the lease of `storedTables`. While the map cannot be read, the last one stays in use. */
+  /** Whether the map gives this database buckets, and with them the changes of broadcast tables. */
+  isStoredOwner(database: string): boolean
+  /** Renews the lease of both. While the map cannot be read, the last one stays in use. */
   refreshTables(): Promise<void> | undefined
 }
 
@@ -43,6 +45,7 @@ export function watchTables(set: ShardSet, first: ShardMap): StoredTables {
         ...map.tables.flatMap(([table, keys]) => (table === name && keys.length > 0 ? table : [])),
         ...(map.pendingTables?.filter((table) => table === name) ?? []),
       ],
+    isStoredOwner: (database) => map.owners.includes(database),
     refreshTables() {
       const ageMs = clock.monotonicMs() - readAtMs
       if (ageMs >= mapLeaseMs / 2) reading ??= settledWithin(timers, mapLeaseMs, read())

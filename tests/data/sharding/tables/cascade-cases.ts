@@ -40,7 +40,7 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     const used = Array.from({ length: 12 }, (_, at) => at + 1)
     await change(
       'INSERT INTO regions VALUES (1)',
-      'INSERT INTO rates VALUES (1)',
+      'INSERT INTO rates (id) VALUES (1)',
       `INSERT INTO plans VALUES ${[...used, 20, 21].map((id) => `(${id}, ${id}, 0, 1)`)}`,
     )
     for (const id of used)
@@ -129,6 +129,28 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     await change('INSERT INTO plans VALUES (20, 99, 5, 1)')
     await change('UPDATE rates SET id = 2', 'INSERT INTO rates VALUES (1)')
   })
+
+  it('SH-4: refuses to insert a row again that a cascade has deleted', async () => {
+    const { refused } = await openSeats(deleting)
+    await refused(
+      /the same row of plans/,
+      'DELETE FROM regions',
+      'INSERT INTO plans VALUES (1, 1, 0, NULL)',
+    )
+  })
+
+  it.runIf(['postgres', 'mysql'].includes(engine))(
+    'SH-4: copies rows whose primary key is partly generated',
+    async () => {
+      const { change, b } = await openSeats(deleting, true, [
+        ...broadcastTables.slice(0, 2),
+        'CREATE TABLE rates (id INT, cents INT DEFAULT 0, tier INT GENERATED ALWAYS AS (cents + 1) STORED, PRIMARY KEY (id, tier))',
+      ])
+      await change('INSERT INTO rates (id, cents) VALUES (1, 1), (1, 2)')
+      await change('DELETE FROM rates WHERE cents = 1')
+      expect(await b.ask('SELECT tier FROM rates ORDER BY 1')).toEqual([{ tier: 1 }, { tier: 3 }])
+    },
+  )
 
   it('SH-4: updates a broadcast table whose primary key has been renamed', async () => {
     const { change, a, b } = await openSeats(deleting)

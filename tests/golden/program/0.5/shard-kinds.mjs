@@ -88,6 +88,44 @@ export const kinds = {
       }
     },
   },
+  'interrupted migrations of broadcast tables': {
+    ...onSqlServer,
+    expected: { before: 'not-applied', copied: [1, 2, 3] },
+    async define(context) {
+      const accounts = shards(context.newNode({ namespace: 'seeding' }), 'accounts', {
+        databases: await openDatabases(context, ['app_east', 'app_west']),
+        placement: byHash({ buckets: 4 }),
+        tables,
+        broadcast: ['tariff'],
+      })
+      const migrate = () => accounts.migrate('INSERT INTO tariff VALUES (2)', { id: '002' })
+      const insert = (id) =>
+        accounts.broadcast((tx) => tx.query(`INSERT INTO tariff VALUES (${id})`))
+      if (context.mode === 'write')
+        await accounts.migrate(`${createTable}; CREATE TABLE tariff (id INT PRIMARY KEY)`, {
+          id: '001',
+        })
+      return {
+        // Only the source commits the change.
+        async write() {
+          await insert(1)
+          const writers = new Set()
+          let commits = 0
+          interrupt(context, (text, client) => {
+            if (/^INSERT INTO .?tariff/i.test(text)) writers.add(client)
+            return /^COMMIT/i.test(text) && writers.delete(client) && ++commits > 1
+          })
+          await Promise.race([migrate(), until(() => commits > 1)])
+        },
+        async read() {
+          const before = await insert(3).catch(({ outcome }) => outcome)
+          await migrate()
+          await insert(3)
+          return { before, copied: await idsIn(context, 'app_west', 'tariff') }
+        },
+      }
+    },
+  },
   // A process that lacks the new table must not write it in the default database.
   'a table that is being added to shards': {
     ...onSqlServer,

@@ -1,7 +1,7 @@
 /** What the expansion of DDL knows about tables, and what it produces. */
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
-import { isName, type TokenCursor } from '../../../sql/syntax/tokens.ts'
+import { isName, type TokenCursor, type TokenizedStatement } from '../../../sql/syntax/tokens.ts'
 import type { Edit, Identifier, Span } from '../../../sql/syntax/tree.ts'
 import type { Definition } from '../../definition.ts'
 import type { Dialect } from '../../dialects.ts'
@@ -29,6 +29,13 @@ export interface PhysicalDdl {
   readonly table?: string | undefined
   /** The index that it builds. */
   readonly index?: string | undefined
+  /** The statements inside a DO block. */
+  readonly inner?: readonly ExpandedDdl[]
+}
+
+export interface ExpandedDdl {
+  readonly ddl: TokenizedStatement
+  readonly expanded: readonly PhysicalDdl[]
 }
 
 export interface NamedTable extends Span {

@@ -3,7 +3,7 @@ import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Lexer } from '../../../sql/syntax/tokens.ts'
 import { isName, keywords, type Token, TokenCursor } from '../../../sql/syntax/tokens.ts'
 import type { Span } from '../../../sql/syntax/tree.ts'
-import { type DdlContext, edited, type PhysicalDdl } from './context.ts'
+import { type DdlContext, type ExpandedDdl, edited, type PhysicalDdl } from './context.ts'
 import { expandDdl } from './expand.ts'
 
 const verbs = keywords('create alter drop truncate comment grant revoke')
@@ -30,26 +30,24 @@ export function expandDoBlock(
   outer.take('language', 'plpgsql')
   if (type !== 'string' || !outer.isDone) outer.fail()
   const body = new TokenCursor({ text, tokens: lexer.scan(text) }, 'postgres')
-  const inner: (Span & { expanded: PhysicalDdl[] })[] = []
+  const inner: (Span & ExpandedDdl)[] = []
   while (!body.isDone) {
     const { start, position } = body
     if (verbs.has(body.peek().key) && beforeStatement.has(body.peek(-1).key)) {
       while (!body.at(';')) body.skip()
-      const statement = new TokenCursor(
-        { text, tokens: body.tokens.slice(position, body.position) },
-        'postgres',
-      )
-      inner.push({ start, end: body.end, expanded: expandDdl(context, statement) })
+      const ddl = { text, tokens: body.tokens.slice(position, body.position) }
+      const expanded = expandDdl(context, new TokenCursor(ddl, 'postgres'))
+      inner.push({ start, end: body.end, ddl, expanded })
     } else requireControlFlow(context, body.next())
   }
   const blockFor = (on: PhysicalDdl['on']) => {
-    const edits = inner.map(({ expanded, ...span }) => {
+    const edits = inner.map(({ expanded, start, end }) => {
       const texts = expanded
         .filter((ddl) => ddl.on === on || ddl.on === 'all')
         .map((ddl) => ddl.text)
-      return { ...span, text: texts.join('; ') || 'NULL' }
+      return { start, end, text: texts.join('; ') || 'NULL' }
     })
-    return { on, text: `DO E'${edited(body, edits).replace(/['\\]/g, '$&$&')}'` }
+    return { on, inner, text: `DO E'${edited(body, edits).replace(/['\\]/g, '$&$&')}'` }
   }
   const places = inner.flatMap(({ expanded }) => expanded.map(({ on }) => on))
   if (places.every((on) => on === 'default')) return [blockFor('default')]

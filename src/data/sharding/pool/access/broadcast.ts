@@ -3,7 +3,7 @@
  * and they get them after it.
  */
 import { beginAtSource } from '../../broadcast/broadcast.ts'
-import { findSource, hopsMax, unstableSourceError } from '../../broadcast/replication.ts'
+import { findSourceForWrite, hopsMax, unstableSourceError } from '../../broadcast/replication.ts'
 import { guardSettings } from '../../guard/settings.ts'
 import { notAShardError } from '../../ownership.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
@@ -15,7 +15,7 @@ export async function broadcastLocal(transaction: PoolTransaction): Promise<Loca
   if (progress.broadcast) return progress.broadcast.local
   await transaction.bind([broadcastTables])
   for (let hop = 0; hop < hopsMax; hop++) {
-    const source = (await findSource(set))?.shard
+    const source = await findSourceForWrite(set)
     if (source === undefined) throw notAShardError(context.home)
     const isNew = !transaction.locals.has(source)
     const local = await transaction.localOf(source)

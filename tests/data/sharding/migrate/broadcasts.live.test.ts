@@ -1,0 +1,200 @@
+/** Migrations beside broadcasts, their copies, and interruptions of either. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { range, rowsOf, startServer } from '../pool/fixture.ts'
+import { emptyShop, intercepted, schema } from './empty-shop.ts'
+
+/** All eight users have product 1 as their favorite, and are deleted with it. */
+async function openFavorites(engine, url, isStarted = true) {
+  const opened = await emptyShop(engine, url)
+  const { shop, node, real, open } = opened
+  await shop.migrate(`${schema}; DELETE FROM orders;
+    ALTER TABLE users ADD favorite int DEFAULT 1, ADD FOREIGN KEY (favorite) REFERENCES products (id) ON DELETE CASCADE`)
+  // Without a started node, nothing completes copies in the background.
+  if (isStarted) await node.start().then(() => node.stop())
+  const ids = async (name, table) =>
+    (await rowsOf(real[name], `SELECT id FROM ${table} ORDER BY id`)).map(({ id }) => id)
+  async function expectRows(products, users = range(8)) {
+    expect([await ids('a', 'products'), await ids('b', 'products')]).toEqual([products, products])
+    expect([...(await ids('a', 'users')), ...(await ids('b', 'users'))].sort()).toEqual(users)
+  }
+  /** A process that runs `interrupt` before its first statement in "b" after "a" has committed a write of products. */
+  function interrupted(interrupt = () => Promise.reject(new Error('connection reset'))) {
+    let phase = 'idle'
+    const around = async (name, text, send) => {
+      if (name === 'a' && /^\s*(INSERT INTO|DELETE FROM) .?products/.test(text)) phase = 'written'
+      if (name === 'a' && phase === 'written' && /^COMMIT/.test(text)) phase = 'committed'
+      if (name === 'b' && phase === 'committed') {
+        phase = 'idle'
+        await interrupt()
+      }
+      return send()
+    }
+    return open(['a', 'b'], intercepted(around)).shop
+  }
+  return { ...opened, ...open(), expectRows, interrupted }
+}
+
+const unknown = { outcome: 'unknown' }
+const addProduct = (id) => `INSERT INTO products (id) VALUES (${id})`
+const replacement = `${addProduct(3)}; UPDATE users SET favorite = 3; DELETE FROM products WHERE id = 1`
+
+function interruptionCases(open) {
+  it('copies nothing into a database that lacks an interrupted migration', async () => {
+    const { shop, interrupted, expectRows } = await open()
+    await expect(interrupted().migrate(replacement, { id: 'x' })).rejects.toMatchObject(unknown)
+    await expect(shop.broadcast((tx) => tx.query(addProduct(4)))).rejects.toMatchObject({
+      outcome: 'not-applied',
+      message: expect.stringContaining('"b" lacks an interrupted migration'),
+    })
+    await shop.migrate(replacement, { id: 'x' })
+    await shop.pool().query(addProduct(4))
+    await expectRows([2, 3, 4])
+  })
+
+  it('ignores the copy of a broadcast that arrives after a migration', async () => {
+    const { shop, interrupted, expectRows } = await open()
+    await interrupted(() => shop.migrate(replacement))
+      .pool()
+      .query(addProduct(4))
+    await expectRows([2, 3, 4])
+  })
+
+  it('completes an interrupted copy before the next migration or broadcast', async () => {
+    const { shop, interrupted, expectRows } = await open()
+    const pool = interrupted().pool()
+    await expect(pool.query(addProduct(3))).rejects.toMatchObject(unknown)
+    await shop.migrate('UPDATE users SET favorite = (SELECT max(id) FROM products)')
+    await expect(pool.query('DELETE FROM products WHERE id = 3')).rejects.toMatchObject(unknown)
+    await shop.pool().query(addProduct(3))
+    await expectRows([1, 2, 3], [])
+  })
+
+  it('takes the newest copy after the source was restored', async () => {
+    const { shop, real, expectRows } = await open()
+    await shop.pool().query(addProduct(3))
+    await real.a.query('DELETE FROM products WHERE id = 3')
+    await real.a.query(
+      "UPDATE holdfast_shard SET version = version - 1 WHERE scope LIKE '% broadcast'",
+    )
+    await shop.migrate(addProduct(4))
+    await expectRows([1, 2, 3, 4])
+  })
+}
+
+function copyCases(engine, open) {
+  const isPostgres = engine === 'postgres'
+  async function connect(pool) {
+    const connection = await (isPostgres ? pool.connect() : pool.getConnection())
+    onTestFinished(() => connection.release())
+    return connection
+  }
+
+  it('does not copy the old snapshot of a transaction', async () => {
+    const { shop, expectRows } = await open()
+    const runner = await connect(shop.pool({ forMigrations: true }))
+    for (const text of ['BEGIN', 'SELECT * FROM notes']) await runner.query(text)
+    await shop.pool().query(addProduct(3))
+    for (const text of [addProduct(4), 'COMMIT']) await runner.query(text)
+    await expectRows([1, 2, 3, 4])
+  })
+
+  it('does not undo a write in one database by deleting sharded rows', async () => {
+    const { shop, real, expectRows } = await open()
+    await real.b.query(addProduct(3))
+    await real.b.query('UPDATE users SET favorite = 3')
+    await expect(shop.migrate(addProduct(4))).rejects.toThrow(/would cascade to users/)
+    await expect(shop.pool().query(addProduct(4))).rejects.toThrow(/would cascade to users/)
+    await shop.pool().query(addProduct(3))
+    await expectRows([1, 2, 3])
+  })
+
+  it('compares and fills the copies before the first start', async () => {
+    const { shop, real, expectRows } = await open(false)
+    await shop.migrate('UPDATE users SET favorite = NULL')
+    await real.b.query(addProduct(3))
+    await expect(shop.migrate('ALTER TABLE products ADD n int')).rejects.toThrow(/different rows/)
+    await real.a.query('DELETE FROM products')
+    await shop.migrate('DELETE FROM products WHERE id = 2')
+    await expectRows([1, 3])
+  })
+
+  it('refuses a deletion while only the source has foreign keys switched off', async () => {
+    const { shop, expectRows } = await open()
+    const connection = await connect(shop.pool())
+    await connection.query(
+      `SET ${isPostgres ? 'session_replication_role = replica' : 'foreign_key_checks = 0'}`,
+    )
+    await expect(connection.query('DELETE FROM products')).rejects.toThrow(/switched off/)
+    await expectRows([1, 2])
+  })
+
+  it('refuses a generated id in a database that did not generate it', async () => {
+    const { shop, expectRows } = await open()
+    const id = isPostgres ? 'lastval()' : 'LAST_INSERT_ID()'
+    if (isPostgres) await shop.migrate('ALTER TABLE products ADD n serial')
+    else await expect(shop.migrate(`SET @id = ${id}`)).rejects.toThrow(/could differ/)
+    await expect(shop.migrate(`${addProduct(3)}; UPDATE users SET email = ${id}`)).rejects.toThrow(
+      /not known in "b"/,
+    )
+    await expectRows([1, 2])
+  })
+
+  it('uses no outdated copy in a default database without buckets', async () => {
+    const { node, shop } = await open()
+    await node.start()
+    await shop.migrate(
+      'CREATE TABLE offers (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES products (id))',
+    )
+    const drain = () => shop.resharding.run({ databases: ['b'] })
+    expect(await drain()).toMatchObject({
+      reason: expect.stringContaining('leave a bucket in "a"'),
+    })
+    await shop.migrate('DROP TABLE offers')
+    expect(await drain()).toMatchObject({ status: 'committed' })
+    const join = () => shop.pool().query('SELECT * FROM notes, products')
+    await expect.poll(() => join().then(String, String)).toMatch(/no current copy/)
+  })
+
+  it('keeps an alias that has the name of the updated table', async () => {
+    const { shop } = await open()
+    await shop.migrate(`INSERT INTO orders VALUES (7, 1, 1);
+      UPDATE orders SET cents = (SELECT orders.id FROM products orders WHERE id = 2)`)
+    expect(await rowsOf(shop.pool(), 'SELECT cents FROM orders')).toEqual([{ cents: 2 }])
+  })
+
+  it.runIf(isPostgres)('checks a broadcast that DDL follows in its transaction', async () => {
+    const { shop, real, expectRows } = await open()
+    await real.a.query('UPDATE users SET favorite = 2')
+    const text = 'UPDATE products SET id = 3 WHERE id = 1; CREATE INDEX ON products (made)'
+    await expect(shop.pool().query(text)).rejects.toThrow(/primary keys of products/)
+    await expectRows([1, 2])
+  })
+
+  it.runIf(isPostgres)('leaves equal copies after DDL that computes values', async () => {
+    const { shop, real } = await open()
+    const read = (name) => rowsOf(real[name], 'SELECT * FROM products ORDER BY id')
+    for (const text of [
+      'DO $$ BEGIN ALTER TABLE products ADD token float DEFAULT random(); END $$',
+      'ALTER TABLE products ALTER made DROP DEFAULT, ALTER made TYPE uuid USING gen_random_uuid()',
+      `ALTER TABLE products DROP CONSTRAINT products_pkey CASCADE; ALTER TABLE products ADD rank float DEFAULT random();
+        ALTER TABLE products ADD PRIMARY KEY (id)`,
+    ]) {
+      await shop.migrate(text)
+      expect(await read('b'), text).toEqual(await read('a'))
+    }
+  })
+}
+
+for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
+  engineSuiteWith(describe)(engine, `broadcast tables in migrations on ${engine}`, () => {
+    let server: Awaited<ReturnType<typeof startServer>>
+    beforeAll(async () => {
+      server = await startServer(engine)
+    })
+    afterAll(() => server?.stop())
+    const open = (isStarted?: boolean) => openFavorites(engine, server.url, isStarted)
+    interruptionCases(open)
+    copyCases(engine, open)
+  })
+}
