@@ -141,8 +141,9 @@ export const isTimeout = (error: unknown): boolean =>
     /^no answer within|^Request.* timed out/.test(message),
   )
 
+/** Without INVALID_REPLICATION_FACTOR: topics get the cluster's default, so it means that too few brokers are up. */
 const refusals =
-  /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG|REPLICATION)/
+  /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG)/
 
 /** @param partitionsWritten With several partitions, an error for one says nothing about the others. */
 export function kafkaError(cause: unknown, partitionsWritten: number, access?: TopicAccess): Error {

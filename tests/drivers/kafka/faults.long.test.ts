@@ -141,7 +141,8 @@ engineSuite('kafka', 'one Kafka', () => {
       const impatient = driverAt([server.url], undefined, { retryForMs: 0 })
       const [logs, log] = [await nodeOn({ logs: impatient }).port('logs'), `paused-${client}`]
       const append = () => logs.append(log, { id: 'a', body: '' })
-      await append()
+      // The controller may still fence the broker for its previous pause.
+      await expect.poll(append, patience).toBeDefined()
       await server.pause()
       await expect(append().finally(server.resume)).rejects.toMatchObject({ outcome: 'unknown' })
       await expect.poll(append, patience).toBeDefined()

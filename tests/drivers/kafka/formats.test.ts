@@ -125,3 +125,17 @@ test('an error names the refusal, without the text of the search for a broker', 
   const cause = new AggregateError([refusal], 'All promises were rejected')
   expect(kafkaError(cause, 0).message).toBe('Kafka refuses: Wrong login.')
 })
+
+test.each(['apiId', 'type'])(
+  'too few brokers for a new topic are an outage, by the %s of the error',
+  (field) => {
+    const cause = Object.assign(new Error('All brokers are fenced'), {
+      [field]: 'INVALID_REPLICATION_FACTOR',
+    })
+    expect(kafkaError(cause, 0)).toMatchObject({
+      code: 'unavailable',
+      outcome: 'not-applied',
+      cause,
+    })
+  },
+)
