@@ -157,19 +157,16 @@ export const lossCases: readonly LogCase[] = [
         if (network === undefined) return
         const ttlMs = shortTtlMs(store)
         const last = await append(entry('a'), entry('b'))
-        let stopped = false
         let old: Partition | undefined
         const interrupted = join('g', {
           ttlMs,
           async work(part) {
-            old ??= part
-            part.lost.addEventListener('abort', () => {
-              stopped = true
-            })
+            old = part
             await untilRevoked(part)
           },
         })
-        await until('it has the partition', () => old !== undefined)
+        // After a slow heartbeat, a partition is already lost when its work begins.
+        await until('it has the partition', () => old?.lost.aborted === false)
         network.cut()
         const beganMs = runtime.clock.monotonicMs()
         let wasStopped: boolean | undefined
@@ -177,7 +174,7 @@ export const lossCases: readonly LogCase[] = [
           store: await another(),
           ttlMs,
           async work(part) {
-            wasStopped ??= stopped
+            wasStopped ??= old?.lost.aborted
             await untilRevoked(part)
           },
         })
