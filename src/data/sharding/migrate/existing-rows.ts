@@ -1,17 +1,28 @@
 /**
- * Each physical table applies DDL to its own rows. So a new counter would give several rows one number, and a new unique index would
- * accept equal values in different tables. Both are checked beforehand, because MySQL cannot roll DDL back.
+ * Each physical table applies DDL to its own rows. So a new counter would give several rows one number, and a unique index would
+ * accept equal values in different tables, if it is new or its values change. Both are checked beforehand, because MySQL cannot roll DDL back.
  */
+
 import { textOf } from '../../../primitives/join/runner.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
+import { loadLexer } from '../../sql/syntax/parser.ts'
 import { isName, TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import { findColumns } from '../catalog.ts'
 import type { Shard } from '../shard.ts'
 import { ask, engineOf } from './connections.ts'
-import { columnId, readRedefinedColumns } from './ddl/columns.ts'
-import { type PhysicalDdl, skipIfExists } from './ddl/context.ts'
+import { columnId, readColumnActions } from './ddl/columns.ts'
+import type { PhysicalDdl } from './ddl/context.ts'
+import {
+  droppedIndexes,
+  findNewCounter,
+  inlineIndexes,
+  type NewIndex,
+  newIndexes,
+  readIndex,
+} from './ddl/indexes.ts'
+import { predictValues } from './ddl/new-values.ts'
 import type { Draft } from './draft.ts'
-import { logicalName } from './names.ts'
+import { logicalName, physicalName } from './names.ts'
 import { readDdlContext } from './schema.ts'
 
 interface PhysicalTable {
@@ -19,98 +30,8 @@ interface PhysicalTable {
   readonly table: string
 }
 
-interface NewIndex {
-  /** The SQL of each column or expression, and the name of a plain column. */
-  readonly parts: readonly {
-    readonly text: string
-    readonly column: string | undefined
-    /** False for WITHOUT OVERLAPS, and for any operator but `=` in an exclusion constraint. */
-    readonly isEquality: boolean
-  }[]
-  readonly condition: string
-}
-
 /** About this many hashes are in memory at once. */
 const hashesPerScan = 500_000
-
-/** Moves behind the next ADD of an ALTER TABLE. */
-function nextAddition(sql: TokenCursor): boolean {
-  while (!sql.isDone && !sql.at('add')) sql.skip()
-  return sql.take('add')
-}
-
-/** The new column that a sequence or AUTO_INCREMENT fills. */
-function findNewCounter(sql: TokenCursor): string | undefined {
-  while (nextAddition(sql)) {
-    if (sql.atAny('generated', 'constraint', 'index', 'key', 'unique')) continue
-    sql.take('column')
-    skipIfExists(sql)
-    const name = sql.next().value
-    const start = sql.position
-    while (!sql.isDone && !sql.at(',')) sql.skip()
-    const definition = sql.tokens.slice(start, sql.position).map(({ key }) => key)
-    if (
-      /^(small|big)?serial\d?\b|\bas identity\b|\bauto_increment\b|\bnextval \(/.test(
-        definition.join(' '),
-      )
-    )
-      return name
-  }
-  return undefined
-}
-
-/** Reads a column or expression, and skips its ordering, operator class and collation. */
-function readPart(sql: TokenCursor): NewIndex['parts'][number] {
-  const { start } = sql
-  const name = isName(sql.peek()) ? sql.path().at(-1)?.name : undefined
-  const group = sql.start
-  const hasGroup = sql.at('(')
-  if (hasGroup) sql.skip()
-  const isPrefix = hasGroup && name !== undefined && !sql.isPostgres
-  const text = isPrefix
-    ? `LEFT(${sql.text.slice(start, group)}, ${sql.text.slice(group, sql.end)})`
-    : sql.text.slice(start, sql.end)
-  let isEquality = true
-  for (; !sql.atAny(',', ')'); sql.skip())
-    if (sql.atAny('with', 'without')) isEquality = sql.peek(1).value === '='
-  return {
-    text,
-    column: hasGroup && !isPrefix ? undefined : name && columnId(sql, name),
-    isEquality,
-  }
-}
-
-/** Returns nothing for `USING INDEX`, whose index is unique already. */
-function readIndex(sql: TokenCursor): NewIndex[] {
-  while (!sql.isDone && !sql.atAny('(', ',')) sql.next()
-  if (!sql.at('(')) return []
-  const parts = sql.group(() => readPart(sql))
-  while (!sql.isDone && !sql.atAny('where', ',')) sql.skip()
-  const condition = sql.take('where') ? sql.text.slice(sql.start, sql.tokens.at(-1)?.end) : 'true'
-  return [{ parts, condition }]
-}
-
-function newIndexes(sql: TokenCursor): NewIndex[] {
-  if (sql.take('create', 'unique')) return readIndex(sql)
-  const indexes: NewIndex[] = []
-  while (sql.tokens[0]?.key === 'alter' && nextAddition(sql)) {
-    if (sql.take('constraint') && !sql.atAny('unique', 'primary')) sql.next()
-    const isExclusion = sql.at('exclude', 'using') || sql.at('exclude', '(')
-    if (isExclusion || sql.atAny('unique', 'primary')) indexes.push(...readIndex(sql))
-  }
-  return indexes
-}
-
-/** MySQL's MODIFY and CHANGE can declare a column unique. */
-const inlineIndexes = (sql: TokenCursor): NewIndex[] =>
-  readRedefinedColumns(sql)
-    .filter(
-      ({ keywords }) => !sql.isPostgres && /^serial\b|\b(unique|key)\b/.test(keywords.join(' ')),
-    )
-    .map(({ name, text }) => ({
-      parts: [{ text, column: columnId(sql, name), isEquality: true }],
-      condition: 'true',
-    }))
 
 /** Equal values have equal hashes, on MySQL also under their collation. */
 function hashSql({ dialect }: Shard, { parts }: NewIndex): string {
@@ -125,11 +46,15 @@ async function countRows({ shard, table }: PhysicalTable, limit = ''): Promise<n
   return Number((await ask(shard, `SELECT count(*) AS total FROM ${rows}`))[0]?.total)
 }
 
-/** No index can find the values yet, so each table is scanned once for each range of hashes. */
+/**
+ * No index can find the values yet, so each table is scanned once for each range of hashes.
+ * @param outputs the select list of a row after the statement, if it changes values.
+ */
 async function findDuplicate(
   logical: string,
   tables: readonly PhysicalTable[],
   index: NewIndex,
+  outputs: string | undefined,
 ): Promise<readonly PhysicalTable[] | undefined> {
   let total = 0
   for (const table of tables) total += await countRows(table)
@@ -143,7 +68,10 @@ async function findDuplicate(
     for (const physical of tables) {
       const { shard, table } = physical
       const { quote } = shard.dialect
-      const hashes = `SELECT ${hashSql(shard, index)} AS hash FROM ${quote(table)} AS ${quote(logical)}
+      const rows = outputs
+        ? `(SELECT ${outputs} FROM ${quote(table)} AS ${quote(logical)})`
+        : quote(table)
+      const hashes = `SELECT ${hashSql(shard, index)} AS hash FROM ${rows} AS ${quote(logical)}
         WHERE ${isSet} AND (${index.condition})`
       const text = `SELECT LEFT(hash, 32) AS hash FROM (${hashes}) AS found WHERE LEFT(hash, 4) ${range}`
       for (const { hash } of await ask(shard, text)) {
@@ -166,12 +94,81 @@ function requireLocalExclusion(table: string, keys: readonly string[], { parts }
   )
 }
 
+async function readUniqueDefinitions(shard: Shard, table: string): Promise<string[]> {
+  if (shard.dialect.name === 'mysql') {
+    const [shown] = await ask(shard, `SHOW CREATE TABLE ${shard.dialect.quote(table)}`)
+    return textOf(shown?.['Create Table']).match(/(?<=^ {2})(UNIQUE|PRIMARY) KEY .*\)/gm) ?? []
+  }
+  const select =
+    'SELECT pg_get_indexdef(indexrelid) AS ddl FROM pg_index WHERE indisunique AND indrelid = to_regclass(quote_ident(?))'
+  return (await shard.run(shard.sql(select, table))).rows.map(({ ddl }) => textOf(ddl))
+}
+
+interface ChangedRows {
+  /** The `columnId` of each column whose values are known beforehand. */
+  readonly known: readonly string[]
+  readonly outputs?: string
+  /** The existing unique indexes whose values change. */
+  readonly indexes: readonly NewIndex[]
+}
+
+async function predictRows(
+  { set, home }: Draft,
+  sql: TokenCursor,
+  table: string,
+): Promise<ChangedRows> {
+  const { dialect } = home
+  const columns = await home.read(findColumns(home, table))
+  const select =
+    'SELECT table_collation AS name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?'
+  const [collation] = sql.isPostgres ? [] : (await home.run(home.sql(select, table))).rows
+  const values = predictValues(sql, {
+    dialect,
+    columns,
+    defaultCollation: textOf(collation?.name ?? ''),
+  })
+  const present = columns.map(({ name }) => columnId(sql, name))
+  if (values.size === 0 || columns.length === 0) return { known: present, indexes: [] }
+  const lexer = await loadLexer(engineOf(set))
+  const namesAny = (text: string, ids: { has(id: string): boolean }): boolean =>
+    lexer.scan(text).some((token) => isName(token) && ids.has(columnId(sql, token.value)))
+  // An expression over a column that the same statement adds cannot be evaluated yet.
+  sql.position = 0
+  const added = readColumnActions(sql)
+    .map(({ name }) => columnId(sql, name))
+    .filter((id) => !present.includes(id))
+  for (const [id, value] of values)
+    if (namesAny(value, new Set(added.filter((other) => other !== id)))) values.delete(id)
+  const dropped = droppedIndexes(sql)
+  const isDropped = (text: string): boolean => {
+    const name = text.startsWith('PRIMARY')
+      ? 'primary'
+      : (lexer.scan(text)[sql.isPostgres ? 3 : 2]?.value ?? '')
+    return dropped.some(
+      (one) =>
+        columnId(sql, physicalName(one, logicalName(set, table), table)) === columnId(sql, name) ||
+        columnId(sql, one) === columnId(sql, name),
+    )
+  }
+  const known = [...new Set([...present, ...values.keys()])]
+  const indexes = (await readUniqueDefinitions(home, table))
+    .filter((text) => namesAny(text, values) && !isDropped(text))
+    .flatMap((text) =>
+      readIndex(new TokenCursor({ text, tokens: lexer.scan(text) }, engineOf(set))),
+    )
+  const outputs = known.map(
+    (id) => `${values.get(id) ?? dialect.quote(id)} AS ${dialect.quote(id)}`,
+  )
+  return { known, indexes, outputs: outputs.join(', ') }
+}
+
 /** @throws {InvalidArgumentError} */
 export async function checkExistingRows(
-  { set, home, holders }: Draft,
+  draft: Draft,
   ddl: TokenizedStatement,
   expanded: readonly PhysicalDdl[],
 ): Promise<void> {
+  const { set, home, holders } = draft
   const names = expanded.flatMap(({ table = '', on }) =>
     on === 'all' && set.tables.has(table) ? table : [],
   )
@@ -181,8 +178,9 @@ export async function checkExistingRows(
   const counter = ddl.tokens[0]?.key === 'alter' && findNewCounter(cursor())
   const indexes = [...newIndexes(cursor()), ...inlineIndexes(cursor())]
   const idOf = (name: string) => columnId(cursor(), name)
-  if (!counter && indexes.length === 0) return
-  const columns = (await home.read(findColumns(home, first))).map(({ name }) => idOf(name))
+  if (ddl.tokens[0]?.key !== 'alter' && indexes.length === 0) return
+  const { known: columns, outputs, indexes: changed } = await predictRows(draft, cursor(), first)
+  if (!counter && indexes.length + changed.length === 0) return
   // The statement reports a missing table, and IF NOT EXISTS skips an existing index or column.
   const { objects } = await readDdlContext(set, home)
   const exists = objects.some(({ kind, name }) => kind === 'index' && name === expanded[0]?.index)
@@ -206,11 +204,11 @@ export async function checkExistingRows(
       `Each shard would number its own rows of ${logical}, so the values of ${counter} would repeat`,
       'Add a plain column, and fill it with unique ids',
     )
-  for (const index of indexes) {
+  for (const index of [...indexes, ...changed]) {
     const named = index.parts.flatMap(({ column }) => column ?? [])
     const hasNewColumn = named.some((column) => !columns.includes(column))
     if (hasNewColumn || keys.every((key) => named.includes(key))) continue
-    const places = await findDuplicate(logical, filled, index)
+    const places = await findDuplicate(logical, filled, index, outputs)
     if (places)
       throw unsupportedSql(
         `The unique index would miss a duplicate of (${index.parts.map(({ text }) => text).join(', ')}) in ${places.map(({ shard, table }) => `${table} of "${shard.name}"`).join(' and ')}`,

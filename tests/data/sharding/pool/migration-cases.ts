@@ -166,6 +166,38 @@ export function existingRowCases(fixture: PoolFixture): void {
     await pool.query('ALTER TABLE users ADD serial int')
   })
 
+  it('refuses new values that would be equal in a unique index of two shards', async () => {
+    const { pool, usersIn } = await fixture.open()
+    const alter = (actions) => pool.query(`ALTER TABLE users ${actions}`)
+    const exact = isPostgres ? '' : 'COLLATE utf8mb4_bin'
+    await alter(`ADD tag varchar(9) ${exact} UNIQUE, ADD score decimal(4, 2) UNIQUE`)
+    await pool.query(`UPDATE users SET tag = 'ax', score = 1.1 WHERE id = ${usersIn.a[0]}`)
+    await pool.query(`UPDATE users SET tag = 'aX', score = 1.2 WHERE id = ${usersIn.b[0]}`)
+    const generated = (value) => `ADD made varchar(20) GENERATED ALWAYS AS (${value}) STORED`
+    const retype = (column) => (isPostgres ? `ALTER ${column} TYPE` : `MODIFY ${column}`)
+    for (const actions of [
+      `${generated('lower(tag)')} UNIQUE`,
+      `${generated('lower(tag)')}, ADD UNIQUE (made)`,
+      `${retype('score')} int`,
+      `${retype('score')} numeric(4, 0)`,
+      ...(isPostgres
+        ? [
+            'ALTER tag TYPE text USING lower(tag)',
+            'ALTER "tag" TYPE varchar(1) USING ("tag"::varchar(1))',
+          ]
+        : [
+            'MODIFY tag varchar(20)',
+            'CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci',
+          ]),
+    ])
+      await expect(alter(actions), actions).rejects.toThrow(/would miss a duplicate/)
+    await alter(`${retype('tag')} varchar(20) ${exact}, ${retype('score')} numeric(4, 1)`)
+    await alter(`ADD extra varchar(9), ${generated('lower(extra)')} UNIQUE`)
+    await alter(
+      `DROP ${isPostgres ? 'CONSTRAINT users_score_key' : 'INDEX score'}, ${retype('score')} int`,
+    )
+  })
+
   it.runIf(isPostgres)('lets USING cast a key, but not compute it', async () => {
     const { pool, refused } = await fixture.open()
     const retype = 'ALTER TABLE order_items ALTER COLUMN user_id TYPE bigint USING'

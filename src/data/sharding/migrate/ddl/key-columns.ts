@@ -12,7 +12,7 @@ import type { PhysicalDdl } from './context.ts'
 import { keyChangeError } from './table-statement.ts'
 
 /** The first word of each type, with its synonyms. */
-const typeNames: Record<ReturnType<typeof typeOfKind>, RegExp> = {
+export const typeNames: Record<ReturnType<typeof typeOfKind>, RegExp> = {
   integer: /^((tiny|small|medium|middle|big)?int(eger|\d)?|serial)$/,
   text: /^(text|n?(var)?char|bpchar|character|national)$/,
   uuid: /^uuid$/,
