@@ -4,6 +4,7 @@
 
 import { ConfigurationError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { requireHarmlessDrift } from '../sharding/broadcast/drift.ts'
 import {
   requireCopiesInDefault,
   requireSameShapes,
@@ -47,6 +48,7 @@ export async function preflight(
   const appShard = (name: string) => getShard(set, name)
   for (const { shard } of sides) await requireKnownStandbys({ ...set, ...options, appShard }, shard)
   await requireSameShapes(set, shards)
+  await requireHarmlessDrift(set)
   await requireSuccessor(set, goal)
   await requireCopiesInDefault(set, map.owners, goal)
   for (const side of sides)

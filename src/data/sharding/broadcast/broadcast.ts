@@ -4,7 +4,13 @@
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { isRefusal, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import {
+  InvalidArgumentError,
+  isRefusal,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../errors.ts'
 import type { Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
@@ -15,12 +21,13 @@ import { runGuardedBroadcast } from '../guard/transaction.ts'
 import { notAShardError } from '../ownership.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
-import { requireSafeCascades, type TableChange, watchChanges } from './cascades.ts'
+import { mayHaveCascaded, requireSafeCascades, type TableChange, watchChanges } from './cascades.ts'
 import { checkDrift } from './drift.ts'
+import { watchDeferred } from './foreign-keys.ts'
 import {
   applySnapshot,
   catchUp,
-  findSourceForWrite,
+  findSource,
   hopsMax,
   missingMigrationError,
   readCopies,
@@ -33,11 +40,18 @@ import { readState, writeState } from './state.ts'
 
 type Work<Result> = (tx: unknown) => Result | Promise<Result>
 
-type Verify = () => unknown
+/** A broadcast whose transaction is open at the source. */
+export interface OpenBroadcast {
+  /** Call it before the commit. */
+  verify(): unknown
+  /** Whether its statements so far may have changed sharded rows. */
+  mayHaveCascaded(): boolean | Promise<boolean>
+}
 
 /** The result of the work at the source, before its commit. */
 interface Proposal extends Snapshot {
   readonly changes: readonly TableChange[]
+  readonly previous: Snapshot
 }
 
 export interface BroadcastPart extends Part {
@@ -109,7 +123,7 @@ async function commitAtSource<Result>(
   signal: AbortSignal | undefined,
 ): Promise<{ source: Shard; result: Result }> {
   for (let hop = 0; hop < hopsMax; hop++) {
-    const source = await findSourceForWrite(set, signal)
+    const source = (await findSource(set, signal))?.shard
     if (source === undefined) throw notAShardError([...set.shards.values()][0] as Shard)
     let hasBegun = false
     const begin: Work<Result> = (tx) => {
@@ -133,39 +147,47 @@ async function commitAtSource<Result>(
   throw unstableSourceError(set)
 }
 
-/** Returns the check to run before the commit, or `undefined` if this database is no longer the source. */
+/** Returns `undefined` if this database is no longer the source. */
 export function beginAtSource(
   set: ShardSet,
   source: Shard,
   tx: unknown,
   signal?: AbortSignal,
-): Verify | undefined | Promise<Verify | undefined> {
+): OpenBroadcast | undefined | Promise<OpenBroadcast | undefined> {
   const { dialect, database } = source
 
-  /** Returns the steps to run after the work. */
-  function* begin(): Steps<(() => Steps<Proposal>) | undefined> {
+  /** Returns the steps that read the result of the work. They check it only if it is final. */
+  function* begin(): Steps<((isFinal: boolean) => Steps<Proposal>) | undefined> {
     const stored = yield* readState(source, true)
     if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
     yield writeState(source, state)
     const before = yield* readInUserTx(source, readCopies(set, source, state, { isLatest: true }))
     const listChanges = yield* watchChanges(set, source, before)
-    return function* () {
+    return function* (isFinal) {
       try {
         const copies = yield* readInUserTx(
           source,
-          readCopies(set, source, state, { rowsMax: set.rowsMax, isLatest: true }),
+          readCopies(set, source, state, {
+            rowsMax: isFinal ? set.rowsMax : undefined,
+            isLatest: true,
+          }),
         )
         const changes = yield* listChanges(copies)
-        yield* requireSafeCascades(set, source, changes)
+        if (isFinal) yield* readInUserTx(source, requireSafeCascades(set, source, changes))
         return {
           state,
           copies,
           changes,
+          previous: { state: stored, copies: before },
           inspect: checkDrift(set, source, before),
         }
       } catch (error) {
-        throw shardError(source.name, error)
+        if (Object(error).code !== '25P02') throw shardError(source.name, error)
+        throw new InvalidArgumentError(
+          'the work caught an error that aborted its transaction; expected it to throw',
+          { cause: error },
+        )
       }
     }
   }
@@ -173,15 +195,47 @@ export function beginAtSource(
   function dryRunOnOthers(proposal: Proposal): unknown {
     const others = proposal.state.members.filter((name) => name !== source.name)
     const targets = others.map((name) => getShard(set, name))
-    if (dialect.name === 'sqlite' && !database.allowsAsyncWork)
-      return targets.map((target) => dryRunSync(target, dryRun(set, target, proposal)))
-    return Promise.all(targets.map((target) => target.write(dryRun(set, target, proposal), signal)))
+    if (dialect.name === 'sqlite' && !database.allowsAsyncWork) {
+      return targets.map((target) => {
+        // If this fails, so does the dry run, unless the work has repaired the cause.
+        const steps = withSettings(target, applySnapshot(target, proposal.previous))
+        target.database.transaction((tx) => runSteps(dialect, tx, steps)).catch(() => {})
+        return dryRunSync(target, dryRun(set, target, proposal))
+      })
+    }
+    return Promise.all(
+      targets.map(async (target) => {
+        await applyPrevious(target, proposal.previous, signal)
+        await target.write(dryRun(set, target, proposal), signal)
+      }),
+    )
   }
 
   return andThen(
     runSteps(dialect, tx, begin()),
-    (end) => end && (() => andThen(runSteps(dialect, tx, end()), dryRunOnOthers)),
+    (end): OpenBroadcast | undefined =>
+      end && {
+        verify: () => andThen(runSteps(dialect, tx, end(true)), dryRunOnOthers),
+        mayHaveCascaded: () =>
+          andThen(runSteps(dialect, tx, end(false)), ({ changes }) =>
+            runSteps(dialect, tx, mayHaveCascaded(set, source, changes)),
+          ),
+      },
   )
+}
+
+/** A database that gets two versions at once can miss a cascade. The previous copy may have been interrupted, or be under way. */
+async function applyPrevious(
+  target: Shard,
+  previous: Snapshot,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  await target
+    .write(withSettings(target, applySnapshot(target, previous)), signal)
+    .catch((error: unknown) => {
+      // The work may have repaired what this database rejects. Otherwise the dry run reports it.
+      if (outcomeOf(error) !== 'invalid') throw error
+    })
 }
 
 function runAtSource<Result>(
@@ -191,10 +245,10 @@ function runAtSource<Result>(
   work: Work<Result>,
   signal: AbortSignal | undefined,
 ): Result | Promise<Result> {
-  return andThen(beginAtSource(set, source, tx, signal), (verify) => {
-    if (verify === undefined) throw new NotTheSource()
+  return andThen(beginAtSource(set, source, tx, signal), (open) => {
+    if (open === undefined) throw new NotTheSource()
     return andThen(work(tx), (result) =>
-      isRefusal(result) ? result : andThen(verify(), () => result),
+      isRefusal(result) ? result : andThen(open.verify(), () => result),
     )
   })
 }
@@ -213,16 +267,21 @@ function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Resul
   yield* query('SAVEPOINT broadcast_read')
   const result = yield* withSettings(source, steps)
   yield* query('ROLLBACK TO SAVEPOINT broadcast_read')
+  yield* query('RELEASE SAVEPOINT broadcast_read')
   return result
 }
 
 function dryRun(set: ShardSet, target: Shard, proposal: Proposal): Steps<void> {
   function* steps(): Steps<void> {
     yield* query('SAVEPOINT broadcast_dry_run')
+    const checkDeferred = yield* watchDeferred(
+      target,
+      proposal.changes.map(({ after }) => after.table),
+    )
     if (!(yield* applySnapshot(target, proposal)))
       throw missingMigrationError(proposal.state.source)
     yield* requireSafeCascades(set, target, proposal.changes)
-    if (target.dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
+    yield* checkDeferred()
     yield* query('ROLLBACK TO SAVEPOINT broadcast_dry_run')
   }
   return withSettings(target, steps())

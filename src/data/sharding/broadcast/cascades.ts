@@ -2,19 +2,28 @@
  * Refuses a broadcast whose cascades would go wrong. The source cascades for the user's statements, but a copy only for the rows
  * that differ. And a cascade that changes a shard key leaves the row in its old shard.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
+import { countChangedValue } from '../guard/row-counting.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import {
   enforcesForeignKeys,
   findDependent,
+  findReferencedColumns,
   hasMatch,
   isSameName,
   type Reference,
   readReferences,
   referringConditions,
 } from './foreign-keys.ts'
-import { type KeyChanges, type ReadKeyChanges, watchRows } from './row-counters.ts'
+import {
+  type KeyChanges,
+  type ReadKeyChanges,
+  type RowCounts,
+  type WatchedTable,
+  watchRows,
+} from './row-counters.ts'
 import type { TableCopy } from './rows.ts'
 
 /** What the statements did to one table. Rows are given by the conditions that select them. */
@@ -24,12 +33,32 @@ export interface TableChange extends KeyChanges {
   readonly added: readonly string[]
   readonly removed: readonly string[]
   readonly updated: readonly string[]
-  /** Whether the source had foreign keys switched on, before and after the statements. */
-  readonly isEnforced: boolean
+  /** Whether a referenced column outside the primary key has lost a value. */
+  readonly hasReplacedValue: boolean
+}
+
+function countValues(
+  before: WatchedTable,
+  after: TableCopy,
+  updated: readonly string[],
+): Pick<RowCounts, 'replacedValues' | 'generatedValues'> {
+  const counts = { replacedValues: 0, generatedValues: 0 }
+  for (const column of before.referenced) {
+    const at = before.fields.findIndex(({ name }) => isSameName(name, column))
+    for (const id of updated) {
+      if (at < 0) counts.generatedValues++
+      else
+        counts.replacedValues += countChangedValue(
+          before.rows.get(id)?.[at],
+          after.rows.get(id)?.[at],
+        )
+    }
+  }
+  return counts
 }
 
 function* describeChange(
-  before: TableCopy,
+  before: WatchedTable,
   after: TableCopy,
   readKeyChanges: ReadKeyChanges,
   isEnforced: boolean,
@@ -39,16 +68,18 @@ function* describeChange(
   const kept = [...before.rows.keys()].filter((id) => after.rows.has(id))
   const updated = kept.filter((id) => String(before.rows.get(id)) !== String(after.rows.get(id)))
   const counts = { added: added.length, removed: removed.length, updated: updated.length }
-  const { hasChangedKey, hasReusedKey } = yield* readKeyChanges(counts)
+  const values = countValues(before, after, updated)
+  const found = yield* readKeyChanges({ ...counts, ...values })
   return {
+    ...found,
     before,
     after,
     added,
     removed,
     updated,
-    isEnforced,
-    hasChangedKey,
-    hasReusedKey: hasReusedKey && kept.length > 0,
+    hasReplacedValue: values.replacedValues > 0,
+    hasUnenforcedChange: found.hasUnenforcedChange || !isEnforced,
+    hasReusedKey: found.hasReusedKey && kept.length > 0,
   }
 }
 
@@ -58,9 +89,16 @@ export function* watchChanges(
   source: Shard,
   copies: readonly TableCopy[],
 ): Steps<(later: readonly TableCopy[]) => Steps<TableChange[]>> {
-  const watched: [TableCopy, ReadKeyChanges][] = []
-  for (const copy of copies.filter(({ rows }) => rows.size > 0))
-    watched.push([copy, yield* watchRows[source.dialect.name](source, copy, set)])
+  const filled = copies.filter(({ rows }) => rows.size > 0)
+  const references = yield* readReferences(source, [
+    ...set.broadcast,
+    ...filled.map(({ table }) => table),
+  ])
+  const watched: [WatchedTable, ReadKeyChanges][] = []
+  for (const copy of filled) {
+    const table = { ...copy, referenced: findReferencedColumns(references, copy) }
+    watched.push([table, yield* watchRows[source.dialect.name](source, table, set)])
+  }
   const wasEnforced = yield* enforcesForeignKeys(source)
   return function* (later) {
     const isEnforced = wasEnforced && (yield* enforcesForeignKeys(source))
@@ -76,7 +114,10 @@ export function* watchChanges(
         ),
       )
     }
-    return changes.filter((one) => one.hasReusedKey || one.removed.length + one.updated.length > 0)
+    return changes.filter(
+      (one) =>
+        one.hasReusedKey || one.hasIntermediateValue || one.removed.length + one.updated.length > 0,
+    )
   }
 }
 
@@ -119,26 +160,58 @@ function changedKeyConditions(
   ]
 }
 
+/** Another process may broadcast more tables than this one lists. */
+function* readReferencesTo(
+  set: ShardSet,
+  shard: Shard,
+  changes: readonly TableChange[],
+): Steps<Reference[]> {
+  if (changes.length === 0) return []
+  return yield* readReferences(shard, [
+    ...set.broadcast,
+    ...changes.map(({ after }) => after.table),
+  ])
+}
+
+/** Returns a table that is not copied, and whose rows a cascade of this change may have changed. */
+function findCascadeTarget(
+  set: ShardSet,
+  references: readonly Reference[],
+  change: TableChange,
+): string | undefined {
+  const { after, removed, hasReplacedValue, hasChangedKey } = change
+  const updating = references.filter(
+    ({ onUpdate }) => onUpdate && (hasReplacedValue || hasChangedKey),
+  )
+  return (
+    findDependent(set, removed.length > 0 ? references : [], after.table, 'onDelete') ??
+    findDependent(set, updating, after.table, 'onUpdate')
+  )
+}
+
+export function* mayHaveCascaded(
+  set: ShardSet,
+  shard: Shard,
+  changes: readonly TableChange[],
+): Steps<boolean> {
+  const references = yield* readReferencesTo(set, shard, changes)
+  return changes.some((change) => findCascadeTarget(set, references, change))
+}
+
 /** Call it in each database, after the changes are written there. @throws {InvalidArgumentError} */
 export function* requireSafeCascades(
   set: ShardSet,
   shard: Shard,
   changes: readonly TableChange[],
 ): Steps<void> {
-  if (changes.length === 0) return
-  // Another process may broadcast more tables than this one lists.
-  const references = yield* readReferences(shard, [
-    ...set.broadcast,
-    ...changes.map(({ after }) => after.table),
-  ])
+  const references = yield* readReferencesTo(set, shard, changes)
   for (const change of changes) {
     const { table } = change.after
     const dependent = findDependent(set, references, table, 'onDelete')
-    const hasSkippedCascade =
-      dependent !== undefined && change.removed.length > 0 && !change.isEnforced
-    if (hasSkippedCascade && (yield* enforcesForeignKeys(shard))) {
+    const skipped = change.hasUnenforcedChange && findCascadeTarget(set, references, change)
+    if (skipped && (yield* enforcesForeignKeys(shard))) {
       throw new InvalidArgumentError(
-        `the broadcast deletes rows of ${table} while foreign keys are switched off, but the copies would apply ON DELETE of ${dependent}; leave them on, and reload the table with an upsert`,
+        `the broadcast changes ${table} while foreign keys are switched off, but the copies would cascade to ${skipped}; leave them on, and reload the table with an upsert`,
       )
     }
     if (dependent !== undefined && change.hasChangedKey) {
@@ -155,6 +228,17 @@ export function* requireSafeCascades(
     if (referrer !== undefined && change.hasChangedKey && change.hasReusedKey) {
       throw new InvalidArgumentError(
         `the broadcast gives a primary key of ${table} to another row, so ${referrer} would refer to different rows in different databases; insert a row with the new key, and update ${referrer} to refer to it`,
+      )
+    }
+    const acting = references.filter(
+      (one) =>
+        (one.onDelete ?? one.onUpdate) &&
+        (!isSameName(one.parent, table) || findReferencedColumns([one], change.after).length > 0),
+    )
+    const affected = change.hasIntermediateValue && findDependent(set, acting, table, 'onUpdate')
+    if (affected) {
+      throw new InvalidArgumentError(
+        `the broadcast changes a referenced value of ${table} and writes that row again, so the copies could cascade differently to ${affected}; change the value in a broadcast of its own`,
       )
     }
     for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {

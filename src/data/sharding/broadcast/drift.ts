@@ -3,17 +3,42 @@
  * next copy undoes that, but must not cascade into sharded rows, because nobody has deleted what they refer to.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { Shard } from '../shard.ts'
-import type { ShardSet } from '../shard-map.ts'
+import type { Shard, Steps } from '../shard.ts'
+import { getShard, type ShardSet } from '../shard-map.ts'
 import {
   findDependent,
   hasMatch,
   isSameName,
+  type Reference,
   readReferences,
   referringConditions,
 } from './foreign-keys.ts'
-import type { Snapshot } from './replication.ts'
-import { hasSameRows, type TableCopy } from './rows.ts'
+import { findSource, readSnapshot, type Snapshot } from './replication.ts'
+import { hasSameRows, type TableCopy, withSettings } from './rows.ts'
+
+/** ON UPDATE CASCADE would keep each row with its parent. @throws {ConfigurationError} */
+function* requireKeptReferences(
+  target: Shard,
+  reference: Reference,
+  present: TableCopy,
+  atSource: readonly TableCopy[],
+): Steps<void> {
+  const { child, parentColumns, onUpdate } = reference
+  if (onUpdate === undefined || onUpdate === 'CASCADE') return
+  const referred = ({ rows, fields }: TableCopy, id: string): string =>
+    String(
+      rows
+        .get(id)
+        ?.filter((_, at) => parentColumns.some((name) => isSameName(name, fields[at]?.name))),
+    )
+  const ids = [...present.rows.keys()].filter((id) =>
+    atSource.every((copy) => copy.rows.has(id) && referred(copy, id) !== referred(present, id)),
+  )
+  if (!(yield* hasMatch(target, child, referringConditions(target, reference, ids)))) return
+  throw new ConfigurationError(
+    `the broadcast table ${present.table} has other values of ${parentColumns} in "${target.name}", and replacing them would cascade to ${child}; make the copies equal with each()`,
+  )
+}
 
 /**
  * @param before the tables of the source before the statements.
@@ -35,6 +60,7 @@ export function checkDrift(
     )
     const references = yield* readReferences(target, [...set.broadcast, table])
     for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {
+      yield* requireKeptReferences(target, reference, present, [expected, wanted])
       const others = references.filter(({ parent }) => !isSameName(parent, table))
       const dependent = findDependent(set, [reference, ...others], table, 'onDelete')
       if (dependent === undefined) continue
@@ -54,4 +80,22 @@ export function checkDrift(
       source: source.name,
     })
   }
+}
+
+/** Call it before a change of the members or tables, whose copy would undo the drift. @throws {ConfigurationError} */
+export async function requireHarmlessDrift(set: ShardSet): Promise<void> {
+  const source = set.broadcast.length > 0 ? (await findSource(set))?.shard : undefined
+  const latest = await source?.read(withSettings(source, readSnapshot(set, source)))
+  if (source === undefined || latest === undefined) return
+  const { state, copies } = latest
+  const inspect = checkDrift(set, source, copies)
+  function* compare(target: Shard): Steps<void> {
+    const own = yield* readSnapshot(set, target)
+    for (const present of own?.state.version === state.version ? own.copies : []) {
+      const wanted = copies.find(({ table }) => table === present.table)
+      if (wanted) yield* inspect(target, present, wanted)
+    }
+  }
+  for (const target of state.members.map((name) => getShard(set, name)))
+    if (target !== source) await target.read(withSettings(target, compare(target)))
 }

@@ -1,9 +1,11 @@
 /** The foreign keys that refer to broadcast tables, and what their actions reach. */
 
+import { InvalidArgumentError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
+import type { TableCopy } from './rows.ts'
 
 /** `undefined` stands for RESTRICT and NO ACTION. */
 export type Action = 'CASCADE' | 'SET NULL' | 'SET DEFAULT' | undefined
@@ -79,10 +81,44 @@ export function* enforcesForeignKeys({ dialect }: Shard): Steps<boolean> {
   return (yield* query(enforcementChecks[dialect.name])).length > 0
 }
 
+/** Call it before a change of these tables. Its result checks deferred constraints, for which SQLite has no statement but COMMIT. */
+export function* watchDeferred(
+  { dialect, name }: Shard,
+  tables: readonly string[],
+): Steps<() => Steps<void>> {
+  function* countViolations(): Steps<number> {
+    if (dialect.name !== 'sqlite' || tables.length === 0) return 0
+    const [row] =
+      yield* query(`SELECT count(*) AS total FROM pragma_foreign_keys CROSS JOIN sqlite_master m CROSS JOIN pragma_foreign_key_check(m.name)
+      WHERE foreign_keys AND m.type = 'table' AND m.sql LIKE '%deferred%' AND parent COLLATE NOCASE IN (${quoteNames(tables)})`)
+    return Number(row?.total)
+  }
+  const before = yield* countViolations()
+  return function* () {
+    if (dialect.name === 'postgres') yield* query('SET CONSTRAINTS ALL IMMEDIATE')
+    if ((yield* countViolations()) > before)
+      throw new InvalidArgumentError(
+        `shard "${name}" refused the change of ${tables}: it violates a deferred foreign key`,
+        { details: { shard: name } },
+      )
+  }
+}
+
 const rowsPerQuery = 100
 
 export const isSameName = (one: string, other = ''): boolean =>
   one.toLowerCase() === other.toLowerCase()
+
+/** Returns the columns outside the primary key to which foreign keys refer. */
+export function findReferencedColumns(
+  references: readonly Reference[],
+  { table, primaryKey }: Pick<TableCopy, 'table' | 'primaryKey'>,
+): string[] {
+  const all = references.flatMap(({ parent, parentColumns }) =>
+    isSameName(parent, table) ? parentColumns : [],
+  )
+  return [...new Set(all)].filter((name) => !primaryKey.some((key) => isSameName(key, name))).sort()
+}
 
 /**
  * Returns a table that is not copied, and that an event in `table` reaches. A deletion reaches the tables that it changes. An update

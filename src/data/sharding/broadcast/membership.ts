@@ -15,6 +15,7 @@ import {
   type StoredMap,
   writeMap,
 } from '../shard-map.ts'
+import { requireHarmlessDrift } from './drift.ts'
 import { isSameName, readReferences } from './foreign-keys.ts'
 import { findSource, type Holder, hopsMax, replicate, unstableSourceError } from './replication.ts'
 import {
@@ -108,7 +109,6 @@ export const differentCopiesError = (table: string, databases: readonly string[]
     `the broadcast table ${table} has different rows in the databases ${databases}; make them equal, or empty all but one`,
   )
 
-/** Returns the rows that all non-empty copies share, or `undefined` if they differ. */
 async function findAgreedCopy(
   set: ShardSet,
   members: readonly Shard[],
@@ -119,6 +119,11 @@ async function findAgreedCopy(
       shard.read(withSettings(shard, readCopy(shard, table, { rowsMax: set.rowsMax }))),
     ),
   )
+  return agreedCopy(copies)
+}
+
+/** Returns the rows that all non-empty copies share, or `undefined` if they differ. */
+export function agreedCopy(copies: readonly TableCopy[]): TableCopy | undefined {
   const [first = copies[0] as TableCopy, ...others] = copies.filter(({ rows }) => rows.size > 0)
   return others.every((other) => hasSameRows(first, other)) ? first : undefined
 }
@@ -130,6 +135,7 @@ async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   if (added.length === 0) return true
   const members = state.members.map((name) => getShard(set, name))
   await requireSameShapes(set, members)
+  if (state.tables.length > 0) await requireHarmlessDrift(set)
   const copies: TableCopy[] = []
   for (const table of added) {
     const copy = await findAgreedCopy(set, members, table)

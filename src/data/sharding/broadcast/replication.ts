@@ -3,7 +3,7 @@
  * at any time: a database takes only a version that is newer than its own.
  */
 
-import { outcomeOf, StoreBusyError, UnavailableError } from '../../../errors.ts'
+import { StoreBusyError, UnavailableError } from '../../../errors.ts'
 import { findColumns } from '../catalog.ts'
 import { readPosition } from '../migrate/journal.ts'
 import type { Shard, Steps } from '../shard.ts'
@@ -40,6 +40,11 @@ export function* readCopies(
   return copies
 }
 
+export function* readSnapshot(set: ShardSet, shard: Shard): Steps<Snapshot | undefined> {
+  const state = yield* readState(shard)
+  return state && { state, copies: yield* readCopies(set, shard, state) }
+}
+
 export const missingMigrationError = (database: string): Error =>
   new StoreBusyError(
     `"${database}" lacks an interrupted migration that changes broadcast tables; run the migrations again`,
@@ -64,11 +69,7 @@ export function* applySnapshot(
 
 /** Brings all members to the version of this database. One that fails does not hold up the others. */
 export async function replicate(set: ShardSet, from: Shard, signal?: AbortSignal): Promise<void> {
-  function* snapshot(): Steps<Snapshot | undefined> {
-    const state = yield* readState(from)
-    return state && { state, copies: yield* readCopies(set, from, state) }
-  }
-  const latest = await from.read(withSettings(from, snapshot()), signal)
+  const latest = await from.read(withSettings(from, readSnapshot(set, from)), signal)
   if (latest === undefined) return
   const others = latest.state.members.filter((name) => name !== from.name)
   const results = await Promise.allSettled(
@@ -99,40 +100,18 @@ async function pollStates(
 }
 
 /** Also completes an unfinished handover. Returns `undefined` if no database has a state yet. */
-export async function findSource(
-  set: ShardSet,
-  signal?: AbortSignal,
-): Promise<(Holder & { readonly isLevel: boolean }) | undefined> {
-  const { newest, isLevel, failures } = await pollStates(
-    ownerShards(set, (await openMap(set)).map),
-    signal,
-  )
+export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
+  const { newest, failures } = await pollStates(ownerShards(set, (await openMap(set)).map), signal)
   if (newest === undefined && failures.length > 0) throw failures[0]
   let holder = newest
   for (let hop = 0; hop < hopsMax; hop++) {
-    if (holder === undefined || holder.state.source === holder.shard.name)
-      return holder && { ...holder, isLevel }
+    if (holder === undefined || holder.state.source === holder.shard.name) return holder
     const shard = getShard(set, holder.state.source)
     const state = await shard.read(readState(shard), signal)
     if (state !== undefined && state.version >= holder.state.version) holder = { shard, state }
     else await replicate(set, holder.shard, signal)
   }
   throw unstableSourceError(set)
-}
-
-/** Completes an interrupted copy first, because a database that gets two versions at once can miss a cascade. */
-export async function findSourceForWrite(
-  set: ShardSet,
-  signal?: AbortSignal,
-): Promise<Shard | undefined> {
-  const source = await findSource(set, signal)
-  if (source?.isLevel === false) {
-    await replicate(set, source.shard, signal).catch((error: unknown) => {
-      // The write may repair what a database rejects. Otherwise its dry run reports it.
-      if (outcomeOf(error) !== 'invalid') throw error
-    })
-  }
-  return source?.shard
 }
 
 export const unstableSourceError = ({ name }: ShardSet): Error =>

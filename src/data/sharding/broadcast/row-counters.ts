@@ -1,20 +1,31 @@
 /**
  * A changed primary key leaves the same rows as a deletion and an insertion, and a row that is deleted and inserted again looks
- * updated. Counting the rows that the statements inserted, deleted or gave a new key tells these apart.
+ * updated. Counting the rows that the statements inserted, deleted or gave a new key tells these apart. Likewise, a referenced
+ * value can cascade and then disappear with its row, or change again.
  */
+
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
-import { counterVariable, digestOf } from '../guard/settings.ts'
+import { changedValuesSql } from '../guard/row-counting.ts'
+import { counterVariable, digestOf, postgresTriggerName } from '../guard/settings.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import type { TableCopy } from './rows.ts'
+
+export interface WatchedTable extends TableCopy {
+  readonly referenced: readonly string[]
+}
 
 /** How many rows differ between two copies of a table, by primary key. */
 export interface RowCounts {
   readonly added: number
   readonly removed: number
   readonly updated: number
+  /** The differences in referenced columns, counted as the triggers do. */
+  readonly replacedValues: number
+  /** The referenced values in updated rows that are generated, so that the copies do not show them. */
+  readonly generatedValues: number
 }
 
 /** What a comparison of the copies cannot show. */
@@ -22,23 +33,41 @@ export interface KeyChanges {
   readonly hasChangedKey: boolean
   /** A row has got the primary key that another row gave up, by a deletion or an update. */
   readonly hasReusedKey: boolean
+  /** A referenced column has had a value that neither copy shows. */
+  readonly hasIntermediateValue: boolean
+  /** Some rows changed while foreign keys were switched off. */
+  readonly hasUnenforcedChange: boolean
 }
 
-/** Call it once, after the statements. */
+/** What the triggers have counted. */
+interface Observed {
+  readonly changedKeys: number
+  readonly changedValues: number
+  readonly hasUnenforcedChange: boolean
+}
+
+/** Call it after the statements, on SQLite only once. */
 export type ReadKeyChanges = (counts: RowCounts) => Steps<KeyChanges>
 
 /**
  * @param surplus how many more rows the statements deleted than the copies show. It reveals a changed key that no trigger counted,
  * unless that key was reused.
  */
-function classify({ added, removed }: RowCounts, surplus: number, changedKeys: number): KeyChanges {
+function classify(
+  { added, removed, replacedValues, generatedValues }: RowCounts,
+  surplus: number,
+  { changedKeys, changedValues, hasUnenforcedChange }: Observed,
+): KeyChanges {
+  const explained = replacedValues + (removed === 0 ? generatedValues : 0)
   return {
+    hasIntermediateValue: changedValues > explained,
+    hasUnenforcedChange,
     hasChangedKey: changedKeys > 0 || (surplus < 0 && added > 0 && removed > 0),
     hasReusedKey: surplus + changedKeys > 0,
   }
 }
 
-/** The guard's trigger counts the changed keys, except in a migration. */
+/** Whatever switches foreign keys off also silences the guard's trigger, which then counts fewer changes than the copies show. */
 function* watchOnPostgres(
   { dialect }: Shard,
   { table }: TableCopy,
@@ -48,7 +77,12 @@ function* watchOnPostgres(
   const counters = ['inserted', 'deleted', 'updated'].map(
     (name) => `sum(pg_stat_get_xact_tuples_${name}(id)) AS ${name}`,
   )
-  const select = `SELECT ${counters}, count(*) AS relations, current_setting('${counterVariable(dialect, set, table, 'changed_keys')}', true) AS keys
+  const variables = (['deleted', 'changed_keys', 'changed_values'] as const).map(
+    (name) =>
+      `current_setting('${counterVariable(dialect, set, table, name)}', true) AS guard_${name}`,
+  )
+  const select = `SELECT ${counters}, ${variables}, count(*) AS relations,
+      (SELECT count(*) FROM pg_trigger WHERE tgrelid = ${oid} AND tgname = '${postgresTriggerName(set)}' AND tgenabled = 'O') AS guards
     FROM (SELECT ${oid} AS id UNION SELECT relid FROM pg_partition_tree(${oid})) AS tree`
   const [before] = yield* query(select)
   return function* (counts) {
@@ -57,8 +91,17 @@ function* watchOnPostgres(
     const [inserted, deleted] = [increase('inserted'), increase('deleted')]
     // The server's counters include attempts that were rolled back to a savepoint.
     const surplus = Math.min(inserted - counts.added, deleted - counts.removed)
-    const changedKeys = increase('keys') || (surplus < 0 ? increase('updated') : 0)
-    const changes = classify(counts, surplus, changedKeys)
+    const changedKeys = increase('guard_changed_keys') || (surplus < 0 ? increase('updated') : 0)
+    const changedValues = increase('guard_changed_values')
+    const isGuarded = set.guard !== false && Number(before?.guards) > 0
+    const hasUncounted =
+      increase('guard_deleted') + changedKeys < counts.removed ||
+      (inserted === counts.added && changedKeys === 0 && changedValues < counts.replacedValues)
+    const changes = classify(counts, surplus, {
+      changedKeys,
+      changedValues,
+      hasUnenforcedChange: isGuarded && hasUncounted,
+    })
     // To counters and triggers, an update that moves a row to another partition is a deletion and an insertion.
     const mayHaveMoved = Number(after?.relations) > 1 && inserted > 0 && deleted > 0
     return mayHaveMoved ? { ...changes, hasChangedKey: true } : changes
@@ -74,56 +117,61 @@ function* watchOnMysql(
   function* readStatus(name: string): Steps<number> {
     return Number((yield* query(`SHOW SESSION STATUS LIKE 'Handler_${name}'`))[0]?.Value)
   }
-  const names = ['inserted', 'deleted', 'changed_keys'] as const
+  const names = ['inserted', 'deleted', 'changed_keys', 'changed_values', 'unenforced'] as const
   const variables = names.map((name) => counterVariable(dialect, set, table, name))
   yield* query(`SET ${variables.map((variable) => `${variable} = 0`)}`)
   const updatesBefore = yield* readStatus('update')
   const deletesBefore = yield* readStatus('delete')
   return function* (counts) {
     const [row] = yield* query(`SELECT ${names.map((name, at) => `${variables[at]} AS ${name}`)}`)
-    const [inserted = 0, deleted = 0, changedKeys = 0] = names.map((name) => Number(row?.[name]))
+    const [inserted = 0, deleted = 0, changedKeys = 0, changedValues = 0, unenforced = 0] =
+      names.map((name) => Number(row?.[name]))
+    const observed = { changedKeys, changedValues, hasUnenforcedChange: unenforced > 0 }
     // A cascade fires no trigger, but never inserts. Without any deletion, surplus insertions were rolled back.
     if (inserted > 0 && (yield* readStatus('delete')) > deletesBefore)
-      return classify(counts, inserted - counts.added, changedKeys)
+      return classify(counts, inserted - counts.added, observed)
     const surplus = deleted - counts.removed
     // The triggers may be absent. But each changed key takes an update.
     const hasUncountedDeletions =
       surplus < 0 &&
       changedKeys === 0 &&
       (yield* readStatus('update')) - updatesBefore <= counts.updated
-    return classify(counts, hasUncountedDeletions ? 0 : surplus, changedKeys)
+    return classify(counts, hasUncountedDeletions ? 0 : surplus, observed)
   }
 }
 
-/** It counts insertions, because REPLACE fires no trigger for what it deletes. */
+/** It counts insertions, because REPLACE fires no trigger for what it deletes. A transaction cannot switch foreign keys off. */
 function* watchOnSqlite(
   { dialect: { quote } }: Shard,
-  { table, primaryKey }: TableCopy,
+  { table, primaryKey, referenced }: WatchedTable,
 ): Steps<ReadKeyChanges> {
   const id = digestOf(table)
-  const differences = primaryKey
-    .map(quote)
-    .map((name) => `NEW.${name} IS NOT OLD.${name} COLLATE BINARY`)
-  const events = {
-    inserted: `INSERT ON main.${quote(table)}`,
-    changed_keys: `UPDATE ON main.${quote(table)} WHEN ${differences.join(' OR ')}`,
+  const differs = (name: string): string => `NEW.${name} IS NOT OLD.${name} COLLATE BINARY`
+  const hasNewKey = `(${primaryKey.map(quote).map(differs).join(' OR ')})`
+  const assignments = {
+    INSERT: 'inserted = inserted + 1',
+    UPDATE: `changed_keys = changed_keys + ${hasNewKey}, changed_values = changed_values + (NOT ${hasNewKey}) * (${changedValuesSql(referenced.map(quote), differs)})`,
   }
   yield* query(
-    'CREATE TEMP TABLE IF NOT EXISTS holdfast_counts (id TEXT PRIMARY KEY, inserted INT, changed_keys INT)',
+    'CREATE TEMP TABLE IF NOT EXISTS holdfast_counts (id TEXT PRIMARY KEY, inserted INT, changed_keys INT, changed_values INT)',
   )
-  yield* query(`INSERT OR REPLACE INTO holdfast_counts VALUES ('${id}', 0, 0)`)
-  for (const [counter, event] of Object.entries(events)) {
-    yield* query(`CREATE TEMP TRIGGER IF NOT EXISTS holdfast_${counter}_${id} AFTER ${event}
-      BEGIN UPDATE holdfast_counts SET ${counter} = ${counter} + 1 WHERE id = '${id}'; END`)
+  yield* query(`INSERT OR REPLACE INTO holdfast_counts VALUES ('${id}', 0, 0, 0)`)
+  for (const [event, assignment] of Object.entries(assignments)) {
+    yield* query(`CREATE TEMP TRIGGER IF NOT EXISTS holdfast_${event}_${id} AFTER ${event} ON main.${quote(table)}
+      BEGIN UPDATE holdfast_counts SET ${assignment} WHERE id = '${id}'; END`)
   }
   return function* (counts) {
-    for (const counter of Object.keys(events))
-      yield* query(`DROP TRIGGER IF EXISTS holdfast_${counter}_${id}`)
+    for (const event of Object.keys(assignments))
+      yield* query(`DROP TRIGGER IF EXISTS holdfast_${event}_${id}`)
     const [row] = yield* query(`SELECT * FROM holdfast_counts WHERE id = '${id}'`)
-    return classify(counts, Number(row?.inserted) - counts.added, Number(row?.changed_keys))
+    return classify(counts, Number(row?.inserted) - counts.added, {
+      changedKeys: Number(row?.changed_keys),
+      changedValues: Number(row?.changed_values),
+      hasUnenforcedChange: false,
+    })
   }
 }
 
 export const watchRows: Readonly<
-  Record<SqlDialect, (shard: Shard, copy: TableCopy, set: ShardSet) => Steps<ReadKeyChanges>>
+  Record<SqlDialect, (shard: Shard, table: WatchedTable, set: ShardSet) => Steps<ReadKeyChanges>>
 > = { postgres: watchOnPostgres, mysql: watchOnMysql, sqlite: watchOnSqlite }

@@ -86,10 +86,16 @@ export function* readCopy(
   for (const row of selected) {
     const parts = columns.map((_, at) => textOf(row[`part_${at}`]))
     const equal = columns.flatMap(({ name }, at) =>
-      primaryKey.includes(name) ? [`${dialect.quote(name)} = ${parts[at]}`] : [],
+      primaryKey.includes(name)
+        ? [`${dialect.quote(name)} ${parts[at] === 'NULL' ? 'IS' : '='} ${parts[at]}`]
+        : [],
     )
     rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts.slice(0, fields.length))
   }
+  if (rowsMax !== undefined && rows.size < selected.length)
+    throw new ConfigurationError(
+      `the broadcast table ${table} has several rows with the same NULL in their primary key; give each a key of its own`,
+    )
   return { ...shape, rows }
 }
 

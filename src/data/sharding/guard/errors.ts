@@ -12,6 +12,8 @@ const remedies = {
   'a reference to another shard key':
     'a foreign key between sharded tables must link rows of one key; to link others, drop it with migrate(), or drop it and restart',
   'an insert by broadcast()': 'write a sharded table in shard(key).transaction()',
+  'an update or deletion by broadcast()':
+    'it would reach only one database, so change sharded rows beforehand, by their keys or with each()',
   'a write outside broadcast()': 'change a broadcast table only in broadcast()',
 }
 

@@ -37,12 +37,21 @@ export const digestOf = (text: string): string => hash(text).high.toString(16).p
 /** Tells apart sets of shards in one database. */
 export const guardTag = ({ name }: ShardSet): string => digestOf(name)
 
-/** The triggers of a broadcast table count rows in these variables. On Postgres they count only changed primary keys. */
+/** A value of `keys` for a migration's writes to other tables. Only the triggers of broadcast tables run, and they refuse every row. */
+export const readOnlyCopies = (set: ShardSet): string => `-${guardTag(set)}`
+
+/** Triggers fire in the order of their names. The capital puts ours before "RI_…", which would report a missing parent. */
+export const postgresTriggerName = (set: ShardSet): string => `Holdfast_guard_${guardTag(set)}`
+
+/** `changed_values` are those of unique columns to which a foreign key refers. `unenforced` rows changed with foreign keys off. */
+export type RowCounter = 'inserted' | 'deleted' | 'changed_keys' | 'changed_values' | 'unenforced'
+
+/** The triggers of a broadcast table count in these variables. */
 export const counterVariable = (
   { name }: Dialect,
   set: ShardSet,
   table: string,
-  counter: 'inserted' | 'deleted' | 'changed_keys',
+  counter: RowCounter,
 ): string =>
   `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}${counter}_${guardTag(set)}_${digestOf(table)}`
 
@@ -74,12 +83,16 @@ export function guardSettings(
   keys: readonly CanonicalKey[],
   areTablesChecked: boolean,
 ): string[] {
-  return guardValues(set, keys, areTablesChecked).map(([name, value]) => {
-    const literal = textLiteral(dialect, value)
-    if (dialect.name === 'sqlite') return `('${name}', ${literal})`
-    if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
-    return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
-  })
+  return guardValues(set, keys, areTablesChecked).map(([name, value]) =>
+    guardSetting(dialect, name, value),
+  )
+}
+
+export function guardSetting(dialect: Dialect, name: Variable, value: string): string {
+  const literal = textLiteral(dialect, value)
+  if (dialect.name === 'sqlite') return `('${name}', ${literal})`
+  if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
+  return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
 }
 
 export function guardValues(

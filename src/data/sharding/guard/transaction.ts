@@ -4,6 +4,7 @@
 
 import { isRefusal, LimitExceededError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
+import { statementChecks } from '../../../runtime/text/statement-checks.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
 import type { Router } from '../router.ts'
@@ -11,6 +12,7 @@ import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.
 import { type CanonicalKey, type KeyKind, keySeparator } from '../shard-key.ts'
 import type { ShardSet } from '../shard-map.ts'
 import { type TableShards, tableName } from '../table-shards.ts'
+import { findWrittenTable } from './direct-writes.ts'
 import { violationError } from './errors.ts'
 import { createSqliteVariables, guardSettings, listSeparator, readVariable } from './settings.ts'
 
@@ -65,6 +67,12 @@ export function runGuardedBroadcast<Result>(
 ): Result | Promise<Result> {
   const { dialect } = shard
   if (set.guard === false) return work(tx)
+  if (set.shards.size > 1) {
+    statementChecks.set(tx as object, (sql) => {
+      const table = findWrittenTable(sql, dialect.name, [...set.tables.keys()])
+      if (table) throw violationError('an update or deletion by broadcast()', table)
+    })
+  }
   function* after(result: Result): Steps<Result> {
     if (dialect.name === 'sqlite' && !isRefusal(result)) yield* query('DELETE FROM holdfast_guard')
     return result

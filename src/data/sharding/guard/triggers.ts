@@ -6,15 +6,22 @@ import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
-import { readPrimaryKey } from '../catalog.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { reportOf, type Violation } from './errors.ts'
+import {
+  type CountedColumns,
+  countOnMysql,
+  countOnPostgres,
+  mysqlNoColumn,
+  readCountedColumns,
+} from './row-counting.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
 import {
-  counterVariable,
   createSqliteVariables,
   digestOf,
   guardTag,
+  postgresTriggerName,
+  readOnlyCopies,
   readVariable,
 } from './settings.ts'
 
@@ -28,18 +35,12 @@ const guardedTables = ({ set }: RuleContext): string[] => [...set.tables.keys(),
 const prefixOf = ({ set }: RuleContext, table: string): string =>
   `holdfast_guard_${guardTag(set)}_${digestOf(table)}`
 
-const isActive = ({ set, dialect }: RuleContext): string =>
-  `substr(${readVariable(dialect, 'keys')}, 1, ${guardTag(set).length}) = '${guardTag(set)}'`
-
-/** For `../broadcast/row-counters.ts`. It names no column, so that the user can rename or drop any. */
-function countChangedKeyOnPostgres({ set, dialect }: RuleContext, table: string): string {
-  const variable = `'${counterVariable(dialect, set, table, 'changed_keys')}'`
-  return `DECLARE differs text; has_changed boolean; BEGIN
-    SELECT string_agg(format('($1).%1$I::text COLLATE "C" <> ($2).%1$I::text', attname), ' OR ') INTO differs
-      FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = TG_RELID AND contype = 'p';
-    EXECUTE 'SELECT ' || coalesce(differs, 'false') INTO has_changed USING OLD, NEW;
-    IF has_changed THEN PERFORM set_config(${variable}, (concat(0, current_setting(${variable}, true))::int + 1)::text, true); END IF;
-  END;`
+function isActive({ set, dialect }: RuleContext, table: string): string {
+  const prefixes = [guardTag(set), ...(set.tables.has(table) ? [] : [readOnlyCopies(set)])]
+  const tests = prefixes.map(
+    (prefix) => `substr(${readVariable(dialect, 'keys')}, 1, ${prefix.length}) = '${prefix}'`,
+  )
+  return `(${tests.join(' OR ')})`
 }
 
 /** @param relation the table's name with its schema. */
@@ -67,8 +68,7 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
           PERFORM set_config('holdfast.guard_recent', '', true);
         END IF; END IF;`)
     }
-    if (event === 'UPDATE' && !set.tables.has(table))
-      steps.push(countChangedKeyOnPostgres(context, table))
+    if (!set.tables.has(table)) steps.push(countOnPostgres(context, table, event))
     return `ELSIF TG_OP = '${event}' THEN ${steps.join('\n')}`
   })
   const truncate = set.tables.has(table)
@@ -79,8 +79,7 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
 }
 
 function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): Steps<Plan> {
-  // Triggers fire in the order of their names. The capital puts ours before "RI_…", which would report a missing parent.
-  const trigger = `Holdfast_guard_${guardTag(context.set)}`
+  const trigger = postgresTriggerName(context.set)
   const rows = yield* query(`SELECT name, relnamespace::regnamespace::text AS home, prosrc AS body
     FROM unnest(ARRAY[${quoteNames(guardedTables(context))}]) name JOIN pg_class c ON c.oid = to_regclass(quote_ident(name))
     LEFT JOIN pg_trigger ON tgrelid = c.oid AND tgname = '${trigger}' LEFT JOIN pg_proc p ON p.oid = tgfoid`)
@@ -94,7 +93,7 @@ function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): St
     const routine = `${database.schema ? dialect.quote(database.schema) : row.home}.${name}()`
     const create = (suffix: string, time: string, each: string): string =>
       `DROP TRIGGER IF EXISTS "${trigger}${suffix}" ON ${relation};
-      CREATE TRIGGER "${trigger}${suffix}" ${time} ON ${relation} FOR EACH ${each} WHEN (${isActive(context)}) EXECUTE FUNCTION ${routine};`
+      CREATE TRIGGER "${trigger}${suffix}" ${time} ON ${relation} FOR EACH ${each} WHEN (${isActive(context, table)}) EXECUTE FUNCTION ${routine};`
     function* install(): Steps<void> {
       yield* query(`SELECT pg_advisory_xact_lock(hashtextextended('${name}', 0)); SET LOCAL lock_timeout = '500ms';
         CREATE OR REPLACE FUNCTION ${routine} RETURNS trigger LANGUAGE plpgsql AS ${textLiteral(dialect, body)}`)
@@ -112,28 +111,14 @@ function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): St
   return plan
 }
 
-const mysqlErrors = { noColumn: 1054, noTable: 1146, triggerExists: 1359 }
+const mysqlErrors = { noColumn: mysqlNoColumn, noTable: 1146, triggerExists: 1359 }
 
-/** For `../broadcast/row-counters.ts`. */
-function countChangedKeyOnMysql(
-  { set, dialect }: RuleContext,
-  table: string,
-  primaryKey: readonly string[],
-): string {
-  const variable = counterVariable(dialect, set, table, 'changed_keys')
-  const differences = primaryKey
-    .map(dialect.quote)
-    .map((name) => `CAST(NEW.${name} AS BINARY) <> CAST(OLD.${name} AS BINARY)`)
-  return `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn} BEGIN END;
-    IF ${differences.join(' OR ') || 'FALSE'} THEN SET ${variable} = ${variable} + 1; END IF; END`
-}
-
-/** @param primaryKey of a broadcast table. */
+/** @param counted of a broadcast table. */
 function mysqlBody(
   context: RuleContext,
   table: string,
   event: TriggerEvent,
-  primaryKey: readonly string[],
+  counted: CountedColumns | undefined,
 ): string {
   const { dialect } = context
   const { refusals, record } = rulesOf(context, table, event)
@@ -151,17 +136,8 @@ function mysqlBody(
       END IF; END IF;`)
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
-  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context)} THEN ${steps.join('\n')} END IF`
-  if (context.set.tables.has(table)) return check
-  if (event === 'UPDATE')
-    return `BEGIN ${countChangedKeyOnMysql(context, table, primaryKey)}; ${check}; END`
-  const counter = counterVariable(
-    dialect,
-    context.set,
-    table,
-    event === 'INSERT' ? 'inserted' : 'deleted',
-  )
-  return `BEGIN SET ${counter} = ${counter} + 1; ${check}; END`
+  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')} END IF`
+  return counted ? `BEGIN ${countOnMysql(context, table, event, counted)} ${check}; END` : check
 }
 
 /**
@@ -218,13 +194,15 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
   }
   const plan: Plan = new Map()
   for (const table of guardedTables(context)) {
-    const primaryKey = context.set.tables.has(table) ? [] : yield* readPrimaryKey(shard, table)
+    const counted = context.set.tables.has(table)
+      ? undefined
+      : yield* readCountedColumns(shard, table)
     const changes = listChanges(
       context,
       table,
       present,
       (event) =>
-        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, primaryKey)}`,
+        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, counted)}`,
     )
     if (changes.length > 0) plan.set(table, install(changes))
   }
@@ -241,7 +219,7 @@ function sqliteBody(context: RuleContext, table: string, event: TriggerEvent): s
     steps.push(`INSERT INTO holdfast_guard SELECT 'recent', ${record.entry}
       WHERE ${record.when} AND NOT EXISTS (SELECT 1 FROM holdfast_guard WHERE name = 'recent' AND value = ${record.entry});`)
   }
-  return `WHEN ${isActive(context)} BEGIN ${steps.join('\n')} END`
+  return `WHEN ${isActive(context, table)} BEGIN ${steps.join('\n')} END`
 }
 
 /** Temporary triggers belong to the connection and leave the file as it is, so they are created at once. */

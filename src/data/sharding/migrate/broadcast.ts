@@ -2,9 +2,8 @@
 
 import { requireSafeCascades, watchChanges } from '../broadcast/cascades.ts'
 import { checkDrift } from '../broadcast/drift.ts'
-import { differentCopiesError } from '../broadcast/membership.ts'
+import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
 import {
-  hasSameRows,
   readCopy,
   selectLatest,
   type TableCopy,
@@ -14,6 +13,8 @@ import {
 import { type BroadcastState, readState, writeState } from '../broadcast/state.ts'
 import { readPrimaryKey } from '../catalog.ts'
 import type { Dialect } from '../dialects.ts'
+import { guardError } from '../guard/errors.ts'
+import { clearGuardSql, guardSettings } from '../guard/settings.ts'
 import { runSteps, type Steps } from '../shard.ts'
 import { ask, type ConnectedShard } from './connections.ts'
 import type { Draft } from './draft.ts'
@@ -124,6 +125,24 @@ async function raiseVersion(
   }
 }
 
+/** A migration activates the guard only for single statements. @param settings from `guardSettings`. */
+export async function withGuard<Result>(
+  shards: readonly ConnectedShard[],
+  settings: readonly string[],
+  work: () => Promise<Result>,
+): Promise<Result> {
+  if (settings.length === 0) return work()
+  await Promise.all(shards.map((shard) => ask(shard, `SELECT ${settings}`)))
+  const clear = () => shards.map((shard) => ask(shard, clearGuardSql(shard.dialect)))
+  const result = await work().catch(async (error: unknown) => {
+    // An aborted transaction on Postgres takes no statement, but its rollback restores the variables.
+    await Promise.allSettled(clear())
+    throw guardError(error)
+  })
+  await Promise.all(clear())
+  return result
+}
+
 /** @param altered the tables that DDL has just changed. */
 export async function writeBroadcast<Result>(
   draft: Draft,
@@ -148,7 +167,9 @@ export async function writeBroadcast<Result>(
   }
   const before = await readFilledTables(draft, source, tables)
   const listChanges = await source.read(watchChanges(set, source, before))
-  const result = await work(source)
+  const result = await withGuard([source], guardSettings(set, source.dialect, [], true), () =>
+    work(source),
+  )
   const copies = await readFilledTables(draft, source, tables, set.rowsMax)
   const changes = await source.read(listChanges(copies))
   await source.read(requireSafeCascades(set, source, changes))
@@ -179,14 +200,13 @@ export async function compareNewTables({ set, map, holders }: Draft): Promise<Ta
     if ((await Promise.all(holders.map((shard) => hasPrimaryKey(shard, table)))).includes(false))
       continue
     const copies = await Promise.all(holders.map((shard) => readTable(shard, table)))
-    const [first, ...others] = copies.filter(({ rows }) => rows.size > 0)
-    if (first === undefined) continue
-    if (others.some((other) => !hasSameRows(first, other)))
+    const agreed = agreedCopy(copies)
+    if (agreed === undefined)
       throw differentCopiesError(
         table,
         holders.map(({ name }) => name),
       )
-    if (others.length + 1 < holders.length) partial.push(first)
+    if (copies.some(({ rows }) => rows.size < agreed.rows.size)) partial.push(agreed)
   }
   return partial
 }
@@ -200,4 +220,19 @@ export async function completeCopies(draft: Draft): Promise<void> {
   draft.hasComparedNewTables = partial.length === 0
   for (const target of partial.length > 0 ? holders : [])
     await writeToJournal(draft, target, writeCopies(target, partial))
+}
+
+/**
+ * For a discarded change: gives its version to the databases that lack its rows. They then count as drift, so the next broadcast
+ * checks their cascades.
+ */
+export async function skipDiscardedVersion(
+  shards: readonly ConnectedShard[],
+  position: number,
+): Promise<void> {
+  const states = await Promise.all(shards.map((shard) => shard.read(readState(shard))))
+  const state = states.find((one) => one?.migration === position)
+  for (const [at, shard] of shards.entries())
+    if (state?.members.includes(shard.name) && states[at]?.migration !== position)
+      await shard.run(writeState(shard, state))
 }

@@ -11,7 +11,9 @@ import { render } from '../../sql/syntax/render.ts'
 import type { ParsedStatement, Query, Write } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import { readKeyKinds } from '../catalog.ts'
+import { guardSetting, readOnlyCopies } from '../guard/settings.ts'
 import type { Bucket } from '../ownership.ts'
+import { isLastValueCall } from '../pool/statement-facts.ts'
 import type { ReadShards, ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import { createRouter, type Router } from '../router.ts'
@@ -19,7 +21,7 @@ import { executeStatement } from '../routing/execute.ts'
 import type { Shard } from '../shard.ts'
 import type { CanonicalKey } from '../shard-key.ts'
 import { bucketsAt, type ShardSet } from '../shard-map.ts'
-import { completeCopies, writeBroadcast } from './broadcast.ts'
+import { completeCopies, withGuard, writeBroadcast } from './broadcast.ts'
 import { type ConnectedShard, engineOf } from './connections.ts'
 import { type Draft, requireDefaultDatabase } from './draft.ts'
 
@@ -62,12 +64,10 @@ async function readRouter(draft: Draft): Promise<Router> {
   return { ...router, refreshTables: () => undefined }
 }
 
-const lastValueCalls = ['currval', 'lastval', 'last_insert_id']
-
 /** Sends the parts of one statement, unless it needs a generated id that their database does not know. */
 function statementSender(draft: Draft, { tree }: Statement): Draft['sender'] {
   const needsLastValue = descendants(tree).some(
-    (node) => node.kind === 'call' && lastValueCalls.includes(node.name),
+    (node) => node.kind === 'call' && isLastValueCall(node),
   )
   const { lastInsertedIn: previous = new Set([draft.home]) } = draft
   const reached = new Set<ConnectedShard>()
@@ -206,10 +206,26 @@ export async function executeData(
         await home.read(
           readKeyKinds(home, new Map([[firstTable(set, table), keys]]), draft.router.kinds),
         )
-    return executeStatement(access, statement, request)
   }
-  const results = []
-  for (const shard of draft.holders)
-    for (const part of requests) results.push(await sender(shard)(part))
-  return access.client.combine(results)
+  return protectCopies(draft, statement, async () => {
+    if (requests === undefined) return executeStatement(access, statement, request)
+    const results = []
+    for (const shard of draft.holders)
+      for (const part of requests) results.push(await sender(shard)(part))
+    return access.client.combine(results)
+  })
+}
+
+/** A write to another table must not reach a broadcast table through a trigger. Nor may this process write one that it does not list. */
+function protectCopies(
+  { set, map, home, members }: Draft,
+  { tree }: Statement,
+  execute: () => Promise<SqlResult>,
+): Promise<SqlResult> {
+  const nodes = descendants(tree)
+  const targets = nodes.flatMap((node) => ('returning' in node ? node.table.name.name : []))
+  const isBroadcast = targets.every((table) => set.broadcast.includes(table))
+  if (isBroadcast || set.guard === false || !map?.tables.some(([, keys]) => keys.length === 0))
+    return execute()
+  return withGuard(members, [guardSetting(home.dialect, 'keys', readOnlyCopies(set))], execute)
 }

@@ -8,7 +8,7 @@
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
-import type { Shard, Steps } from '../shard.ts'
+import { runSteps, type Shard, type Steps } from '../shard.ts'
 
 /** A physical statement. */
 export interface Step {
@@ -67,17 +67,14 @@ function reviver(_: string, value: unknown): unknown {
 
 const scopeOf = ({ scope }: Shard, key: string, chunk: number) => `${scope} ${key} ${chunk}`
 
-export async function readRecord<Key extends keyof Records>(
+function* recordSteps<Key extends keyof Records>(
   shard: Shard,
   key: Key,
-): Promise<Records[Key] | undefined> {
+): Steps<Records[Key] | undefined> {
   let text = ''
   for (let chunk = 0; text.length === chunk * chunkLength; chunk++) {
-    const select = shard.sql(
-      'SELECT version, scanned FROM holdfast_shard WHERE scope = ?',
-      scopeOf(shard, key, chunk),
-    )
-    const [row] = (await shard.run(select)).rows
+    const select = 'SELECT version, scanned FROM holdfast_shard WHERE scope = ?'
+    const [row] = (yield shard.sql(select, scopeOf(shard, key, chunk))).rows
     if (row === undefined) return undefined
     if (Number(row.version) !== 1)
       throw new FormatTooNewError(
@@ -88,11 +85,19 @@ export async function readRecord<Key extends keyof Records>(
   return JSON.parse(text, reviver)
 }
 
+export const readRecord = async <Key extends keyof Records>(
+  shard: Shard,
+  key: Key,
+): Promise<Records[Key] | undefined> =>
+  runSteps(
+    { ...shard.dialect, run: (_, statement) => shard.run(statement) },
+    undefined,
+    recordSteps(shard, key),
+  )
+
 /** Returns the last change that this database has, from inside a transaction. */
 export function* readPosition(shard: Shard): Steps<number> {
-  const text = 'SELECT scanned FROM holdfast_shard WHERE scope = ?'
-  const [row] = (yield shard.sql(text, scopeOf(shard, 'head', 0))).rows
-  return row === undefined ? 0 : (JSON.parse(textOf(row.scanned)) as Head).position
+  return (yield* recordSteps(shard, 'head'))?.position ?? 0
 }
 
 export async function findRecord<Key extends keyof Records>(

@@ -13,7 +13,7 @@ import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
 import { installGuardIn, warnUnguarded } from '../guard/install.ts'
 import { findMap, getShard, type ShardSet } from '../shard-map.ts'
-import { repairCopies } from './broadcast.ts'
+import { repairCopies, skipDiscardedVersion } from './broadcast.ts'
 import {
   ask,
   type ConnectedShard,
@@ -155,6 +155,7 @@ async function discard({ unfinished, members }: JournalState): Promise<void> {
   const file = unfinished.file && { ...unfinished.file, parts: unfinished.file.parts - 1 }
   const shards = members.filter(({ name }) => unfinished.databases.includes(name))
   for (const shard of shards) await recordApplied(shard, { ...unfinished, steps: [], file })
+  await skipDiscardedVersion(shards, unfinished.position)
   await forgetPending(shards, unfinished)
 }
 

@@ -15,7 +15,7 @@ import { databaseError, unknownCommitError } from '../pool/errors.ts'
 import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
-import { migratingNodes } from '../shard-map.ts'
+import { findMap, migratingNodes } from '../shard-map.ts'
 import { repairCopies } from './broadcast.ts'
 import {
   connectedShard,
@@ -25,6 +25,7 @@ import {
   withSpareConnections,
 } from './connections.ts'
 import { executeData } from './data.ts'
+import { checkDefaultOnly } from './ddl/default-only.ts'
 import { type Draft, openDraft, prepareCommit } from './draft.ts'
 import { migrate, refreshGuard } from './migrate.ts'
 import {
@@ -153,6 +154,12 @@ function isUnsharded(session: SessionState, ddl: TokenizedStatement): Promise<bo
     const shard = connected(await transaction.localOf(home))
     await requireDefaultQuoting([shard])
     const expanded = await expand(set, shard, ddl)
+    for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }])
+      await checkDefaultOnly(
+        withSpareConnections(set),
+        statement,
+        async () => (await findMap(set))?.map,
+      )
     return (
       expanded.every(({ on }) => on === 'default') &&
       !ddl.tokens.some(({ value }) => set.tableShards.has(value))

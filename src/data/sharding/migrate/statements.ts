@@ -1,4 +1,5 @@
 /** Applies one statement of DDL as part of a change. */
+
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
 import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
@@ -6,8 +7,9 @@ import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import { compareNewTables, completeCopies, repairCopies } from './broadcast.ts'
-import { engineOf } from './connections.ts'
+import { engineOf, withSpareConnections } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
+import { checkDefaultOnly } from './ddl/default-only.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
 import { checkKeyColumns } from './ddl/key-columns.ts'
@@ -33,7 +35,10 @@ export function alteredCopies(set: ShardSet, ddl: TokenizedStatement): string[] 
     const words = names.join(' ').toLowerCase().split(/\W+/)
     return set.broadcast.filter((table) => words.includes(table.toLowerCase()))
   }
-  if (verb === 'truncate') return set.broadcast.filter((table) => names.includes(table))
+  if (verb === 'truncate') {
+    const named = set.broadcast.filter((table) => names.includes(table))
+    return named.length > 0 && hasKeyword(ddl, 'cascade') ? [...set.broadcast] : named
+  }
   const computes = verb === 'alter' && (hasKeyword(ddl, 'add') || hasKeyword(ddl, 'using'))
   return set.broadcast.filter((table) => computes && names.slice(2, 8).includes(table))
 }
@@ -64,6 +69,7 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
   )
     requireDefaultDatabase(set)
   for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }]) {
+    await checkDefaultOnly(withSpareConnections(set), statement, async () => draft.map)
     checkKeyColumns(draft, statement.ddl, statement.expanded)
     await checkExistingRows(draft, statement.ddl, statement.expanded)
   }

@@ -42,6 +42,8 @@ export interface StatementFacts {
 const effectOf = ({ name }: Call) =>
   (Object.keys(effectPatterns) as Effect[]).find((effect) => effectPatterns[effect].test(name))
 
+export const isLastValueCall = (call: Call): boolean => effectOf(call) === 'last value'
+
 const known = new WeakMap<ParsedStatement, StatementFacts>()
 
 /** @throws {InvalidArgumentError} it would leave state in a real connection, or read another caller's. */

@@ -47,7 +47,11 @@ interface Progress {
   readonly writers: Set<LocalTransaction>
   /** It wrote Holdfast's tables in the default database, which must then commit last. */
   hasOwnWrites?: boolean
-  broadcast?: { readonly local: LocalTransaction; verify(): Promise<unknown> }
+  broadcast?: {
+    readonly local: LocalTransaction
+    verify(): Promise<unknown>
+    mayHaveCascaded(): Promise<boolean>
+  }
   /** With the local ones. */
   settings: Settings
   /** What the session has after a commit. */

@@ -3,11 +3,13 @@
  * definition must not contain the name of one, nor dynamic SQL. It is read for each call, because it can be replaced.
  * A partition counts as a view of its table.
  */
+
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { partitionsSql } from '../query/catalog-facts.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
 import { queryPrimaries, type RoutedCall, type TextRow, textRows } from './call.ts'
 import { literalSql } from './schema.ts'
+import { requireCurrentCopy } from './stored-tables.ts'
 
 export const definitionsSql: Record<'postgres' | 'mysql', Record<Kind, string>> = {
   postgres: {
@@ -90,6 +92,8 @@ export async function checkDefinitions(call: RoutedCall): Promise<'none' | 'read
     for (const inner of catalog.views) if (has(inner)) add('view', inner)
     for (const inner of catalog.userFunctions) if (has(inner)) add('function', inner)
   }
+  const reads = has('table') || (has('from') && (has('select') || has('perform')))
+  if (reads) await requireCurrentCopy(router, broadcast.find(has))
   if (writes()) return 'write'
-  return has('table') || (has('from') && (has('select') || has('perform'))) ? 'read' : 'none'
+  return reads ? 'read' : 'none'
 }

@@ -19,6 +19,7 @@ import { hasUnion, namesOf, rewritten } from './physical.ts'
 import { type Plan, planOf } from './plan.ts'
 import { executeRead } from './read.ts'
 import { requireNoSequence } from './sequences.ts'
+import { requireCurrentCopy, unlistedRefusal } from './stored-tables.ts'
 import { requireLocalEffects } from './unsharded-writes.ts'
 import { shardKeysOf } from './values.ts'
 import { executeCompound } from './writes/compound.ts'
@@ -102,7 +103,10 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
   if (other === undefined) {
     const wasSharded = await requireNotSharded(call)
-    requireCurrentCopies(call)
+    await requireCurrentCopy(
+      access.router,
+      plan.sources.find(({ kind }) => kind === 'broadcast')?.table,
+    )
     await requireLocalEffects(call)
     const writes = isWrite || plan.targets.size > 0
     return access
@@ -125,22 +129,6 @@ async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<Sql
     `${separately}, or list that table in "tables" or "broadcast"`,
   )
 }
-
-function requireCurrentCopies({ access: { router }, plan }: RoutedCall): void {
-  const { defaultDatabase } = router.set
-  const copied = plan.sources.find(({ kind }) => kind === 'broadcast')
-  if (copied && defaultDatabase !== undefined && !router.isStoredOwner(defaultDatabase))
-    throw unsupportedSql(
-      `The statement needs the default database, which has no buckets and so no current copy of ${copied.table}`,
-      `${separately}, or move a bucket to "${defaultDatabase}"`,
-    )
-}
-
-const unlistedRefusal = (table: string): Error =>
-  unsupportedSql(
-    `Another process shards or broadcasts ${table}, so it is not only in the default database`,
-    'Add it to "tables" or "broadcast" in this process too',
-  )
 
 /**
  * The map keeps the name of a table that has been dropped, so the other databases decide.

@@ -1,9 +1,11 @@
 /**
  * Another process can shard a table that this one takes for unsharded. So the pool reads the map again while it uses such tables.
  */
+
 import { ClosedError } from '../../../errors.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
 import { findMap, mapLeaseMs, type ShardMap, type ShardSet } from '../shard-map.ts'
 
 export interface StoredTables {
@@ -13,6 +15,27 @@ export interface StoredTables {
   isStoredOwner(database: string): boolean
   /** Renews the lease of both. While the map cannot be read, the last one stays in use. */
   refreshTables(): Promise<void> | undefined
+}
+
+export const unlistedRefusal = (table: string): Error =>
+  unsupportedSql(
+    `Another process shards or broadcasts ${table}, so it is not only in the default database`,
+    'Add it to "tables" or "broadcast" in this process too',
+  )
+
+/** For a statement in the default database. @param table a broadcast table that it uses. */
+export async function requireCurrentCopy(
+  router: StoredTables & { readonly set: ShardSet },
+  table: string | undefined,
+): Promise<void> {
+  const { defaultDatabase } = router.set
+  if (table === undefined || defaultDatabase === undefined) return
+  await router.refreshTables()
+  if (router.isStoredOwner(defaultDatabase)) return
+  throw unsupportedSql(
+    `The statement needs the default database, which has no buckets and so no current copy of ${table}`,
+    `Read ${table} in a statement of its own, or move a bucket to "${defaultDatabase}"`,
+  )
 }
 
 export function watchTables(set: ShardSet, first: ShardMap): StoredTables {

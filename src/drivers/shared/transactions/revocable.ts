@@ -9,6 +9,7 @@ import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import { ClosedError } from '../../../errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
+import { statementChecks } from '../../../runtime/text/statement-checks.ts'
 import {
   rolledBackByWork,
   runsHiddenStatements,
@@ -60,6 +61,7 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
     let safe: unknown
     try {
       if (hasEnded()) throw endedByWorkError()
+      statementChecks.get(tx)?.(sqlOf(statement))
       safe = rewriteStatement(control, statement)
     } catch (error) {
       return Promise.reject(error)
@@ -70,7 +72,7 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
     return dialect === 'mysql' ? observeReply(seen, safe, reply) : reply
   }
 
-  const tx = new Proxy(connection, {
+  const tx: Tx = new Proxy(connection, {
     get(target, key) {
       const member: unknown = Reflect.get(target, key)
       if (typeof member !== 'function' || key === 'constructor') return member
@@ -79,6 +81,7 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
         if (key === 'release') return undefined
         if (isRevoked) throw new ClosedError('the transaction has ended')
         if (key === 'query' || key === 'execute') return query(values, member)
+        if (key === 'prepare') statementChecks.get(tx)?.(sqlOf(values[0]))
         const text = controlMethods.get(key)
         return text === undefined ? Reflect.apply(member, target, values) : query([text], member)
       }
@@ -102,12 +105,15 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
   }
 }
 
+const sqlOf = (statement: unknown): string =>
+  String(Object(statement).sql ?? Object(statement).text ?? statement)
+
 async function observeReply(
   seen: Observations,
   statement: unknown,
   reply: unknown,
 ): Promise<unknown> {
-  const mayCommit = runsHiddenStatements(String(Object(statement).sql ?? statement))
+  const mayCommit = runsHiddenStatements(sqlOf(statement))
   seen.hiddenStatements ||= mayCommit
   try {
     const result = await reply

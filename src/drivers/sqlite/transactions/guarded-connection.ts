@@ -8,6 +8,7 @@ import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { isInTransaction, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
+import { statementChecks } from '../../../runtime/text/statement-checks.ts'
 import {
   rolledBackByWork,
   transactionControl,
@@ -89,9 +90,10 @@ export function guardConnection(connection: SyncSqlite): GuardedConnection {
     return statement
   }
 
-  const tx = intercept(connection, (key, call, [sql, ...options]) => {
+  const tx: SyncSqlite = intercept(connection, (key, call, [sql, ...options]) => {
     if (state !== 'open') throw endedError()
     if (typeof sql !== 'string') return run(call)
+    statementChecks.get(tx)?.(sql)
     if (key === 'prepare') return run(() => prepare(sql, options))
     if (key !== 'exec') return run(call)
     return run(() => Reflect.get(connection, key).call(connection, control.rewrite(sql)))

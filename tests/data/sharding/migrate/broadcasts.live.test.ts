@@ -70,6 +70,29 @@ function interruptionCases(open) {
     await expectRows([1, 2, 3], [])
   })
 
+  it('does not cascade the deletions of a discarded migration', async () => {
+    const { shop, real, interrupted } = await open()
+    const users = await rowsOf(real.b, 'SELECT * FROM users')
+    await expect(interrupted().migrate(replacement)).rejects.toMatchObject(unknown)
+    await shop.migrate('', { discardUnfinished: true })
+    await expect(shop.pool().query(addProduct(4))).rejects.toThrow(/would cascade to users/)
+    expect(await rowsOf(real.b, 'SELECT * FROM users')).toEqual(users)
+  })
+
+  it('completes the copy of a broadcast that commits while the next one begins', async () => {
+    const { open: another, interrupted, expectRows } = await open()
+    let first = () => interrupted().pool().query('DELETE FROM products WHERE id = 1')
+    const around = async (_, text, send) => {
+      if (first && /holdfast_shard.*FOR UPDATE/.test(text)) {
+        await expect(first()).rejects.toMatchObject(unknown)
+        first = undefined
+      }
+      return send()
+    }
+    await another(['a', 'b'], intercepted(around)).shop.pool().query(addProduct(1))
+    await expectRows([1, 2], [])
+  })
+
   it('takes the newest copy after the source was restored', async () => {
     const { shop, real, expectRows } = await open()
     await shop.pool().query(addProduct(3))
@@ -82,13 +105,70 @@ function interruptionCases(open) {
   })
 }
 
+async function connect(pool) {
+  const connection = await (pool.getConnection?.() ?? pool.connect())
+  onTestFinished(() => connection.release())
+  return connection
+}
+
+function indirectWriteCases(engine, open) {
+  const isPostgres = engine === 'postgres'
+
+  it('refuses to read a cascade that only the source has', async () => {
+    const { shop } = await open()
+    const connection = await connect(shop.pool())
+    for (const text of ['BEGIN', 'UPDATE products SET made = NULL']) await connection.query(text)
+    expect(await rowsOf(connection, 'SELECT id FROM users')).toHaveLength(8)
+    await connection.query('DELETE FROM products')
+    await expect(connection.query('SELECT id FROM users')).rejects.toThrow(/result of a cascade/)
+    await connection.query('ROLLBACK')
+  })
+
+  it('refuses a trigger of a sharded table that writes a broadcast table', async () => {
+    const { shop, expectRows } = await open()
+    const insert = addProduct('OLD.id + 10')
+    const trigger = 'CREATE TRIGGER noted AFTER DELETE ON users FOR EACH ROW'
+    await shop.migrate(
+      isPostgres
+        ? `CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN ${insert}; RETURN NULL; END'; ${trigger} EXECUTE FUNCTION note()`
+        : `${trigger} ${insert}`,
+    )
+    await expect(shop.migrate('DELETE FROM users')).rejects.toMatchObject({
+      outcome: 'invalid',
+      message: expect.stringContaining('outside broadcast() in products'),
+    })
+    await expectRows([1, 2])
+  })
+
+  it('refuses to migrate a table that only another process lists', async () => {
+    const { open: another, expectRows, tablesWith } = await open()
+    const { shop } = another(undefined, undefined, { broadcast: [] })
+    for (const text of ['ALTER TABLE products ADD extra int', 'TRUNCATE products']) {
+      await expect(shop.migrate(text)).rejects.toThrow(/Another process/)
+      await expect(shop.pool().query(text)).rejects.toThrow(/Another process/)
+    }
+    await expect(shop.migrate(addProduct(3))).rejects.toMatchObject({ outcome: 'invalid' })
+    expect(await tablesWith('extra')).toEqual([])
+    await expectRows([1, 2])
+  })
+
+  it.runIf(isPostgres)('reports work that has caught its own SQL error as invalid', async () => {
+    const { shop } = await open()
+    const caught = shop.broadcast((tx) => tx.query(addProduct(1)).catch(() => {}))
+    await expect(caught).rejects.toMatchObject({ outcome: 'invalid' })
+  })
+
+  it.runIf(isPostgres)('refuses one statement that changes a key and reuses it', async () => {
+    const { shop, expectRows } = await open()
+    const text = `WITH moved AS (UPDATE products SET id = 9 WHERE id = 1 RETURNING 1)
+      INSERT INTO products (id) SELECT 1 FROM moved`
+    await expect(shop.migrate(text)).rejects.toThrow(/primary keys of products/)
+    await expectRows([1, 2])
+  })
+}
+
 function copyCases(engine, open) {
   const isPostgres = engine === 'postgres'
-  async function connect(pool) {
-    const connection = await (isPostgres ? pool.connect() : pool.getConnection())
-    onTestFinished(() => connection.release())
-    return connection
-  }
 
   it('does not copy the old snapshot of a transaction', async () => {
     const { shop, expectRows } = await open()
@@ -100,9 +180,16 @@ function copyCases(engine, open) {
   })
 
   it('does not undo a write in one database by deleting sharded rows', async () => {
-    const { shop, real, expectRows } = await open()
+    const { node, shop, real, expectRows, open: another } = await open()
+    const deployed = another(undefined, undefined, { broadcast: ['products', 'rates'] })
+    await deployed.shop.migrate('CREATE TABLE rates (id int PRIMARY KEY)')
     await real.b.query(addProduct(3))
     await real.b.query('UPDATE users SET favorite = 3')
+    await expect(deployed.node.start()).rejects.toThrow(/would cascade to users/)
+    await node.start()
+    expect(await shop.resharding.run({ databases: ['a'] })).toMatchObject({
+      reason: expect.stringContaining('would cascade to users'),
+    })
     await expect(shop.migrate(addProduct(4))).rejects.toThrow(/would cascade to users/)
     await expect(shop.pool().query(addProduct(4))).rejects.toThrow(/would cascade to users/)
     await shop.pool().query(addProduct(3))
@@ -154,6 +241,11 @@ function copyCases(engine, open) {
     expect(await drain()).toMatchObject({ status: 'committed' })
     const join = () => shop.pool().query('SELECT * FROM notes, products')
     await expect.poll(() => join().then(String, String)).toMatch(/no current copy/)
+    await shop.migrate('CREATE VIEW pairs AS SELECT * FROM notes, products')
+    await expect(shop.pool().query('SELECT * FROM pairs')).rejects.toThrow(/no current copy/)
+    const text = 'CREATE TABLE offers (id int, FOREIGN KEY (id) REFERENCES products (id))'
+    await expect(shop.migrate(text)).rejects.toThrow(/no current copy/)
+    await expect(shop.pool().query(text)).rejects.toThrow(/no current copy/)
   })
 
   it('keeps an alias that has the name of the updated table', async () => {
@@ -196,5 +288,6 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
     const open = (isStarted?: boolean) => openFavorites(engine, server.url, isStarted)
     interruptionCases(open)
     copyCases(engine, open)
+    indirectWriteCases(engine, open)
   })
 }

@@ -38,7 +38,7 @@ export async function emptyShop(engine: Engine, serverUrl: string, names = ['a',
     await admin.end()
     rmSync(folder, { recursive: true, force: true })
   })
-  function open(used = ['a', 'b'], wrap = (database, _name) => database) {
+  function open(used = ['a', 'b'], wrap = (database, _name) => database, options = {}) {
     const node = holdfast({
       namespace: 'test',
       otherwise: sqlite(join(folder, 'node.db')),
@@ -54,6 +54,7 @@ export async function emptyShop(engine: Engine, serverUrl: string, names = ['a',
       tables: { users: 'id', orders: split, items: split },
       broadcast: ['products'],
       defaultDatabase: 'a',
+      ...options,
     })
     return { node, shop }
   }

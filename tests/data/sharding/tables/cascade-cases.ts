@@ -130,6 +130,83 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     await change('UPDATE rates SET id = 2', 'INSERT INTO rates VALUES (1)')
   })
 
+  it('SH-4: refuses a referenced value that the copies would never have', async () => {
+    const { change, refused, seats, inB } = await openSeats(
+      '(plan) REFERENCES plans (code) ON UPDATE CASCADE ON DELETE CASCADE',
+    )
+    const recode = (code, id = inB) => `UPDATE plans SET code = ${code} WHERE id = ${id}`
+    const remove = `DELETE FROM plans WHERE id = ${inB}`
+    for (const then of [remove, recode(99), recode(inB)])
+      await refused(/changes a referenced value of plans.*seats/, recode(null), then)
+    await change('UPDATE plans SET code = code', recode(99), 'DELETE FROM plans WHERE id = 20')
+    await change('INSERT INTO plans (id) VALUES (30)', recode(30, 30))
+    await change(recode(null, 30))
+    await refused(/a referenced value/, recode(30, 30), recode(null), recode(98))
+    await change(recode(null), recode(30, 30))
+    await change(remove)
+    expect(await seats()).toHaveLength(12)
+  })
+
+  it('SH-4: refuses to change sharded rows, also if the source has none of them', async () => {
+    const { refused, inB } = await openSeats(deleting)
+    for (const verb of ['UPDATE seats SET plan = 20', 'DELETE FROM seats'])
+      await refused(
+        /an update or deletion by broadcast\(\) in seats/,
+        `${verb} WHERE plan = ${inB}`,
+        `DELETE FROM plans WHERE id = ${inB}`,
+      )
+  })
+
+  it.runIf(engine !== 'sqlite')(
+    'SH-4: notices foreign keys that the work switches off and on',
+    async () => {
+      const { refused, inB } = await openSeats(
+        '(plan) REFERENCES plans (code) ON UPDATE SET NULL ON DELETE CASCADE',
+      )
+      const [off, on] = isMysql
+        ? ['foreign_key_checks = 0', 'foreign_key_checks = 1']
+        : ['session_replication_role = replica', 'session_replication_role = origin']
+      for (const verb of ['DELETE FROM plans', 'UPDATE plans SET code = 99'])
+        await refused(/switched off/, `SET ${off}`, `${verb} WHERE id = ${inB}`, `SET ${on}`)
+    },
+  )
+
+  it.runIf(isMysql)('SH-4: checks rows with a TIMESTAMP key outside UTC', async () => {
+    const { change, refused, inA, a, b } = await openSeats(
+      '(owner) REFERENCES plans (code) ON UPDATE CASCADE',
+    )
+    for (const database of [a, b])
+      await database.ask(
+        "ALTER TABLE plans ADD since TIMESTAMP NOT NULL DEFAULT '2020-01-01', DROP PRIMARY KEY, ADD PRIMARY KEY (id, since)",
+      )
+    const zone = "SET time_zone = '+02:00'"
+    await change(zone, 'UPDATE plans SET price = 1')
+    await refused(/a changed shard key/, zone, `UPDATE plans SET code = 99 WHERE id = ${inA}`)
+  })
+
+  it.runIf(!isMysql)('SH-4: checks a deferred foreign key in the dry run', async () => {
+    const { change, refused, inB } = await openSeats(
+      '(plan) REFERENCES plans (id) DEFERRABLE INITIALLY DEFERRED',
+    )
+    await refused(/foreign key/, `DELETE FROM plans WHERE id = ${inB}`)
+    await change('DELETE FROM plans WHERE id = 20')
+  })
+
+  it.runIf(engine === 'sqlite')('SH-4: copies a row with NULL in its primary key', async () => {
+    const { change, refused, b } = await openSeats(deleting)
+    await change('INSERT INTO rates VALUES (NULL)')
+    await refused(/the same NULL/, 'INSERT INTO rates VALUES (NULL)')
+    await change('DELETE FROM rates')
+    expect(await b.ask('SELECT * FROM rates')).toEqual([])
+  })
+
+  it('SH-4: does not undo a write in one database by detaching sharded rows', async () => {
+    const { refused, b } = await openSeats('(plan) REFERENCES plans (code) ON UPDATE SET NULL')
+    await b.ask('UPDATE plans SET code = 99 WHERE id = 20')
+    await b.ask('UPDATE seats SET plan = 99')
+    await refused(/would cascade to seats/, 'INSERT INTO rates VALUES (2)')
+  })
+
   it('SH-4: refuses to insert a row again that a cascade has deleted', async () => {
     const { refused } = await openSeats(deleting)
     await refused(

@@ -41,7 +41,7 @@ function skipPast(sql: TokenCursor, key: string): boolean {
 function expandList(context: DdlContext, sql: TokenCursor): PhysicalDdl[] {
   const tables = sql.list(() => readTable(context, sql))
   const shared = tables.filter(({ kind }) => kind !== 'unsharded')
-  if (shared.length === 0) return asWritten(sql, 'default')
+  if (shared.length === 0) return [{ on: 'default', table: tables[0]?.name, text: edited(sql) }]
   const span = { start: (tables[0] as NamedTable).start, end: sql.end }
   const namesOf = ({ kind, start, end, physical }: NamedTable) =>
     kind === 'unsharded' ? sql.text.slice(start, end) : physical.map(context.dialect.quote)

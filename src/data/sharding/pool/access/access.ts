@@ -20,7 +20,7 @@ import type { LocalTransaction } from '../local-transaction.ts'
 import type { StatementFacts } from '../statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
 import type { ReadShards, ShardAccess, WriteTarget } from '../types.ts'
-import { broadcastLocal } from './broadcast.ts'
+import { broadcastLocal, requireUnaffected } from './broadcast.ts'
 import { fenceKeys } from './fence.ts'
 import { anyLocal, readInTransaction, readNewest } from './reads.ts'
 import { trySingleWrite } from './single-write.ts'
@@ -244,16 +244,9 @@ export class StatementAccess implements ShardAccess {
     const { settings, signal, context } = session
     if (!holdsNothing(session)) {
       const readOnce: ReadShards = (scope, work) =>
-        inTransaction(session, (transaction) => {
-          const hasBroadcast = this.#facts.tables.some((table) =>
-            context.set.broadcast.includes(table),
-          )
-          if (transaction.progress.broadcast && hasBroadcast && scope !== 'any') {
-            throw unsupportedSql(
-              'This transaction has changed broadcast tables, and the other databases get the change after its commit',
-              'Commit before you join them with sharded tables',
-            )
-          }
+        inTransaction(session, async (transaction) => {
+          if (transaction.progress.broadcast && scope !== 'any')
+            await requireUnaffected(transaction, this.#facts.tables)
           const read = isPrimary
             ? readNewest(transaction, this.router, purpose)
             : readInTransaction(transaction, this.router)
