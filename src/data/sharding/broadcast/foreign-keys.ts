@@ -71,6 +71,31 @@ export function* readReferences({ dialect }: Shard, tables: readonly string[]): 
   return [...references.values()]
 }
 
+const nullableColumnsSql = {
+  postgres:
+    'SELECT attname AS name FROM pg_attribute WHERE attrelid = to_regclass(quote_ident(?)) AND NOT attnotnull',
+  mysql:
+    "SELECT column_name AS name FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? AND is_nullable = 'YES'",
+  sqlite: 'SELECT name FROM pragma_table_info(?) WHERE NOT "notnull"',
+}
+
+/** Returns the nullable columns with which these tables refer to each other. */
+export function* readOptionalReferences(
+  shard: Shard,
+  tables: readonly string[],
+): Steps<{ table: string; column: string }[]> {
+  const optional: { table: string; column: string }[] = []
+  for (const { child, columns } of yield* readReferences(shard, tables)) {
+    const table = tables.find((name) => isSameName(name, child))
+    if (table === undefined) continue
+    const { rows } = yield shard.sql(nullableColumnsSql[shard.dialect.name], table)
+    for (const column of columns)
+      if (rows.some(({ name }) => isSameName(column, textOf(name))))
+        optional.push({ table, column })
+  }
+  return optional
+}
+
 const enforcementChecks = {
   postgres: "SELECT 1 WHERE current_setting('session_replication_role') <> 'replica'",
   mysql: 'SELECT 1 FROM DUAL WHERE @@foreign_key_checks',

@@ -25,9 +25,9 @@ import {
   readShape,
   type TableCopy,
   withSettings,
-  writeCopies,
 } from './rows.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
+import { writeCopies } from './write-copies.ts'
 
 /** @returns `false` if the state has changed since it was read. */
 function changeState(

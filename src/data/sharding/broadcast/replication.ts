@@ -8,8 +8,9 @@ import { findColumns } from '../catalog.ts'
 import { readPosition } from '../migrate/journal.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { getShard, openMap, ownerShards, type ShardSet } from '../shard-map.ts'
-import { type ReadOptions, readCopy, type TableCopy, withSettings, writeCopies } from './rows.ts'
+import { type ReadOptions, readCopy, type TableCopy, withSettings } from './rows.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
+import { writeCopies } from './write-copies.ts'
 
 export interface Snapshot {
   readonly state: BroadcastState

@@ -3,14 +3,9 @@
 import { requireSafeCascades, watchChanges } from '../broadcast/cascades.ts'
 import { checkDrift } from '../broadcast/drift.ts'
 import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
-import {
-  readCopy,
-  selectLatest,
-  type TableCopy,
-  withSettings,
-  writeCopies,
-} from '../broadcast/rows.ts'
+import { readCopy, selectLatest, type TableCopy, withSettings } from '../broadcast/rows.ts'
 import { type BroadcastState, readState, writeState } from '../broadcast/state.ts'
+import { writeCopies } from '../broadcast/write-copies.ts'
 import { readPrimaryKey } from '../catalog.ts'
 import type { Dialect } from '../dialects.ts'
 import { guardError } from '../guard/errors.ts'

@@ -207,6 +207,21 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     await refused(/would cascade to seats/, 'INSERT INTO rates VALUES (2)')
   })
 
+  it('SH-4: copies new rows that refer to each other', async () => {
+    const { change, b } = await openSeats(deleting, true, [
+      ...broadcastTables.slice(0, 2),
+      `CREATE TABLE rates (id INT PRIMARY KEY, base INT NOT NULL DEFAULT 1, inverse INT,
+        FOREIGN KEY (base) REFERENCES rates (id), FOREIGN KEY (inverse) REFERENCES rates (id))`,
+    ])
+    // More rows than one INSERT of a copy takes.
+    const rows = Array.from({ length: 102 }, (_, at) => `(${at + 2}, 2)`)
+    await change(
+      `INSERT INTO rates (id, base) VALUES ${rows}`,
+      'UPDATE rates SET inverse = 104 - id',
+    )
+    expect(await b.ask('SELECT id FROM rates WHERE id + inverse = 104')).toHaveLength(103)
+  })
+
   it('SH-4: refuses to insert a row again that a cascade has deleted', async () => {
     const { refused } = await openSeats(deleting)
     await refused(
