@@ -36,7 +36,7 @@ const lazyEntriesOfJobs = {
 const coreUsersMin = 4
 /** These are too small for chunks of their own. */
 const smallHelpers =
-  /^(errors|runtime.lifecycle)\b|^(ports.(transaction|data.(entry-store|server-findings))|primitives.(canonical-json|join.(commit-wakes|run-alone))|runtime.sqlite.synchronous-work)\.js$/
+  /^(errors|runtime.lifecycle)\b|^(ports.(transaction|data.(entry-store|server-findings))|primitives.(canonical-json|join.(commit-wakes|run-alone))|runtime.(sqlite.synchronous-work|text.statement-checks))\.js$/
 
 function groupName(path, users) {
   const entries = users.filter((entry) => !(users.includes('jobs') && entry in lazyEntriesOfJobs))
