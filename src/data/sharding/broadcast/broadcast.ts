@@ -197,10 +197,12 @@ export function beginAtSource(
     const targets = others.map((name) => getShard(set, name))
     if (dialect.name === 'sqlite' && !database.allowsAsyncWork) {
       return targets.map((target) => {
-        // If this fails, so does the dry run, unless the work has repaired the cause.
-        const steps = withSettings(target, applySnapshot(target, proposal.previous))
-        target.database.transaction((tx) => runSteps(dialect, tx, steps)).catch(() => {})
-        return dryRunSync(target, dryRun(set, target, proposal))
+        writeSync(
+          target,
+          withSettings(target, applySnapshot(target, proposal.previous)),
+          isRepairable,
+        )
+        return writeSync(target, dryRun(set, target, proposal))
       })
     }
     return Promise.all(
@@ -224,6 +226,9 @@ export function beginAtSource(
   )
 }
 
+/** The work may have repaired what a database rejects of the previous version. Otherwise the dry run reports it. */
+const isRepairable = (error: unknown): boolean => outcomeOf(error) === 'invalid'
+
 /** A database that gets two versions at once can miss a cascade. The previous copy may have been interrupted, or be under way. */
 async function applyPrevious(
   target: Shard,
@@ -233,8 +238,7 @@ async function applyPrevious(
   await target
     .write(withSettings(target, applySnapshot(target, previous)), signal)
     .catch((error: unknown) => {
-      // The work may have repaired what this database rejects. Otherwise the dry run reports it.
-      if (outcomeOf(error) !== 'invalid') throw error
+      if (!isRepairable(error)) throw error
     })
 }
 
@@ -288,11 +292,20 @@ function dryRun(set: ShardSet, target: Shard, proposal: Proposal): Steps<void> {
 }
 
 /** The SQLite driver runs a whole transaction before it returns its promise. */
-function dryRunSync(target: Shard, steps: Steps<void>): void {
+function writeSync(
+  target: Shard,
+  steps: Steps<unknown>,
+  isTolerated?: (error: unknown) => boolean,
+): void {
   let hasPassed = false
   const ended = target.database.transaction((tx) => {
-    runSteps(target.dialect, tx, steps)
-    hasPassed = true
+    try {
+      runSteps(target.dialect, tx, steps)
+      hasPassed = true
+    } catch (error) {
+      hasPassed = isTolerated?.(shardError(target.name, error)) ?? false
+      throw error
+    }
   })
   const failure = ended.then(
     () => new UnavailableError(`shard "${target.name}" was busy`),
