@@ -5,24 +5,15 @@
 
 import { textOf } from '../../../primitives/join/runner.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import { loadLexer } from '../../sql/syntax/parser.ts'
-import { isName, TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
-import { findColumns } from '../catalog.ts'
+import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { Shard } from '../shard.ts'
+import { type ChangedRows, predictRows } from './changed-rows.ts'
 import { ask, engineOf } from './connections.ts'
-import { columnId, readColumnActions } from './ddl/columns.ts'
+import { columnId } from './ddl/columns.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
-import {
-  droppedIndexes,
-  findNewCounter,
-  inlineIndexes,
-  type NewIndex,
-  newIndexes,
-  readIndex,
-} from './ddl/indexes.ts'
-import { predictValues } from './ddl/new-values.ts'
+import { findNewCounter, inlineIndexes, type NewIndex, newIndexes } from './ddl/indexes.ts'
 import type { Draft } from './draft.ts'
-import { logicalName, physicalName } from './names.ts'
+import { logicalName } from './names.ts'
 import { readDdlContext } from './schema.ts'
 
 interface PhysicalTable {
@@ -34,9 +25,13 @@ interface PhysicalTable {
 const hashesPerScan = 500_000
 
 /** Equal values have equal hashes, on MySQL also under their collation. */
-function hashSql({ dialect }: Shard, { parts }: NewIndex): string {
-  if (dialect.name === 'postgres')
-    return `encode(sha256(convert_to(ROW(${parts.map(({ text }) => text)})::text, 'UTF8')), 'hex') COLLATE "C"`
+function hashSql({ dialect }: Shard, { parts }: NewIndex, caseless: readonly string[]): string {
+  if (dialect.name === 'postgres') {
+    const values = parts.map(({ text, column = '' }) =>
+      caseless.includes(column) ? `lower(${text}::text)` : text,
+    )
+    return `encode(sha256(convert_to(ROW(${values})::text, 'UTF8')), 'hex') COLLATE "C"`
+  }
   const weights = parts.map(({ text }) => `HEX(WEIGHT_STRING(CONCAT(${text})))`)
   return `SHA2(CONCAT_WS(',', ${weights}), 256)`
 }
@@ -46,15 +41,12 @@ async function countRows({ shard, table }: PhysicalTable, limit = ''): Promise<n
   return Number((await ask(shard, `SELECT count(*) AS total FROM ${rows}`))[0]?.total)
 }
 
-/**
- * No index can find the values yet, so each table is scanned once for each range of hashes.
- * @param outputs the select list of a row after the statement, if it changes values.
- */
+/** No index can find the values yet, so each table is scanned once for each range of hashes. */
 async function findDuplicate(
   logical: string,
   tables: readonly PhysicalTable[],
   index: NewIndex,
-  outputs: string | undefined,
+  { outputs, caseless }: ChangedRows,
 ): Promise<readonly PhysicalTable[] | undefined> {
   let total = 0
   for (const table of tables) total += await countRows(table)
@@ -71,7 +63,7 @@ async function findDuplicate(
       const rows = outputs
         ? `(SELECT ${outputs} FROM ${quote(table)} AS ${quote(logical)})`
         : quote(table)
-      const hashes = `SELECT ${hashSql(shard, index)} AS hash FROM ${rows} AS ${quote(logical)}
+      const hashes = `SELECT ${hashSql(shard, index, caseless)} AS hash FROM ${rows} AS ${quote(logical)}
         WHERE ${isSet} AND (${index.condition})`
       const text = `SELECT LEFT(hash, 32) AS hash FROM (${hashes}) AS found WHERE LEFT(hash, 4) ${range}`
       for (const { hash } of await ask(shard, text)) {
@@ -94,74 +86,6 @@ function requireLocalExclusion(table: string, keys: readonly string[], { parts }
   )
 }
 
-async function readUniqueDefinitions(shard: Shard, table: string): Promise<string[]> {
-  if (shard.dialect.name === 'mysql') {
-    const [shown] = await ask(shard, `SHOW CREATE TABLE ${shard.dialect.quote(table)}`)
-    return textOf(shown?.['Create Table']).match(/(?<=^ {2})(UNIQUE|PRIMARY) KEY .*\)/gm) ?? []
-  }
-  const select =
-    'SELECT pg_get_indexdef(indexrelid) AS ddl FROM pg_index WHERE indisunique AND indrelid = to_regclass(quote_ident(?))'
-  return (await shard.run(shard.sql(select, table))).rows.map(({ ddl }) => textOf(ddl))
-}
-
-interface ChangedRows {
-  /** The `columnId` of each column whose values are known beforehand. */
-  readonly known: readonly string[]
-  readonly outputs?: string
-  /** The existing unique indexes whose values change. */
-  readonly indexes: readonly NewIndex[]
-}
-
-async function predictRows(
-  { set, home }: Draft,
-  sql: TokenCursor,
-  table: string,
-): Promise<ChangedRows> {
-  const { dialect } = home
-  const columns = await home.read(findColumns(home, table))
-  const select =
-    'SELECT table_collation AS name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?'
-  const [collation] = sql.isPostgres ? [] : (await home.run(home.sql(select, table))).rows
-  const values = predictValues(sql, {
-    dialect,
-    columns,
-    defaultCollation: textOf(collation?.name ?? ''),
-  })
-  const present = columns.map(({ name }) => columnId(sql, name))
-  if (values.size === 0 || columns.length === 0) return { known: present, indexes: [] }
-  const lexer = await loadLexer(engineOf(set))
-  const namesAny = (text: string, ids: { has(id: string): boolean }): boolean =>
-    lexer.scan(text).some((token) => isName(token) && ids.has(columnId(sql, token.value)))
-  // An expression over a column that the same statement adds cannot be evaluated yet.
-  sql.position = 0
-  const added = readColumnActions(sql)
-    .map(({ name }) => columnId(sql, name))
-    .filter((id) => !present.includes(id))
-  for (const [id, value] of values)
-    if (namesAny(value, new Set(added.filter((other) => other !== id)))) values.delete(id)
-  const dropped = droppedIndexes(sql)
-  const isDropped = (text: string): boolean => {
-    const name = text.startsWith('PRIMARY')
-      ? 'primary'
-      : (lexer.scan(text)[sql.isPostgres ? 3 : 2]?.value ?? '')
-    return dropped.some(
-      (one) =>
-        columnId(sql, physicalName(one, logicalName(set, table), table)) === columnId(sql, name) ||
-        columnId(sql, one) === columnId(sql, name),
-    )
-  }
-  const known = [...new Set([...present, ...values.keys()])]
-  const indexes = (await readUniqueDefinitions(home, table))
-    .filter((text) => namesAny(text, values) && !isDropped(text))
-    .flatMap((text) =>
-      readIndex(new TokenCursor({ text, tokens: lexer.scan(text) }, engineOf(set))),
-    )
-  const outputs = known.map(
-    (id) => `${values.get(id) ?? dialect.quote(id)} AS ${dialect.quote(id)}`,
-  )
-  return { known, indexes, outputs: outputs.join(', ') }
-}
-
 /** @throws {InvalidArgumentError} */
 export async function checkExistingRows(
   draft: Draft,
@@ -179,7 +103,8 @@ export async function checkExistingRows(
   const indexes = [...newIndexes(cursor()), ...inlineIndexes(cursor())]
   const idOf = (name: string) => columnId(cursor(), name)
   if (ddl.tokens[0]?.key !== 'alter' && indexes.length === 0) return
-  const { known: columns, outputs, indexes: changed } = await predictRows(draft, cursor(), first)
+  const predicted = await predictRows(draft, cursor, first)
+  const { known: columns, indexes: changed } = predicted
   if (!counter && indexes.length + changed.length === 0) return
   // The statement reports a missing table, and IF NOT EXISTS skips an existing index or column.
   const { objects } = await readDdlContext(set, home)
@@ -208,7 +133,13 @@ export async function checkExistingRows(
     const named = index.parts.flatMap(({ column }) => column ?? [])
     const hasNewColumn = named.some((column) => !columns.includes(column))
     if (hasNewColumn || keys.every((key) => named.includes(key))) continue
-    const places = await findDuplicate(logical, filled, index, outputs)
+    const unhashable = named.find((column) => predicted.nondeterministic.includes(column))
+    if (unhashable)
+      throw unsupportedSql(
+        `The values of ${unhashable} in different shards cannot be compared under a nondeterministic collation`,
+        'Add the shard key to the unique index, or rule out duplicates yourself and use each()',
+      )
+    const places = await findDuplicate(logical, filled, index, predicted)
     if (places)
       throw unsupportedSql(
         `The unique index would miss a duplicate of (${index.parts.map(({ text }) => text).join(', ')}) in ${places.map(({ shard, table }) => `${table} of "${shard.name}"`).join(' and ')}`,

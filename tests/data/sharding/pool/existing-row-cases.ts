@@ -76,6 +76,72 @@ export function existingRowCases(fixture: PoolFixture): void {
     )
   })
 
+  describe('a unique index whose values become equal in two shards', () => {
+    const exact = isPostgres ? '' : 'COLLATE utf8mb4_bin'
+    const duplicate = /would miss a duplicate/
+    const generated = (value, name = 'made') =>
+      `ADD ${name} varchar(20) ${exact} GENERATED ALWAYS AS (${value}) STORED`
+
+    async function openTwins() {
+      const { pool, usersIn, real } = await fixture.open()
+      const alter = (actions) => pool.query(`ALTER TABLE users ${actions}`)
+      await alter(`ADD tag varchar(9) ${exact}, ADD score decimal(4, 2), ADD team int`)
+      const update = 'UPDATE users SET team = 1,'
+      await pool.query(`${update} tag = 'ax', score = 1.1 WHERE id = ${usersIn.a[0]}`)
+      await pool.query(`${update} tag = 'aX', score = 1.2 WHERE id = ${usersIn.b[0]}`)
+      return { alter, real }
+    }
+
+    it('is refused for a column that is dropped and added', async () => {
+      const { alter } = await openTwins()
+      await alter(`${generated('tag')} UNIQUE`)
+      await expect(alter(`DROP made, ${generated('lower(tag)')} UNIQUE`)).rejects.toThrow(duplicate)
+      await alter('DROP COLUMN team, ADD team int, ADD UNIQUE (team)')
+    })
+
+    it('is refused for a new column with a constant default', async () => {
+      const { alter } = await openTwins()
+      const add = "ADD realm varchar(9) DEFAULT 'main' NOT NULL"
+      await expect(alter(`${add}, ADD UNIQUE (realm, team)`)).rejects.toThrow(duplicate)
+      await alter(`${add}, ADD UNIQUE (realm, tag)`)
+    })
+
+    it.runIf(!isPostgres)('is refused if the base of a generated column changes', async () => {
+      const { alter } = await openTwins()
+      await alter(`${generated("concat('#', score)")}, ${generated('upper(made)', 'again')} UNIQUE`)
+      await expect(alter('MODIFY score int')).rejects.toThrow(duplicate)
+      await alter('MODIFY score decimal(4, 1)')
+    })
+
+    it('is refused if it loses a column, unless the engine drops it', async () => {
+      const { alter } = await openTwins()
+      await alter('ADD CONSTRAINT by_team UNIQUE (team, score)')
+      if (!isPostgres) await expect(alter('DROP score')).rejects.toThrow(duplicate)
+      await alter(isPostgres ? 'DROP score' : 'DROP INDEX by_team, DROP score')
+    })
+
+    it.runIf(isPostgres)('is refused for a new expression of a generated column', async () => {
+      const { alter } = await openTwins()
+      await alter(`${generated('tag')} UNIQUE`)
+      await expect(alter('ALTER made SET EXPRESSION AS (lower(tag))')).rejects.toThrow(duplicate)
+    })
+
+    it.runIf(isPostgres)('is refused if equal values can have different texts', async () => {
+      const { alter, real } = await openTwins()
+      for (const database of [real.a, real.b])
+        await database.query(`CREATE EXTENSION citext;
+          CREATE COLLATION folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
+      await alter('ALTER tag TYPE citext')
+      await expect(alter('ADD UNIQUE (tag)')).rejects.toThrow(duplicate)
+      await alter('ALTER tag TYPE text, ADD UNIQUE (tag)')
+      const fold = 'ALTER tag TYPE text COLLATE folded'
+      await expect(alter(fold)).rejects.toThrow(/nondeterministic/)
+      await alter(`DROP CONSTRAINT users_tag_key, ${fold}`)
+      await expect(alter('ADD UNIQUE (tag)')).rejects.toThrow(/nondeterministic/)
+      await alter('ADD UNIQUE (id, tag)')
+    })
+  })
+
   it.runIf(isPostgres)('lets USING cast a key, but not compute it', async () => {
     const { pool, refused } = await fixture.open()
     const retype = 'ALTER TABLE order_items ALTER COLUMN user_id TYPE bigint USING'

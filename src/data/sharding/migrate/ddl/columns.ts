@@ -1,4 +1,4 @@
-/** The columns that an ALTER TABLE adds, or gives a new definition. */
+/** The columns that an ALTER TABLE adds, drops, or gives a new definition. */
 import type { TokenCursor } from '../../../sql/syntax/tokens.ts'
 import { readTablePath, skipIfExists } from './context.ts'
 
@@ -6,7 +6,7 @@ export interface RedefinedColumn {
   readonly name: string
   /** Its name as SQL. */
   readonly text: string
-  /** The keywords of the definition outside parentheses, beginning with the type. */
+  /** The keywords of the definition outside parentheses, beginning with the type, or with `expression` for SET EXPRESSION. */
   readonly keywords: readonly string[]
   /** The SQL of each keyword, name, constant or group in parentheses, in the same order. */
   readonly items: readonly string[]
@@ -36,8 +36,9 @@ function readAction(sql: TokenCursor): ColumnAction[] {
     keywords.push(first.key)
     items.push(sql.text.slice(first.start, sql.end))
   }
-  const typeAt =
-    action && { add: 1, modify: 1, change: 2, alter: keywords.indexOf('type', 1) + 1 }[action]
+  const isExpression = keywords[1] === 'set' && keywords[2] === 'expression'
+  const alter = isExpression ? 2 : keywords.indexOf('type', 1) + 1
+  const typeAt = action && { add: 1, modify: 1, change: 2, alter }[action]
   if (!typeAt) return []
   return [
     {
@@ -50,13 +51,34 @@ function readAction(sql: TokenCursor): ColumnAction[] {
   ]
 }
 
-/** @param sql at the start of a statement about a table. */
-export function readColumnActions(sql: TokenCursor): ColumnAction[] {
-  if (!sql.take('alter')) return []
+/** Moves from the start of an ALTER TABLE to its actions. Returns false for any other statement. */
+function skipToActions(sql: TokenCursor): boolean {
+  if (!sql.take('alter')) return false
   sql.skipAny('online', 'ignore')
-  if (!sql.take('table')) return []
+  if (!sql.take('table')) return false
   readTablePath(sql)
-  return sql.list(() => readAction(sql)).flat()
+  return true
+}
+
+export const readColumnActions = (sql: TokenCursor): ColumnAction[] =>
+  skipToActions(sql) ? sql.list(() => readAction(sql)).flat() : []
+
+/** Returns each name as a `columnId`. Constraints count as indexes, and MySQL's primary key is `primary`. */
+export function readDrops(sql: TokenCursor): { columns: string[]; indexes: string[] } {
+  const columns: string[] = []
+  const indexes: string[] = []
+  const indexWords = sql.isPostgres ? ['constraint'] : ['constraint', 'index', 'key']
+  if (skipToActions(sql))
+    sql.list(() => {
+      if (sql.take('drop') && !sql.atAny('foreign', 'check')) {
+        const names = sql.at('primary') || sql.takeAny(...indexWords) ? indexes : columns
+        sql.take('column')
+        skipIfExists(sql)
+        names.push(columnId(sql, sql.next().value))
+      }
+      while (!sql.isDone && !sql.at(',')) sql.skip()
+    })
+  return { columns, indexes }
 }
 
 export const readRedefinedColumns = (sql: TokenCursor): RedefinedColumn[] =>

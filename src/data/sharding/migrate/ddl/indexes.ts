@@ -92,18 +92,3 @@ export const inlineIndexes = (sql: TokenCursor): NewIndex[] =>
       parts: [{ text, column: columnId(sql, name), isEquality: true }],
       condition: 'true',
     }))
-
-/** The names in an ALTER TABLE, with `primary` for MySQL's primary key. */
-export function droppedIndexes(sql: TokenCursor): string[] {
-  const names: string[] = []
-  for (sql.position = 0; !sql.isDone; ) {
-    if (
-      sql.next().key !== 'drop' ||
-      !(sql.at('primary') || sql.takeAny('index', 'key', 'constraint'))
-    )
-      continue
-    skipIfExists(sql)
-    names.push(sql.next().value)
-  }
-  return names
-}

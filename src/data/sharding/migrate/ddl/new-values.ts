@@ -32,8 +32,16 @@ export function generatedValue(action: ColumnAction): string | undefined {
   return value?.startsWith('(') ? value : undefined
 }
 
+function constantDefault({ keywords, items }: ColumnAction): string | undefined {
+  const at = keywords.indexOf('default')
+  if (at < 0 || keywords.includes('(', at)) return undefined
+  const value = items.slice(at + 1, at + (keywords[at + 1] === '-' ? 3 : 2)).join('')
+  return /^('|-?\d|true$|false$)/i.test(value) ? value : undefined
+}
+
 function valueOnPostgres(action: ColumnAction, old: Column | undefined): string | undefined {
   const { keywords, items, text, isNew } = action
+  if (keywords[0] === 'expression') return `CAST(${generatedValue(action)} AS ${old?.type})`
   const end = keywords.findIndex((key) =>
     /^(using|collate|generated|not|null|unique|primary|constraint|check|references)$/.test(key),
   )
@@ -42,7 +50,7 @@ function valueOnPostgres(action: ColumnAction, old: Column | undefined): string 
     ? items.slice(keywords.indexOf('using') + 1).join(' ')
     : text
   const value = isNew ? generatedValue(action) : using
-  if (value === undefined) return undefined
+  if (value === undefined) return constantDefault(action)
   if (/citext"?$/i.test(type)) return `lower((${value})::text)`
   const isPlainCast = value.replace(/::[\w\s(),]+$|[()\s]/g, '') === text
   const [kind = ''] = keywords
@@ -81,7 +89,7 @@ function valueOnMysql(
   table: TableBefore,
 ): string | undefined {
   const generated = generatedValue(action)
-  if (action.isNew && !generated) return undefined
+  if (action.isNew && !generated) return constantDefault(action)
   const value = generated ?? action.text
   const [type = '', next] = action.keywords
   if (isText(type)) return collated(value, action, table, generated ? undefined : old) ?? generated
