@@ -21,7 +21,8 @@ import { runGuardedBroadcast } from '../guard/transaction.ts'
 import { notAShardError } from '../ownership.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
-import { mayHaveCascaded, requireSafeCascades, type TableChange, watchChanges } from './cascades.ts'
+import { mayHaveCascaded, requireEqualCascades, requireSafeCascades } from './cascades.ts'
+import { type TableChange, watchChanges } from './changes.ts'
 import { checkDrift } from './drift.ts'
 import { watchDeferred } from './foreign-keys.ts'
 import {
@@ -278,6 +279,7 @@ function* readInUserTx<Result>(source: Shard, steps: Steps<Result>): Steps<Resul
 function dryRun(set: ShardSet, target: Shard, proposal: Proposal): Steps<void> {
   function* steps(): Steps<void> {
     yield* query('SAVEPOINT broadcast_dry_run')
+    yield* requireEqualCascades(set, target, proposal.changes)
     const checkDeferred = yield* watchDeferred(
       target,
       proposal.changes.map(({ after }) => after.table),

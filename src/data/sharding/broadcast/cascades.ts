@@ -4,122 +4,22 @@
  */
 
 import { InvalidArgumentError } from '../../../errors.ts'
-import { countChangedValue } from '../guard/row-counting.ts'
+import { keyHashSql } from '../guard/row-counting.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
+import type { TableChange } from './changes.ts'
 import {
   enforcesForeignKeys,
+  everyRow,
   findDependent,
   findReferencedColumns,
   hasMatch,
+  isReferenced,
   isSameName,
   type Reference,
   readReferences,
   referringConditions,
 } from './foreign-keys.ts'
-import {
-  type KeyChanges,
-  type ReadKeyChanges,
-  type RowCounts,
-  type WatchedTable,
-  watchRows,
-} from './row-counters.ts'
-import type { TableCopy } from './rows.ts'
-
-/** What the statements did to one table. Rows are given by the conditions that select them. */
-export interface TableChange extends KeyChanges {
-  readonly before: TableCopy
-  readonly after: TableCopy
-  readonly added: readonly string[]
-  readonly removed: readonly string[]
-  readonly updated: readonly string[]
-  /** Whether a referenced column outside the primary key has lost a value. */
-  readonly hasReplacedValue: boolean
-}
-
-function countValues(
-  before: WatchedTable,
-  after: TableCopy,
-  updated: readonly string[],
-): Pick<RowCounts, 'replacedValues' | 'generatedValues'> {
-  const counts = { replacedValues: 0, generatedValues: 0 }
-  for (const column of before.referenced) {
-    const at = before.fields.findIndex(({ name }) => isSameName(name, column))
-    for (const id of updated) {
-      if (at < 0) counts.generatedValues++
-      else
-        counts.replacedValues += countChangedValue(
-          before.rows.get(id)?.[at],
-          after.rows.get(id)?.[at],
-        )
-    }
-  }
-  return counts
-}
-
-function* describeChange(
-  before: WatchedTable,
-  after: TableCopy,
-  readKeyChanges: ReadKeyChanges,
-  isEnforced: boolean,
-): Steps<TableChange> {
-  const added = [...after.rows.keys()].filter((id) => !before.rows.has(id))
-  const removed = [...before.rows.keys()].filter((id) => !after.rows.has(id))
-  const kept = [...before.rows.keys()].filter((id) => after.rows.has(id))
-  const updated = kept.filter((id) => String(before.rows.get(id)) !== String(after.rows.get(id)))
-  const counts = { added: added.length, removed: removed.length, updated: updated.length }
-  const values = countValues(before, after, updated)
-  const found = yield* readKeyChanges({ ...counts, ...values })
-  return {
-    ...found,
-    before,
-    after,
-    added,
-    removed,
-    updated,
-    hasReplacedValue: values.replacedValues > 0,
-    hasUnenforcedChange: found.hasUnenforcedChange || !isEnforced,
-    hasReusedKey: found.hasReusedKey && kept.length > 0,
-  }
-}
-
-/** Call it at the source before the statements, and its result with the copies after them. Insertions alone are no change. */
-export function* watchChanges(
-  set: ShardSet,
-  source: Shard,
-  copies: readonly TableCopy[],
-): Steps<(later: readonly TableCopy[]) => Steps<TableChange[]>> {
-  const filled = copies.filter(({ rows }) => rows.size > 0)
-  const references = yield* readReferences(source, [
-    ...set.broadcast,
-    ...filled.map(({ table }) => table),
-  ])
-  const watched: [WatchedTable, ReadKeyChanges][] = []
-  for (const copy of filled) {
-    const table = { ...copy, referenced: findReferencedColumns(references, copy) }
-    watched.push([table, yield* watchRows[source.dialect.name](source, table, set)])
-  }
-  const wasEnforced = yield* enforcesForeignKeys(source)
-  return function* (later) {
-    const isEnforced = wasEnforced && (yield* enforcesForeignKeys(source))
-    const changes: TableChange[] = []
-    for (const [before, readKeyChanges] of watched) {
-      const after = later.find(({ table }) => table === before.table)
-      changes.push(
-        yield* describeChange(
-          before,
-          after ?? { ...before, rows: new Map() },
-          readKeyChanges,
-          isEnforced,
-        ),
-      )
-    }
-    return changes.filter(
-      (one) =>
-        one.hasReusedKey || one.hasIntermediateValue || one.removed.length + one.updated.length > 0,
-    )
-  }
-}
 
 function keyColumnsOf({ tables, tableShards }: ShardSet, table: string): string[] {
   const name = [...tables.keys()].find((sharded) => isSameName(sharded, table)) ?? ''
@@ -150,7 +50,7 @@ function changedKeyConditions(
     ),
   ]
   const actions = [change.removed.length > 0 && onDelete, ids.length > 0 && onUpdate]
-  if (actions.includes('SET DEFAULT')) return ['1 = 1']
+  if (actions.includes('SET DEFAULT')) return [everyRow]
   const conditions = actions.includes('SET NULL')
     ? keyParts.map((at) => `${shard.dialect.quote(columns[at] ?? '')} IS NULL`)
     : []
@@ -198,50 +98,106 @@ export function* mayHaveCascaded(
   return changes.some((change) => findCascadeTarget(set, references, change))
 }
 
-/** Call it in each database, after the changes are written there. @throws {InvalidArgumentError} */
+/** A way in which a copy could cascade differently from the source. */
+interface Divergence {
+  readonly message: string
+  /** It matters only if sharded rows refer to one of these rows. Without them, it could also delete a row that is written after the dry run. */
+  readonly rows: readonly string[] | undefined
+}
+
+function* findDivergences(
+  set: ShardSet,
+  shard: Shard,
+  references: readonly Reference[],
+  change: TableChange,
+): Steps<Divergence[]> {
+  const { after, removed, updated, written, hasChangedKey, hasReusedKey } = change
+  const { table, primaryKey } = after
+  const rewritten = written
+    ? `${keyHashSql(shard.dialect, primaryKey)} IN (${['0', ...written].map((hash) => `'${hash}'`)})`
+    : everyRow
+  const rows = [rewritten, ...removed, ...updated]
+  const dependent = findDependent(set, references, table, 'onDelete')
+  const unlessDeleting = dependent !== undefined && removed.length > 0 ? undefined : rows
+  const found: Divergence[] = []
+  const skipped = change.hasUnenforcedChange && findCascadeTarget(set, references, change)
+  if (skipped && (yield* enforcesForeignKeys(shard)))
+    found.push({
+      message: `the broadcast changes ${table} while foreign keys are switched off, but the copies would cascade to ${skipped}; leave them on, and reload the table with an upsert`,
+      rows: change.hasReplacedValue || hasChangedKey ? rows : removed,
+    })
+  if (dependent !== undefined && hasChangedKey)
+    found.push({
+      message: `the broadcast both removes and adds primary keys of ${table}, so the copies could apply ON DELETE of ${dependent} in place of ON UPDATE; keep the primary keys, or insert the new row, update ${dependent} to refer to it, and then delete the old one`,
+      rows: unlessDeleting,
+    })
+  if (dependent !== undefined && hasReusedKey)
+    found.push({
+      message: `the broadcast deletes and inserts the same row of ${table}, so only one database would apply ON DELETE of ${dependent}; use an update or upsert, or, if you intend that cascade, delete and insert in two broadcasts`,
+      rows,
+    })
+  const referrer = findDependent(set, references, table, 'onUpdate')
+  if (referrer !== undefined && hasChangedKey && hasReusedKey)
+    found.push({
+      message: `the broadcast gives a primary key of ${table} to another row, so ${referrer} would refer to different rows in different databases; insert a row with the new key, and update ${referrer} to refer to it`,
+      rows,
+    })
+  const acting = references.filter(
+    (one) =>
+      (one.onDelete ?? one.onUpdate) &&
+      (!isSameName(one.parent, table) || findReferencedColumns([one], after).length > 0),
+  )
+  const affected = change.hasIntermediateValue && findDependent(set, acting, table, 'onUpdate')
+  if (affected)
+    found.push({
+      message: `the broadcast changes a referenced value of ${table} and writes that row again, so the copies could cascade differently to ${affected}; change the value in a broadcast of its own`,
+      rows: unlessDeleting,
+    })
+  return found
+}
+
+/** Call it in each database but the source, before the changes are written there. @throws {InvalidArgumentError} */
+export function* requireEqualCascades(
+  set: ShardSet,
+  target: Shard,
+  changes: readonly TableChange[],
+): Steps<void> {
+  const references = yield* readReferencesTo(set, target, changes)
+  for (const change of changes)
+    for (const { message, rows } of yield* findDivergences(set, target, references, change))
+      if (
+        rows === undefined ||
+        (yield* isReferenced(set, target, references, change.after.table, rows))
+      )
+        throw new InvalidArgumentError(message)
+}
+
+const canChangeKey = (set: ShardSet, { child, columns, onDelete, onUpdate }: Reference): boolean =>
+  (onUpdate !== undefined || (onDelete ?? 'CASCADE') !== 'CASCADE') &&
+  keyColumnsOf(set, child).some((key) => columns.some((name) => isSameName(key, name)))
+
+/**
+ * Call it in each database, after the changes are written there.
+ * @param isStrict refuses a divergence whatever rows there are. A migration's snapshot can be too old to show them.
+ * @throws {InvalidArgumentError}
+ */
 export function* requireSafeCascades(
   set: ShardSet,
   shard: Shard,
   changes: readonly TableChange[],
+  { isStrict = false }: { isStrict?: boolean } = {},
 ): Steps<void> {
   const references = yield* readReferencesTo(set, shard, changes)
   for (const change of changes) {
     const { table } = change.after
-    const dependent = findDependent(set, references, table, 'onDelete')
-    const skipped = change.hasUnenforcedChange && findCascadeTarget(set, references, change)
-    if (skipped && (yield* enforcesForeignKeys(shard))) {
-      throw new InvalidArgumentError(
-        `the broadcast changes ${table} while foreign keys are switched off, but the copies would cascade to ${skipped}; leave them on, and reload the table with an upsert`,
-      )
+    const own = references.filter(({ parent }) => isSameName(parent, table))
+    // After a divergence, the copies do not show which shard keys have changed.
+    const viaCopies = own.some(({ child }) => set.broadcast.some((name) => isSameName(name, child)))
+    if (isStrict || (viaCopies ? references : own).some((one) => canChangeKey(set, one))) {
+      const [divergence] = yield* findDivergences(set, shard, references, change)
+      if (divergence) throw new InvalidArgumentError(divergence.message)
     }
-    if (dependent !== undefined && change.hasChangedKey) {
-      throw new InvalidArgumentError(
-        `the broadcast both removes and adds primary keys of ${table}, so the copies could apply ON DELETE of ${dependent} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
-      )
-    }
-    if (dependent !== undefined && change.hasReusedKey) {
-      throw new InvalidArgumentError(
-        `the broadcast deletes and inserts the same row of ${table}, so only one database would apply ON DELETE of ${dependent}; update the row, or delete and insert in two broadcasts`,
-      )
-    }
-    const referrer = findDependent(set, references, table, 'onUpdate')
-    if (referrer !== undefined && change.hasChangedKey && change.hasReusedKey) {
-      throw new InvalidArgumentError(
-        `the broadcast gives a primary key of ${table} to another row, so ${referrer} would refer to different rows in different databases; insert a row with the new key, and update ${referrer} to refer to it`,
-      )
-    }
-    const acting = references.filter(
-      (one) =>
-        (one.onDelete ?? one.onUpdate) &&
-        (!isSameName(one.parent, table) || findReferencedColumns([one], change.after).length > 0),
-    )
-    const affected = change.hasIntermediateValue && findDependent(set, acting, table, 'onUpdate')
-    if (affected) {
-      throw new InvalidArgumentError(
-        `the broadcast changes a referenced value of ${table} and writes that row again, so the copies could cascade differently to ${affected}; change the value in a broadcast of its own`,
-      )
-    }
-    for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {
+    for (const reference of own) {
       if (
         yield* hasMatch(shard, reference.child, changedKeyConditions(set, shard, reference, change))
       ) {

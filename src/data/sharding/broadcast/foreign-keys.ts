@@ -191,3 +191,31 @@ export function* hasMatch(
   }
   return false
 }
+
+export const everyRow = '1 = 1'
+
+/** Whether a table that is not copied refers to one of these rows, or to any row of a broadcast table that does. */
+export function* isReferenced(
+  set: ShardSet,
+  shard: Shard,
+  references: readonly Reference[],
+  table: string,
+  ids: readonly string[],
+): Steps<boolean> {
+  const pending = [{ table, ids }]
+  const reached = new Set<string>()
+  for (const parent of pending) {
+    for (const reference of references.filter((one) => isSameName(one.parent, parent.table))) {
+      const { child } = reference
+      if (
+        reached.has(child) ||
+        !(yield* hasMatch(shard, child, referringConditions(shard, reference, parent.ids)))
+      )
+        continue
+      if (!set.broadcast.some((copied) => isSameName(copied, child))) return true
+      reached.add(child)
+      pending.push({ table: child, ids: [everyRow] })
+    }
+  }
+  return false
+}

@@ -5,9 +5,15 @@
  */
 
 import type { SqlDialect } from '../../../ports/transaction.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query } from '../../resharding/schema/engine.ts'
-import { changedValuesSql } from '../guard/row-counting.ts'
+import {
+  changedValuesSql,
+  keyHashSql,
+  writtenLengthMax,
+  writtenPrefix,
+} from '../guard/row-counting.ts'
 import { counterVariable, digestOf, postgresTriggerName } from '../guard/settings.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
@@ -37,6 +43,8 @@ export interface KeyChanges {
   readonly hasIntermediateValue: boolean
   /** Some rows changed while foreign keys were switched off. */
   readonly hasUnenforcedChange: boolean
+  /** The `keyHashSql` of at least each row that was written and looks unchanged, if they are known. */
+  readonly written: readonly string[] | undefined
 }
 
 /** What the triggers have counted. */
@@ -44,7 +52,21 @@ interface Observed {
   readonly changedKeys: number
   readonly changedValues: number
   readonly hasUnenforcedChange: boolean
+  /** Foreign keys were off for every deletion, so a reinsertion amounts to an update. */
+  readonly isReload: boolean
+  readonly written: KeyChanges['written']
 }
+
+/** The text of another key can depend on the settings of the session. */
+const hasPlainKey = ({ fields, primaryKey }: TableCopy): boolean =>
+  primaryKey.every((key) =>
+    fields.some(
+      ({ name, type }) => name === key && /^(\w*int(eger)?|\w*char\w*|\w*text|uuid)\b/.test(type),
+    ),
+  )
+
+const splitList = (list: unknown): string[] | undefined =>
+  list == null ? undefined : textOf(list).split(',').slice(1)
 
 /** Call it after the statements, on SQLite only once. */
 export type ReadKeyChanges = (counts: RowCounts) => Steps<KeyChanges>
@@ -56,23 +78,25 @@ export type ReadKeyChanges = (counts: RowCounts) => Steps<KeyChanges>
 function classify(
   { added, removed, replacedValues, generatedValues }: RowCounts,
   surplus: number,
-  { changedKeys, changedValues, hasUnenforcedChange }: Observed,
+  { changedKeys, changedValues, hasUnenforcedChange, isReload, written }: Observed,
 ): KeyChanges {
   const explained = replacedValues + (removed === 0 ? generatedValues : 0)
   return {
     hasIntermediateValue: changedValues > explained,
-    hasUnenforcedChange,
+    hasUnenforcedChange: hasUnenforcedChange || isReload,
+    written,
     hasChangedKey: changedKeys > 0 || (surplus < 0 && added > 0 && removed > 0),
-    hasReusedKey: surplus + changedKeys > 0,
+    hasReusedKey: surplus + changedKeys > 0 && !(isReload && changedKeys === 0),
   }
 }
 
 /** Whatever switches foreign keys off also silences the guard's trigger, which then counts fewer changes than the copies show. */
 function* watchOnPostgres(
   { dialect }: Shard,
-  { table }: TableCopy,
+  copy: TableCopy,
   set: ShardSet,
 ): Steps<ReadKeyChanges> {
+  const { table, primaryKey } = copy
   const oid = `to_regclass(${textLiteral(dialect, dialect.quote(table))})`
   const counters = ['inserted', 'deleted', 'updated'].map(
     (name) => `sum(pg_stat_get_xact_tuples_${name}(id)) AS ${name}`,
@@ -82,7 +106,7 @@ function* watchOnPostgres(
       `current_setting('${counterVariable(dialect, set, table, name)}', true) AS guard_${name}`,
   )
   const select = `SELECT ${counters}, ${variables}, count(*) AS relations,
-      (SELECT count(*) FROM pg_trigger WHERE tgrelid = ${oid} AND tgname = '${postgresTriggerName(set)}' AND tgenabled = 'O') AS guards
+      (SELECT ctid::text FROM pg_trigger WHERE tgrelid = ${oid} AND tgname = '${postgresTriggerName(set)}' AND tgenabled = 'O') AS guard_version
     FROM (SELECT ${oid} AS id UNION SELECT relid FROM pg_partition_tree(${oid})) AS tree`
   const [before] = yield* query(select)
   return function* (counts) {
@@ -93,11 +117,23 @@ function* watchOnPostgres(
     const surplus = Math.min(inserted - counts.added, deleted - counts.removed)
     const changedKeys = increase('guard_changed_keys') || (surplus < 0 ? increase('updated') : 0)
     const changedValues = increase('guard_changed_values')
-    const isGuarded = set.guard !== false && Number(before?.guards) > 0
+    const isGuarded = set.guard !== false && before?.guard_version != null
     const hasUncounted =
       increase('guard_deleted') + changedKeys < counts.removed ||
       (inserted === counts.added && changedKeys === 0 && changedValues < counts.replacedValues)
+    // Rows that this transaction has written are no older than it is.
+    const written =
+      hasPlainKey(copy) && surplus + changedKeys + changedValues !== 0
+        ? yield* query(
+            `SELECT ${keyHashSql(dialect, primaryKey)} AS hash FROM ${dialect.quote(table)} WHERE age(xmin) <= 0`,
+          )
+        : undefined
+    // DISABLE TRIGGER USER silences the guard too, but leaves foreign keys on.
+    const wasEnabled =
+      isGuarded && before?.guard_version === after?.guard_version && Number(after?.relations) === 1
     const changes = classify(counts, surplus, {
+      written: written?.map(({ hash }) => textOf(hash)),
+      isReload: wasEnabled && surplus > 0 && increase('guard_deleted') === 0,
       changedKeys,
       changedValues,
       hasUnenforcedChange: isGuarded && hasUncounted,
@@ -109,24 +145,44 @@ function* watchOnPostgres(
 }
 
 /** The guard's triggers count the rows. The server's own counters cover all tables together. */
-function* watchOnMysql(
-  { dialect }: Shard,
-  { table }: TableCopy,
-  set: ShardSet,
-): Steps<ReadKeyChanges> {
+function* watchOnMysql({ dialect }: Shard, copy: TableCopy, set: ShardSet): Steps<ReadKeyChanges> {
+  const { table, primaryKey } = copy
   function* readStatus(name: string): Steps<number> {
     return Number((yield* query(`SHOW SESSION STATUS LIKE 'Handler_${name}'`))[0]?.Value)
   }
-  const names = ['inserted', 'deleted', 'changed_keys', 'changed_values', 'unenforced'] as const
+  const names = [
+    'inserted',
+    'deleted',
+    'changed_keys',
+    'changed_values',
+    'unenforced',
+    'unenforced_deleted',
+  ] as const
   const variables = names.map((name) => counterVariable(dialect, set, table, name))
-  yield* query(`SET ${variables.map((variable) => `${variable} = 0`)}`)
+  const list = counterVariable(dialect, set, table, 'written')
+  const prefix = hasPlainKey(copy) ? `'${writtenPrefix(primaryKey)}'` : 'NULL'
+  yield* query(`SET ${variables.map((variable) => `${variable} = 0`)}, ${list} = ${prefix}`)
   const updatesBefore = yield* readStatus('update')
   const deletesBefore = yield* readStatus('delete')
   return function* (counts) {
-    const [row] = yield* query(`SELECT ${names.map((name, at) => `${variables[at]} AS ${name}`)}`)
-    const [inserted = 0, deleted = 0, changedKeys = 0, changedValues = 0, unenforced = 0] =
-      names.map((name) => Number(row?.[name]))
-    const observed = { changedKeys, changedValues, hasUnenforcedChange: unenforced > 0 }
+    const [row] = yield* query(
+      `SELECT ${names.map((name, at) => `${variables[at]} AS ${name}`)}, ${list} AS written`,
+    )
+    const [
+      inserted = 0,
+      deleted = 0,
+      changedKeys = 0,
+      changedValues = 0,
+      unenforced = 0,
+      unenforcedDeleted = 0,
+    ] = names.map((name) => Number(row?.[name]))
+    const observed = {
+      changedKeys,
+      changedValues,
+      hasUnenforcedChange: unenforced > 0,
+      written: splitList(row?.written),
+      isReload: unenforcedDeleted >= Math.max(1, deleted, inserted - counts.added + counts.removed),
+    }
     // A cascade fires no trigger, but never inserts. Without any deletion, surplus insertions were rolled back.
     if (inserted > 0 && (yield* readStatus('delete')) > deletesBefore)
       return classify(counts, inserted - counts.added, observed)
@@ -142,9 +198,10 @@ function* watchOnMysql(
 
 /** It counts insertions, because REPLACE fires no trigger for what it deletes. A transaction cannot switch foreign keys off. */
 function* watchOnSqlite(
-  { dialect: { quote } }: Shard,
+  { dialect }: Shard,
   { table, primaryKey, referenced }: WatchedTable,
 ): Steps<ReadKeyChanges> {
+  const { quote } = dialect
   const id = digestOf(table)
   const differs = (name: string): string => `NEW.${name} IS NOT OLD.${name} COLLATE BINARY`
   const hasNewKey = `(${primaryKey.map(quote).map(differs).join(' OR ')})`
@@ -153,12 +210,13 @@ function* watchOnSqlite(
     UPDATE: `changed_keys = changed_keys + ${hasNewKey}, changed_values = changed_values + (NOT ${hasNewKey}) * (${changedValuesSql(referenced.map(quote), differs)})`,
   }
   yield* query(
-    'CREATE TEMP TABLE IF NOT EXISTS holdfast_counts (id TEXT PRIMARY KEY, inserted INT, changed_keys INT, changed_values INT)',
+    'CREATE TEMP TABLE IF NOT EXISTS holdfast_counts (id TEXT PRIMARY KEY, inserted INT, changed_keys INT, changed_values INT, written TEXT)',
   )
-  yield* query(`INSERT OR REPLACE INTO holdfast_counts VALUES ('${id}', 0, 0, 0)`)
+  yield* query(`INSERT OR REPLACE INTO holdfast_counts VALUES ('${id}', 0, 0, 0, '')`)
+  const record = `written = iif(length(written) < ${writtenLengthMax}, written || ',' || ${keyHashSql(dialect, primaryKey, 'NEW.')}, NULL)`
   for (const [event, assignment] of Object.entries(assignments)) {
     yield* query(`CREATE TEMP TRIGGER IF NOT EXISTS holdfast_${event}_${id} AFTER ${event} ON main.${quote(table)}
-      BEGIN UPDATE holdfast_counts SET ${assignment} WHERE id = '${id}'; END`)
+      BEGIN UPDATE holdfast_counts SET ${assignment}, ${record} WHERE id = '${id}'; END`)
   }
   return function* (counts) {
     for (const event of Object.keys(assignments))
@@ -168,6 +226,8 @@ function* watchOnSqlite(
       changedKeys: Number(row?.changed_keys),
       changedValues: Number(row?.changed_values),
       hasUnenforcedChange: false,
+      isReload: false,
+      written: splitList(row?.written),
     })
   }
 }

@@ -4,11 +4,13 @@
  * A change of a referenced value counts 1, or 2 if it becomes NULL, and 0 if it was NULL. So a row that reaches its final value by way
  * of another always counts more than the direct change would.
  */
+
 import { findReferencedColumns, readReferences } from '../broadcast/foreign-keys.ts'
 import { readPrimaryKey } from '../catalog.ts'
+import type { Dialect } from '../dialects.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { RuleContext, TriggerEvent } from './rules.ts'
-import { counterVariable, type RowCounter } from './settings.ts'
+import { counterVariable, digestOf, type RowCounter } from './settings.ts'
 
 export interface CountedColumns {
   readonly primaryKey: readonly string[]
@@ -63,6 +65,37 @@ export function countChangedValue(before: string | undefined, after: string | un
   return after === 'NULL' ? 2 : 1
 }
 
+/** A hash of a row's primary key, in letters and digits. @param row `OLD.`, `NEW.` or nothing. */
+export function keyHashSql(
+  { name, quote }: Dialect,
+  primaryKey: readonly string[],
+  row = '',
+): string {
+  const columns = primaryKey.map((column) => row + quote(column))
+  if (name === 'postgres') return `md5(ROW(${columns})::text COLLATE "C")`
+  if (name === 'sqlite') return `hex(${columns.map((column) => `quote(${column})`).join(' || ')})`
+  return `CRC32(CONCAT_WS(',', ${columns.map((column) => `HEX(CONVERT(${column} USING utf8mb4))`)}))`
+}
+
+/** A longer list of written rows becomes NULL, which stands for all rows. */
+export const writtenLengthMax = 20_000
+
+/** MySQL's list begins with this, so that a trigger notices if the table has another primary key by now. */
+export const writtenPrefix = (primaryKey: readonly string[]): string => digestOf(String(primaryKey))
+
+function recordOnMysql(
+  dialect: Dialect,
+  list: string,
+  primaryKey: readonly string[],
+  event: TriggerEvent,
+): string {
+  const forget = `SET ${list} = NULL;`
+  if (primaryKey.length === 0) return forget
+  const hash = keyHashSql(dialect, primaryKey, event === 'INSERT' ? 'NEW.' : 'OLD.')
+  return `BEGIN DECLARE EXIT HANDLER FOR ${mysqlNoColumn} ${forget}
+    SET ${list} = IF(CAST(${list} AS BINARY) LIKE '${writtenPrefix(primaryKey)}%' AND LENGTH(${list}) < ${writtenLengthMax}, CONCAT(CAST(${list} AS BINARY), ',', ${hash}), NULL); END;`
+}
+
 export function countOnMysql(
   { set, dialect }: RuleContext,
   table: string,
@@ -72,12 +105,15 @@ export function countOnMysql(
   const variable = (counter: RowCounter): string => counterVariable(dialect, set, table, counter)
   const add = (counter: RowCounter, amount: string): string =>
     `SET ${variable(counter)} = ${variable(counter)} + ${amount};`
-  if (event === 'INSERT') return add('inserted', '1')
-  const unenforced = add('unenforced', '(NOT @@foreign_key_checks)')
-  if (event === 'DELETE') return `${unenforced} ${add('deleted', '1')}`
+  const record = recordOnMysql(dialect, variable('written'), primaryKey, event)
+  if (event === 'INSERT') return `${record} ${add('inserted', '1')}`
+  const isUnenforced = '(NOT @@foreign_key_checks)'
+  const common = `${record} ${add('unenforced', isUnenforced)}`
+  if (event === 'DELETE')
+    return `${common} ${add('deleted', '1')} ${add('unenforced_deleted', isUnenforced)}`
   const differs = (name: string): string =>
     `NOT (CAST(NEW.${name} AS BINARY) <=> CAST(OLD.${name} AS BINARY))`
-  return `${unenforced} BEGIN DECLARE EXIT HANDLER FOR ${mysqlNoColumn} BEGIN END;
+  return `${common} BEGIN DECLARE EXIT HANDLER FOR ${mysqlNoColumn} BEGIN END;
     IF ${primaryKey.map(dialect.quote).map(differs).join(' OR ') || 'FALSE'} THEN ${add('changed_keys', '1')}
     ELSE ${add('changed_values', changedValuesSql(referenced.map(dialect.quote), differs))} END IF; END;`
 }

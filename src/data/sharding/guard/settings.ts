@@ -43,8 +43,18 @@ export const readOnlyCopies = (set: ShardSet): string => `-${guardTag(set)}`
 /** Triggers fire in the order of their names. The capital puts ours before "RI_…", which would report a missing parent. */
 export const postgresTriggerName = (set: ShardSet): string => `Holdfast_guard_${guardTag(set)}`
 
-/** `changed_values` are those of unique columns to which a foreign key refers. `unenforced` rows changed with foreign keys off. */
-export type RowCounter = 'inserted' | 'deleted' | 'changed_keys' | 'changed_values' | 'unenforced'
+/**
+ * `changed_values` are those of unique columns to which a foreign key refers. `unenforced` rows changed with foreign keys off.
+ * `written` is a list of hashes of primary keys.
+ */
+export type RowCounter =
+  | 'inserted'
+  | 'deleted'
+  | 'changed_keys'
+  | 'changed_values'
+  | 'unenforced'
+  | 'unenforced_deleted'
+  | 'written'
 
 /** The triggers of a broadcast table count in these variables. */
 export const counterVariable = (

@@ -1,6 +1,7 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
 
-import { requireSafeCascades, watchChanges } from '../broadcast/cascades.ts'
+import { requireSafeCascades } from '../broadcast/cascades.ts'
+import { watchChanges } from '../broadcast/changes.ts'
 import { checkDrift } from '../broadcast/drift.ts'
 import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
 import { readCopy, selectLatest, type TableCopy, withSettings } from '../broadcast/rows.ts'
@@ -167,14 +168,14 @@ export async function writeBroadcast<Result>(
   )
   const copies = await readFilledTables(draft, source, tables, set.rowsMax)
   const changes = await source.read(listChanges(copies))
-  await source.read(requireSafeCascades(set, source, changes))
+  await source.read(requireSafeCascades(set, source, changes, { isStrict: true }))
   const inspect = checkDrift(set, source, before, altered)
   function* write(target: ConnectedShard): Steps<void> {
     yield* writeCopies(target, copies, function* (present, wanted) {
       if (upToDate.includes(target) && present.rows.size > 0)
         yield* inspect(target, present, wanted)
     })
-    yield* requireSafeCascades(set, target, changes)
+    yield* requireSafeCascades(set, target, changes, { isStrict: true })
   }
   for (const target of holders.filter((shard) => shard !== source))
     await writeToJournal(draft, target, write(target))

@@ -60,6 +60,9 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     return { change, refused, seats, inA, inB, a, b }
   }
   const deleting = '(plan) REFERENCES plans (id) ON DELETE CASCADE'
+  const [off, on] = isMysql
+    ? ['foreign_key_checks = 0', 'foreign_key_checks = 1']
+    : ['session_replication_role = replica', 'session_replication_role = origin']
 
   it.each([undefined, false])(
     'SH-4: refuses a changed primary key among other changes, with guard: %s',
@@ -82,10 +85,10 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
   )
 
   it('SH-4: refuses a reinserted row, unless no sharded table depends on it', async () => {
-    const { change, refused, seats } = await openSeats(deleting)
+    const { change, refused, seats, inB } = await openSeats(deleting)
     const message = /deletes and inserts the same row of (plans|regions)/
-    const insert = 'INTO plans VALUES (1, 1, 0, 1)'
-    await refused(message, 'DELETE FROM plans WHERE id = 1', `INSERT ${insert}`)
+    const insert = `INTO plans VALUES (${inB}, ${inB}, 0, 1)`
+    await refused(message, `DELETE FROM plans WHERE id = ${inB}`, `INSERT ${insert}`)
     if (engine !== 'postgres') await refused(message, `REPLACE ${insert}`)
     await refused(
       message,
@@ -100,6 +103,77 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
       'DELETE FROM plans WHERE id = 20',
     )
     expect(await seats()).toHaveLength(12)
+  })
+
+  it('SH-4: reinserts rows to which no other database refers', async () => {
+    const { change, seats, inA, a, b } = await openSeats(deleting)
+    await change(
+      `DELETE FROM plans WHERE id IN (20, ${inA})`,
+      `INSERT INTO plans VALUES (20, 20, 5, 1), (${inA}, ${inA}, 0, 1)`,
+    )
+    expect(await seats()).toHaveLength(11)
+    for (const database of [a, b]) await database.ask('DELETE FROM seats')
+    await change(
+      'DELETE FROM regions',
+      'INSERT INTO regions VALUES (1)',
+      'INSERT INTO plans VALUES (1, 1, 7, 1)',
+    )
+    expect(await b.ask('SELECT price FROM plans')).toEqual([{ price: 7 }])
+  })
+
+  it('SH-4: lets a new row change its key and its referenced value', async () => {
+    const { change, b } = await openSeats(
+      '(plan) REFERENCES plans (code) ON UPDATE CASCADE ON DELETE CASCADE',
+    )
+    await change(
+      'INSERT INTO plans VALUES (30, 30, 0, 1), (31, 31, 0, 1)',
+      'UPDATE plans SET code = 40 WHERE id = 30',
+      'UPDATE plans SET id = 50 WHERE id = 30',
+      'DELETE FROM plans WHERE id = 31',
+    )
+    expect(await b.ask('SELECT id, code FROM plans WHERE id > 21')).toEqual([{ id: 50, code: 40 }])
+  })
+
+  it('SH-4: refuses a reinserted row after its key column was renamed', async () => {
+    const { refused, inB, a, b } = await openSeats(deleting)
+    for (const database of [a, b]) await database.ask('ALTER TABLE plans RENAME COLUMN id TO plan')
+    await refused(
+      /the same row/,
+      `DELETE FROM plans WHERE plan = ${inB}`,
+      `INSERT INTO plans VALUES (${inB}, ${inB}, 0, 1)`,
+    )
+  })
+
+  it('SH-4: refuses a reinsertion that clears a shard key in the source alone', async () => {
+    const { refused, inA } = await openSeats('(owner) REFERENCES plans (id) ON DELETE SET NULL')
+    await refused(
+      /the same row|shard key/,
+      `DELETE FROM plans WHERE id = ${inA}`,
+      `INSERT INTO plans VALUES (${inA}, ${inA}, 0, 1)`,
+    )
+  })
+
+  it.runIf(engine !== 'sqlite')('SH-4: reloads a table with foreign keys off', async () => {
+    const { change, refused, seats, inB, b } = await openSeats(deleting)
+    const rows = Array.from({ length: 12 }, (_, at) => `(${at + 1}, ${at + 1}, 5, 1)`)
+    const reload = ['DELETE FROM plans', `INSERT INTO plans VALUES ${rows}`]
+    await refused(
+      /the same row/,
+      `DELETE FROM plans WHERE id = ${inB}`,
+      `SET ${off}`,
+      ...reload,
+      `SET ${on}`,
+    )
+    if (!isMysql)
+      await refused(
+        /the same row/,
+        'ALTER TABLE plans DISABLE TRIGGER USER',
+        ...reload,
+        'ALTER TABLE plans ENABLE TRIGGER USER',
+      )
+    await change(`SET ${off}`, ...reload, `SET ${on}`)
+    expect(await seats()).toHaveLength(12)
+    expect(await b.ask('SELECT DISTINCT price FROM plans')).toEqual([{ price: 5 }])
   })
 
   it('SH-4: refuses a changed primary key beside a reinserted row', async () => {
@@ -163,9 +237,6 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
       const { refused, inB } = await openSeats(
         '(plan) REFERENCES plans (code) ON UPDATE SET NULL ON DELETE CASCADE',
       )
-      const [off, on] = isMysql
-        ? ['foreign_key_checks = 0', 'foreign_key_checks = 1']
-        : ['session_replication_role = replica', 'session_replication_role = origin']
       for (const verb of ['DELETE FROM plans', 'UPDATE plans SET code = 99'])
         await refused(/switched off/, `SET ${off}`, `${verb} WHERE id = ${inB}`, `SET ${on}`)
     },
