@@ -1,6 +1,7 @@
 /**
  * The move of one group of buckets: copy, verify, pause, copy the rest, switch, delete.
  */
+
 import { UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
@@ -19,6 +20,7 @@ import type { CanonicalKey } from '../sharding/shard-key.ts'
 import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
 import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
+import { selectReferencedValues } from './rows/referenced-values.ts'
 import { copyChanges } from './rows/row-copy.ts'
 import { cleanUp } from './rows/row-delete.ts'
 import type { Layout } from './rows/row-sql.ts'
@@ -105,12 +107,16 @@ export async function moveGroups(
     mover.appShard(sides.target.shard.name),
   )
   const page = { keys: pageKeysMax }
+  const source = sides.source.shard
+  const referenced =
+    broadcast.length > 0 ? await source.read(selectReferencedValues(source, broadcast)) : []
   for (const group of groups) {
     const copy = {
       ...sides,
       tables,
       kinds,
       broadcast,
+      referenced,
       page,
       buckets: group.buckets,
       throttle: createThrottle(mover),

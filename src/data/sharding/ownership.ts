@@ -9,7 +9,7 @@
  */
 
 import { errorText } from '../../errors/describe-error.ts'
-import { ConfigurationError, outcomeOf } from '../../errors.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { PartTables } from '../../ports/transaction.ts'
 import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
@@ -82,9 +82,7 @@ export async function findHoldings(shard: Shard): Promise<Holdings | undefined> 
   const text = `SELECT name, placement, version, moving, bucket, state, peer, move_id
     FROM holdfast_shard LEFT JOIN holdfast_shard_bucket USING (scope) WHERE scope = ? ORDER BY bucket`
   const { rows } = await shard.run(shard.sql(text, shard.scope)).catch((cause: unknown) => {
-    throw outcomeOf(cause) === 'invalid' && !(cause instanceof ConfigurationError)
-      ? notAShardError(shard, cause)
-      : cause
+    throw cause instanceof InvalidArgumentError ? notAShardError(shard, cause) : cause
   })
   const [head] = rows
   if (head === undefined) return undefined

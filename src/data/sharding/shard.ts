@@ -33,6 +33,8 @@ export interface Shard {
   /** If the database is the primary of a read-write split. */
   readonly replicas?: ReplicaReads | undefined
   readonly dialect: Dialect
+  /** Set within a transaction whose snapshot may predate the last broadcast. */
+  readonly hasOldSnapshot?: boolean
   /** A statement with `?` for each value. */
   sql(text: string, ...values: readonly unknown[]): Statement
   run(statement: Statement, signal?: AbortSignal): Promise<QueryResult>

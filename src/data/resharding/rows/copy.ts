@@ -11,6 +11,8 @@ export interface CopyContext extends Layout {
   readonly source: Side
   readonly target: Side
   readonly buckets: readonly number[]
+  /** From `selectReferencedValues`. */
+  readonly referenced: readonly Selection[]
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
   /** Called between the chunks of a large key. It throws if the write pause has lasted too long. */

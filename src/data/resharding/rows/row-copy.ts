@@ -16,6 +16,7 @@ import {
   write,
 } from './copy.ts'
 import { copyLargeKey } from './large-key.ts'
+import { requireReferencedValues } from './referenced-values.ts'
 import { countOrphans, requireParentRows } from './references.ts'
 import {
   countRows,
@@ -56,6 +57,7 @@ interface Page {
   readonly counts: readonly RowCount[]
   readonly digests?: ReadonlyMap<string, number> | undefined
   readonly orphans: ReadonlyMap<string, number>
+  readonly referencedSums: readonly Checksum[]
   readonly isLast: boolean
 }
 
@@ -67,7 +69,7 @@ export async function copyChanges(copy: CopyContext): Promise<boolean> {
   const page = await read(source, readPage(copy))
   if (page === undefined) return true
   const { keys, rows } = page
-  if (rows === undefined) return (await copyLarge(copy, keys)) && page.isLast
+  if (rows === undefined) return (await copyLarge(copy, page)) && page.isLast
   const replace = () => write(target, (isEnforced) => replaceRows(copy, page, isEnforced))
   await replace().catch(async (error: unknown) => {
     if (outcomeOf(error) !== 'invalid' || !(await dropOutdated(copy, keys))) throw error
@@ -123,6 +125,7 @@ function* readPage(copy: CopyContext): Steps<Page | undefined> {
     counts,
     digests: taken.isLarge ? undefined : yield* readDigests(source, copy, taken.keys),
     orphans: yield* countOrphans(source, copy, selections),
+    referencedSums: yield* checksumOfEach(dialect, copy.referenced),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
     rows: taken.isLarge ? undefined : rows,
     isLast: changes.length < pageChangesMax && keys.size === all.size,
@@ -143,11 +146,12 @@ function* acknowledge(
 /** Commits only if the target has the count and checksum of the source in each table. */
 function* replaceRows(
   copy: CopyContext,
-  { keys, rows: all = [], counts, orphans }: Page,
+  { keys, rows: all = [], counts, orphans, referencedSums }: Page,
   isEnforced: boolean,
 ): Steps<void> {
   const { target } = copy
   const { dialect } = target.shard
+  yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
   const present = yield* countRows(target, copy, [...keys.keys()])
   yield* requireOnlyCopies(target, copy, [...keys.keys()], present)
   yield* acknowledge(target.shard, { keys, counts, changeIds: [] })
@@ -212,7 +216,7 @@ async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> 
 }
 
 /** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
-async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
+async function copyLarge(copy: CopyContext, { keys, referencedSums }: Page): Promise<boolean> {
   const source = copy.source.shard
   const [[key, bucket] = ['', 0]] = keys
   const keyStatement = (head: string, tail = '') =>
@@ -230,6 +234,7 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
   const id = await source.write(compact())
   const { target } = copy
   await write(target, function* () {
+    yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
     yield* requireOnlyCopies(target, copy, [key])
     yield logKeys(target.shard, 'copied', keys)
     yield forgetCounts(target.shard, [key])
@@ -244,6 +249,8 @@ async function copyLarge(copy: CopyContext, keys: Keys): Promise<boolean> {
     if (!wasWritten) throw error
     return false
   }
+  for (const side of copy.referenced.length > 0 ? [copy.source, target] : [])
+    await write(side, () => requireReferencedValues(side.shard, copy.referenced, referencedSums))
   const counts = await read(target, countRows(target, copy, [key]))
   await target.shard.write(saveCounts(target.shard, [key], counts))
   await source.write(acknowledge(source, { keys, counts, changeIds: [id] }))

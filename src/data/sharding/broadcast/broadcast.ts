@@ -162,17 +162,17 @@ export function beginAtSource(
     const stored = yield* readState(source, true)
     if (stored?.source !== source.name) return undefined
     const state = { ...stored, version: stored.version + 1 }
+    const hasOldSnapshot =
+      dialect.name === 'mysql' && (yield* readState(source))?.version !== stored.version
+    const reader = { ...source, hasOldSnapshot }
     yield writeState(source, state)
-    const before = yield* readInUserTx(source, readCopies(set, source, state, { isLatest: true }))
+    const before = yield* readInUserTx(source, readCopies(set, reader, state))
     const listChanges = yield* watchChanges(set, source, before)
     return function* (isFinal) {
       try {
         const copies = yield* readInUserTx(
           source,
-          readCopies(set, source, state, {
-            rowsMax: isFinal ? set.rowsMax : undefined,
-            isLatest: true,
-          }),
+          readCopies(set, reader, state, { rowsMax: isFinal ? set.rowsMax : undefined }),
         )
         const changes = yield* listChanges(copies)
         if (isFinal) yield* readInUserTx(source, requireSafeCascades(set, source, changes))

@@ -111,6 +111,7 @@ function* findDivergences(
   references: readonly Reference[],
   change: TableChange,
 ): Steps<Divergence[]> {
+  if (change.hasUnenforcedChange && !(yield* enforcesForeignKeys(shard))) return []
   const { after, removed, updated, written, hasChangedKey, hasReusedKey } = change
   const { table, primaryKey } = after
   const rewritten = written
@@ -121,7 +122,7 @@ function* findDivergences(
   const unlessDeleting = dependent !== undefined && removed.length > 0 ? undefined : rows
   const found: Divergence[] = []
   const skipped = change.hasUnenforcedChange && findCascadeTarget(set, references, change)
-  if (skipped && (yield* enforcesForeignKeys(shard)))
+  if (skipped)
     found.push({
       message: `the broadcast changes ${table} while foreign keys are switched off, but the copies would cascade to ${skipped}; leave them on, and reload the table with an upsert`,
       rows: change.hasReplacedValue || hasChangedKey ? rows : removed,

@@ -7,6 +7,7 @@ import {
   enforcesForeignKeys,
   findReferencedColumns,
   isSameName,
+  type Reference,
   readReferences,
 } from './foreign-keys.ts'
 import {
@@ -75,6 +76,24 @@ function* describeChange(
   }
 }
 
+/**
+ * Without the whole guard, counts can cancel each other out, and MySQL counts no row that a cascade changes. So keys that were both
+ * removed and added count as changed where the schema provides for that.
+ */
+function mayHideChangedKey(
+  { after, added, removed }: TableChange,
+  all: readonly TableChange[],
+  references: readonly Reference[],
+): boolean {
+  if (added.length === 0 || removed.length === 0) return false
+  const hasCascaded = all.some((one) => one.hasChangedKey || one.hasReplacedValue)
+  return references.some(
+    ({ parent, child, onUpdate, onDelete }) =>
+      (isSameName(parent, after.table) && onUpdate === 'CASCADE' && onDelete) ||
+      (isSameName(child, after.table) && onUpdate && hasCascaded),
+  )
+}
+
 /** Call it at the source before the statements, and its result with the copies after them. Insertions alone are no change. */
 export function* watchChanges(
   set: ShardSet,
@@ -106,9 +125,15 @@ export function* watchChanges(
         ),
       )
     }
-    return changes.filter(
-      (one) =>
-        one.hasReusedKey || one.hasIntermediateValue || one.removed.length + one.updated.length > 0,
-    )
+    return changes
+      .map((one) =>
+        mayHideChangedKey(one, changes, references) ? { ...one, hasChangedKey: true } : one,
+      )
+      .filter(
+        (one) =>
+          one.hasReusedKey ||
+          one.hasIntermediateValue ||
+          one.removed.length + one.updated.length > 0,
+      )
   }
 }

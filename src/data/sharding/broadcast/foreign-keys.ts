@@ -1,8 +1,9 @@
 /** The foreign keys that refer to broadcast tables, and what their actions reach. */
 
-import { InvalidArgumentError } from '../../../errors.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
+import type { Dialect, Row } from '../dialects.ts'
 import type { Shard, Steps } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 import type { TableCopy } from './rows.ts'
@@ -29,12 +30,13 @@ const selects = {
     JOIN pg_attribute b ON b.attrelid = confrelid AND b.attnum = k.referred
     WHERE conparentid = 0 AND confrelid IN (SELECT to_regclass(quote_ident(name)) FROM unnest(ARRAY[${names}]) name)`,
   mysql: (names: string) =>
-    `SELECT r.constraint_name AS id, r.table_name AS child, r.referenced_table_name AS parent, column_name AS own,
+    `SELECT k.constraint_name AS id, k.table_name AS child, k.referenced_table_name AS parent, column_name AS own,
       referenced_column_name AS referred, delete_rule AS on_delete, update_rule AS on_update
-    FROM information_schema.referential_constraints r
-    JOIN information_schema.key_column_usage k ON k.table_name = r.table_name AND k.constraint_name = r.constraint_name
-    WHERE r.constraint_schema = DATABASE() AND k.table_schema = DATABASE() AND referenced_column_name IS NOT NULL
-      AND r.referenced_table_name IN (${names})`,
+    FROM information_schema.key_column_usage k
+    LEFT JOIN (SELECT DISTINCT table_name, constraint_name, delete_rule, update_rule
+      FROM information_schema.referential_constraints WHERE constraint_schema = DATABASE()) r
+      ON k.table_name = r.table_name AND k.constraint_name = r.constraint_name
+    WHERE k.table_schema = DATABASE() AND k.referenced_table_name IN (${names})`,
   sqlite: (names: string) =>
     `SELECT f.id, m.name AS child, f."table" AS parent, f."from" AS own, on_delete, on_update,
       coalesce(f."to", (SELECT name FROM pragma_table_info(f."table") WHERE pk = f.seq + 1)) AS referred
@@ -52,17 +54,30 @@ const actions: Readonly<Record<string, Action>> = {
   'SET DEFAULT': 'SET DEFAULT',
 }
 
+/** MariaDB's catalog shows the rules only to an account that may write the whole database. */
+function* readHiddenRules({ quote }: Dialect, { id, child }: Row): Steps<Row> {
+  const [shown] = yield* query(`SHOW CREATE TABLE ${quote(textOf(child))}`)
+  const unquoted = (text: unknown): string => textOf(text).replace(/[`"]/g, '')
+  const line = unquoted(shown?.['Create Table'])
+    .split('\n')
+    .find((text) => text.startsWith(`  CONSTRAINT ${unquoted(id)} FOREIGN KEY`))
+  const ruleOf = (event: string): string =>
+    new RegExp(` ON ${event} (CASCADE|SET \\w+)`).exec(line ?? '')?.[1] ?? ''
+  return { on_delete: ruleOf('DELETE'), on_update: ruleOf('UPDATE') }
+}
+
 export function* readReferences({ dialect }: Shard, tables: readonly string[]): Steps<Reference[]> {
   const references = new Map<string, Reference>()
   for (const row of yield* query(selects[dialect.name](quoteNames(tables)))) {
     const id = `${textOf(row.child)} ${textOf(row.id)}`
+    const rules = row.on_delete === null ? yield* readHiddenRules(dialect, row) : row
     const reference = references.get(id) ?? {
       child: textOf(row.child),
       parent: textOf(row.parent),
       columns: [],
       parentColumns: [],
-      onDelete: actions[textOf(row.on_delete)],
-      onUpdate: actions[textOf(row.on_update)],
+      onDelete: actions[textOf(rules.on_delete)],
+      onUpdate: actions[textOf(rules.on_update)],
     }
     reference.columns.push(textOf(row.own))
     reference.parentColumns.push(textOf(row.referred))
@@ -180,16 +195,26 @@ export function referringConditions(
   return conditions
 }
 
+const postgresNoPrivilege = '42501'
+
 export function* hasMatch(
-  { dialect }: Shard,
+  { dialect, name }: Shard,
   table: string,
   conditions: readonly string[],
 ): Steps<boolean> {
-  for (const condition of conditions) {
-    const rows = yield* query(`SELECT 1 FROM ${dialect.quote(table)} WHERE ${condition} LIMIT 1`)
-    if (rows.length > 0) return true
+  try {
+    for (const condition of conditions) {
+      const rows = yield* query(`SELECT 1 FROM ${dialect.quote(table)} WHERE ${condition} LIMIT 1`)
+      if (rows.length > 0) return true
+    }
+    return false
+  } catch (cause) {
+    if (Object(cause).code !== postgresNoPrivilege) throw cause
+    throw new ConfigurationError(
+      `copying the broadcast tables to "${name}" could cascade to ${table}, whose rows this role cannot all read; broadcast with a role that has SELECT on it and bypasses row-level security`,
+      { cause },
+    )
   }
-  return false
 }
 
 export const everyRow = '1 = 1'

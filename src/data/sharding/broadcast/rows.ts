@@ -41,13 +41,14 @@ export const formatShape = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): st
 
 export interface ReadOptions {
   readonly rowsMax?: number | undefined
-  /** For a transaction that writes. */
-  readonly isLatest?: boolean
 }
 
-/** On MySQL a transaction writes the latest rows, but without a lock it reads those of its snapshot, which may predate a broadcast. */
-export const selectLatest = ({ dialect }: Shard, text: string): Statement =>
-  dialect.name === 'mysql'
+/**
+ * On MySQL a transaction writes the latest rows, but without a lock it reads those of its snapshot. The lock can deadlock with the
+ * application's transactions, so it is taken only for an old snapshot.
+ */
+export const selectLatest = ({ dialect, hasOldSnapshot }: Shard, text: string): Statement =>
+  dialect.name === 'mysql' && hasOldSnapshot
     ? { text: `${text} LOCK IN SHARE MODE`, values: [], readsLatest: true }
     : { text, values: [] }
 
@@ -55,7 +56,7 @@ export const selectLatest = ({ dialect }: Shard, text: string): Statement =>
 export function* readCopy(
   shard: Shard,
   table: string,
-  { rowsMax, isLatest }: ReadOptions,
+  { rowsMax }: ReadOptions = {},
 ): Steps<TableCopy> {
   const { dialect } = shard
   const shape = yield* readShape(shard, table)
@@ -64,7 +65,9 @@ export function* readCopy(
   const literals = columns.map((column, at) => `${tupleSql(dialect, [column])} AS part_${at}`)
   const limit = rowsMax === undefined ? '' : ` LIMIT ${rowsMax + 1}`
   const text = `SELECT ${literals} FROM ${dialect.quote(table)}${limit}`
-  const selected = isLatest ? (yield selectLatest(shard, text)).rows : yield* query(text)
+  const selected = shard.hasOldSnapshot
+    ? (yield selectLatest(shard, text)).rows
+    : yield* query(text)
   if (rowsMax !== undefined && selected.length > rowsMax) {
     throw new LimitExceededError(
       `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,

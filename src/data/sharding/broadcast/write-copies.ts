@@ -126,7 +126,7 @@ export function* writeCopies(
 ): Steps<void> {
   const changed: ({ wanted: TableCopy } & ReturnType<typeof diffRows>)[] = []
   for (const wanted of copies) {
-    const present = yield* readCopy(shard, wanted.table, { isLatest: true })
+    const present = yield* readCopy(shard, wanted.table)
     if (formatShape(present) !== formatShape(wanted)) {
       throw new ConfigurationError(
         `the broadcast table ${wanted.table} in "${shard.name}" is ${formatShape(present)}; expected ${formatShape(wanted)}`,
@@ -143,7 +143,7 @@ export function* writeCopies(
   const rejection = yield* applyInAnyOrder(shard, changes)
   if (rejection) yield* insertCycles(shard, copies, rejection)
   for (const wanted of copies) {
-    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table, { isLatest: true }))) continue
+    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table))) continue
     throw new ConfigurationError(
       `"${shard.name}" changes rows that are copied to the broadcast table ${wanted.table}, as a trigger would; drop that trigger, and set the value in the work`,
     )

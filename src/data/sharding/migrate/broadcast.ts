@@ -1,10 +1,17 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
 
+import { applySettings } from '../../sql/pool/settings.ts'
 import { requireSafeCascades } from '../broadcast/cascades.ts'
 import { watchChanges } from '../broadcast/changes.ts'
 import { checkDrift } from '../broadcast/drift.ts'
 import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
-import { readCopy, selectLatest, type TableCopy, withSettings } from '../broadcast/rows.ts'
+import {
+  hasSameRows,
+  readCopy,
+  selectLatest,
+  type TableCopy,
+  withSettings,
+} from '../broadcast/rows.ts'
 import { type BroadcastState, readState, writeState } from '../broadcast/state.ts'
 import { writeCopies } from '../broadcast/write-copies.ts'
 import { readPrimaryKey } from '../catalog.ts'
@@ -15,6 +22,16 @@ import { runSteps, type Steps } from '../shard.ts'
 import { ask, type ConnectedShard } from './connections.ts'
 import type { Draft } from './draft.ts'
 import { existingTables } from './schema.ts'
+
+const utc = ['time_zone', "'+00:00'"] as const
+
+/** MySQL shows and takes a TIMESTAMP in the session's time zone, which can differ between the databases. */
+async function inUtc<Result>(shard: ConnectedShard, work: () => Promise<Result>): Promise<Result> {
+  if (shard.dialect.name !== 'mysql') return work()
+  const options = { isAutocommit: false }
+  const restore = await shard.use((tx) => applySettings('mysql', tx, new Map([utc])), options)
+  return work().finally(() => shard.use(restore, options))
+}
 
 /** Undoes the steps, with the settings that they need on Postgres, and returns the writes that succeeded. */
 async function dryRun<Result>(shard: ConnectedShard, steps: Steps<Result>) {
@@ -50,8 +67,10 @@ async function readTable(
   table: string,
   rowsMax?: number,
 ): Promise<TableCopy> {
-  const steps = readCopy(shard, table, { rowsMax, isLatest: true })
-  return shard.dialect.name === 'mysql' ? shard.read(steps) : (await dryRun(shard, steps)).result
+  const steps = readCopy(shard, table, { rowsMax })
+  return shard.dialect.name === 'mysql'
+    ? inUtc(shard, () => shard.read(steps))
+    : (await dryRun(shard, steps)).result
 }
 
 /** An empty table may get its primary key later. */
@@ -75,8 +94,14 @@ async function writeToJournal(
   target: ConnectedShard,
   steps: Steps<void>,
 ): Promise<void> {
-  for (const text of (await dryRun(target, steps)).writes)
-    await draft.sender(target)({ text, values: [] })
+  const settings =
+    target.dialect.name === 'mysql' ? [...(draft.settings ?? []), utc] : draft.settings
+  await inUtc(target, async () => {
+    for (const text of (await dryRun(target, steps)).writes) {
+      draft.steps.push({ text, only: target.name, settings })
+      await target.send({ text, values: [] })
+    }
+  })
 }
 
 interface Versions {
@@ -103,6 +128,11 @@ async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Ver
   return { source, state: states.get(source), upToDate }
 }
 
+/** Call it before DDL locks a table. A broadcast visits the databases in another order, and none of them would see the deadlock. */
+export async function waitForBroadcasts(draft: Draft): Promise<void> {
+  if (draft.set.broadcast.length > 0) await readVersions(draft, true)
+}
+
 /** Gives every database the next version, so that it ignores the late copy of an earlier broadcast. */
 async function raiseVersion(
   draft: Draft,
@@ -112,7 +142,7 @@ async function raiseVersion(
   const next = { ...state, version: state.version + 1, migration: draft.position + 1 }
   for (const shard of draft.holders) {
     await shard.run(writeState(shard, next))
-    // A source that repeats its statements from the journal can generate other values, which must be copied again.
+    // A source that repeats DDL from the journal can generate other values, which must be copied again.
     const { text, values } = writeState(
       shard,
       shard === source ? { ...next, version: next.version + 1 } : next,
@@ -163,22 +193,34 @@ export async function writeBroadcast<Result>(
   }
   const before = await readFilledTables(draft, source, tables)
   const listChanges = await source.read(watchChanges(set, source, before))
+  const firstStep = draft.steps.length
   const result = await withGuard([source], guardSettings(set, source.dialect, [], true), () =>
     work(source),
   )
   const copies = await readFilledTables(draft, source, tables, set.rowsMax)
   const changes = await source.read(listChanges(copies))
-  await source.read(requireSafeCascades(set, source, changes, { isStrict: true }))
+  await inUtc(source, () =>
+    source.read(requireSafeCascades(set, source, changes, { isStrict: true })),
+  )
   const inspect = checkDrift(set, source, before, altered)
+  const differing = new Set<ConnectedShard>()
   function* write(target: ConnectedShard): Steps<void> {
     yield* writeCopies(target, copies, function* (present, wanted) {
+      const expected = before.find(({ table }) => table === present.table)
+      if (expected ? !hasSameRows(present, expected) : present.rows.size > 0) differing.add(target)
       if (upToDate.includes(target) && present.rows.size > 0)
         yield* inspect(target, present, wanted)
     })
     yield* requireSafeCascades(set, target, changes, { isStrict: true })
   }
-  for (const target of holders.filter((shard) => shard !== source))
-    await writeToJournal(draft, target, write(target))
+  const targets = holders.filter((shard) => shard !== source)
+  for (const target of targets) await writeToJournal(draft, target, write(target))
+  // If the source repeated the statement, it could generate other ids. So it gets the writes of a database that had the same rows.
+  const equal = targets.find((target) => !differing.has(target))
+  for (const step of equal ? draft.steps.splice(firstStep) : []) {
+    if (step.only !== source.name) draft.steps.push(step)
+    if (step.only === equal?.name) draft.steps.push({ ...step, only: source.name })
+  }
   return result
 }
 

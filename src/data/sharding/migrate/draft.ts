@@ -33,6 +33,8 @@ export interface Draft extends Layout, JournalState {
   /** The databases with buckets, in the order of their names. */
   readonly holders: readonly ConnectedShard[]
   readonly steps: Step[]
+  /** For the next steps. */
+  settings?: Step['settings']
   /** For the schema as it is now. */
   router?: Router | undefined
   /** The databases of the last INSERT, where `currval()` and `LAST_INSERT_ID()` have their values. */
@@ -90,7 +92,7 @@ export async function openDraft(set: ShardSet, state: JournalState): Promise<Dra
   const connected = { ...set, shards: new Map(members.map((shard) => [shard.name, shard])) }
   if (layout.map) await requireSameDefinition(connected, layout.map)
   const steps: Step[] = []
-  return {
+  const draft: Draft = {
     ...state,
     ...layout,
     set,
@@ -100,10 +102,16 @@ export async function openDraft(set: ShardSet, state: JournalState): Promise<Dra
       .filter(({ name }) => layout.owners.includes(name))
       .sort((one, other) => (one.name < other.name ? -1 : 1)),
     sender: (shard) => (request) => {
-      steps.push({ text: request.text, values: request.values, only: shard.name })
+      steps.push({
+        text: request.text,
+        values: request.values,
+        only: shard.name,
+        settings: draft.settings,
+      })
       return shard.send(request)
     },
   }
+  return draft
 }
 
 export async function recordPending(

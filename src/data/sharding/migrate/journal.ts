@@ -14,6 +14,8 @@ import { runSteps, type Shard, type Steps } from '../shard.ts'
 export interface Step {
   readonly text: string
   readonly values?: readonly unknown[]
+  /** Names and SQL literals. The log has none. */
+  readonly settings?: readonly (readonly [string, string])[] | undefined
   readonly only?: string | undefined
   readonly except?: string | undefined
   readonly table?: string | undefined
@@ -53,7 +55,12 @@ export const stepsFor = (steps: readonly Step[], { name }: Shard): Step[] =>
 /** Tags the parameters that JSON would change. */
 function replacer(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const original = this[key]
-  if (original instanceof Date) return { holdfastDate: value }
+  // pg converts a parameter or an element of an array, but not a field of a document.
+  if (typeof Object(original).toPostgres === 'function' && Array.isArray(this)) {
+    const converted: unknown = Object(original).toPostgres(String)
+    return replacer.call({ converted }, 'converted', converted)
+  }
+  if (original instanceof Date) return { holdfastDate: original.toJSON() }
   if (original instanceof Uint8Array) return { holdfastBytes: [...original] }
   return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))
     ? String(value)
@@ -150,7 +157,9 @@ export async function recordApplied(shard: Shard, change: Change): Promise<void>
   const { position, steps, file } = change
   await writeRecord(shard, `log ${position}`, {
     ...change,
-    steps: steps.filter(({ only }) => only === undefined),
+    steps: steps
+      .filter(({ only }) => only === undefined)
+      .map((step) => ({ ...step, settings: undefined })),
   })
   if (file) await writeRecord(shard, `file ${file.key}`, file.parts)
   await writeRecord(shard, 'head', { position })

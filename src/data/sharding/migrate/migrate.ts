@@ -36,6 +36,7 @@ import {
   type JournalState,
   unfinishedError,
 } from './recovery.ts'
+import { readJournalSettings } from './settings.ts'
 import {
   alteredCopies,
   applyInTransaction,
@@ -44,6 +45,8 @@ import {
   isTransactional,
 } from './statements.ts'
 import type { ShardMigrationOptions } from './types.ts'
+
+type Options = ShardMigrationOptions & { readonly settings?: Settings }
 
 interface Statement {
   readonly source: TokenizedStatement
@@ -94,18 +97,25 @@ async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   return parts
 }
 
+/** @param assigned the names of all settings that the migration changes. */
 async function applyPart(
   draft: Draft,
   { isAtomic, statements, altered }: Part,
   file: Change['file'],
+  assigned: readonly string[],
 ): Promise<Change> {
+  draft.settings = await readJournalSettings(draft.home, assigned)
   if (!isAtomic) return applyStepByStep(draft, (statements[0] as Statement).source, file)
   if (altered) await repairCopies(draft, altered)
   for (const { source, parsed } of statements) {
     if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)
-    else if (parsed.tree.kind === 'setting')
-      for (const shard of draft.members) await ask(shard, parsed.text)
-    else
+    else if (parsed.tree.kind === 'setting') {
+      // SET CONSTRAINTS has no value that could be read, and ends with the transaction.
+      const isStep = source.tokens[1]?.key === 'constraints'
+      for (const shard of draft.members)
+        await (isStep ? draft.sender(shard) : shard.send)({ text: parsed.text, values: [] })
+      draft.settings = await readJournalSettings(draft.home, assigned)
+    } else
       await executeData(draft, parsed as ParsedStatement<Query | Write>, {
         text: parsed.text,
         values: [],
@@ -164,11 +174,16 @@ async function applyParts(
   shards: readonly ConnectedShard[],
   parts: readonly Part[],
   key: string,
-  isOnce: boolean,
+  { id, settings = noSettings }: Options,
 ): Promise<void> {
+  const trees = parts.flatMap(({ statements }) => statements.map(({ parsed }) => parsed.tree))
+  const assigned = [
+    ...settings.keys(),
+    ...trees.flatMap((tree) => (tree.kind === 'setting' ? tree.names : [])),
+  ]
   const applied = await exclusively(set, shards, true, (state) => countApplied(state, key))
   // A text without an id can run again. Its count keeps growing, so that concurrent callers agree on what is done.
-  const first = isOnce ? 0 : applied - (applied % parts.length)
+  const first = id !== undefined ? 0 : applied - (applied % parts.length)
   if (parts.length === 0)
     await whenUpToDate(set, shards, { isAtomic: true }, (state) => openDraft(set, state))
   for (const [at, part] of parts.entries()) {
@@ -176,7 +191,7 @@ async function applyParts(
     const change = await whenUpToDate(set, shards, { ...part, key }, async (state) =>
       (await countApplied(state, key)) >= file.parts
         ? skipPart(shards, part)
-        : applyPart(await openDraft(set, state), part, file),
+        : applyPart(await openDraft(set, state), part, file, assigned),
     ).catch((error: unknown) => {
       throw at > 0 && outcomeOf(typedError(error)) !== 'unknown' ? unfinishedError(error) : error
     })
@@ -250,11 +265,7 @@ async function createSchemaIn(
 }
 
 /** Throws the client's own error if a database rejects a statement, and nothing was applied. */
-export async function migrate(
-  set: ShardSet,
-  text: string,
-  options: ShardMigrationOptions & { readonly settings?: Settings } = {},
-): Promise<void> {
+export async function migrate(set: ShardSet, text: string, options: Options = {}): Promise<void> {
   const { id, database, discardUnfinished, signal } = options
   const parts = await splitIntoParts(set, text)
   if (database !== undefined) return createSchemaIn(set, database, parts, signal)
@@ -262,7 +273,7 @@ export async function migrate(
   await withMigrationConnections(set, options, async (shards) => {
     await requireDefaultQuoting(shards)
     if (discardUnfinished) await exclusively(set, shards, true, discard)
-    await applyParts(set, shards, parts, `${high}.${low}`, id !== undefined)
+    await applyParts(set, shards, parts, `${high}.${low}`, options)
   })
   await refreshGuard(set)
 }

@@ -36,6 +36,7 @@ import {
   readJournal,
   recover,
 } from './recovery.ts'
+import { journalSettings } from './settings.ts'
 import { applyInTransaction, expand, isTransactional } from './statements.ts'
 
 const connected = (local: LocalTransaction) =>
@@ -51,6 +52,8 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   // As in `exclusively`. The databases that the transaction has used already keep their level.
   if (context.engine === 'mysql' && !transaction.characteristics.isolation)
     transaction.characteristics = { ...transaction.characteristics, isolation: 'read committed' }
+  const usedBefore = new Set(transaction.locals.values())
+  const hasOwnLevel = transaction.characteristics.isolation?.toLowerCase() !== 'read committed'
   await ensureJournal(set)
   await recover(set, await peekJournal(set), session.signal)
   for (const shard of sortedShards(set)) {
@@ -61,11 +64,15 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
     // A runner has written its own tables, and the migration may change any key.
     if (local.hasGuard) await local.defer(clearGuardSql(shard.dialect))
   }
-  const locals = [...transaction.locals.values()]
-  const state = await readJournal(set, locals.map(connected))
+  const shards = [...transaction.locals.values()].map((local) => ({
+    ...connected(local),
+    hasOldSnapshot: hasOwnLevel || usedBefore.has(local),
+  }))
+  const state = await readJournal(set, shards)
   if (state.missing)
     throw new StoreBusyError('another migration has just been interrupted; try again')
   const draft = await openDraft(set, state)
+  draft.settings = journalSettings(progress.settings)
   if (progress.broadcast) await repairCopies(draft)
   delete progress.broadcast
   return draft
@@ -110,6 +117,7 @@ function inDraft<Result>(
     // A rollback to a savepoint has restored an earlier count.
     if (stepCount !== undefined && draft.steps.splice(stepCount).length > 0)
       draft.router = undefined
+    draft.settings = journalSettings(progress.settings)
     try {
       return await work(draft)
     } catch (error) {

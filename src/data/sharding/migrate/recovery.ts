@@ -1,4 +1,5 @@
 /** Finds the databases that lack a change of the journal, and applies it there. */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   ConfigurationError,
@@ -33,6 +34,7 @@ import {
   writeRecord,
 } from './journal.ts'
 import { dropInvalidIndex, existingTables, fingerprint } from './schema.ts'
+import { sendStep } from './settings.ts'
 
 export interface JournalState<Member extends Shard = ConnectedShard> {
   readonly position: number
@@ -119,12 +121,10 @@ export async function applyChange(
       await dropInvalidIndex(shard, step)
       await writeRecord(shard, 'head', { ...head, before })
     }
-    await shard
-      .send({ text: step.text, values: step.values ?? [] })
-      .catch(async (error: unknown) => {
-        if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
-        throw error
-      })
+    await sendStep(shard, step).catch(async (error: unknown) => {
+      if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
+      throw error
+    })
     reportProgress(set, shard, step, at + 1, steps.length)
   }
   await recordApplied(shard, change)

@@ -6,7 +6,8 @@ import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts
 import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
-import { compareNewTables, completeCopies, repairCopies } from './broadcast.ts'
+import { compareNewTables, completeCopies, repairCopies, waitForBroadcasts } from './broadcast.ts'
+import { checkExistingRows } from './checks/existing-rows.ts'
 import { engineOf, withSpareConnections } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
 import { checkDefaultOnly } from './ddl/default-only.ts'
@@ -14,7 +15,6 @@ import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
 import { checkKeyColumns } from './ddl/key-columns.ts'
 import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
-import { checkExistingRows } from './existing-rows.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
 import { logicalName } from './names.ts'
 import { applyChange, reportProgress, unfinishedError, wasRejected } from './recovery.ts'
@@ -77,6 +77,7 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
     text,
     table,
     index,
+    settings: draft.settings,
     only: on === 'default' ? home.name : undefined,
     except: on === 'others' ? home.name : undefined,
   }))
@@ -100,6 +101,7 @@ async function repeatingColumns(
 
 export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
   const planned = await plan(draft, ddl)
+  if (planned.some(({ only }) => only === undefined)) await waitForBroadcasts(draft)
   const repeating = await repeatingColumns(draft, ddl)
   const altered = alteredCopies(draft.set, ddl)
   if (altered.length > 0) await completeCopies(draft)

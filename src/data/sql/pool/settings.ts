@@ -38,15 +38,19 @@ const mysqlForms: readonly (readonly [RegExp, readonly string[]])[] = [
 
 const notCarried = /^(global|persist|role|insert_id|last_insert_id|identity|timestamp)\b/
 
+/** The variables behind a name in a SET, unless they cannot be carried to another connection. */
+export function carriedNames(engine: Engine, name: string): readonly string[] | undefined {
+  if (engine === 'mysql' && notCarried.test(name)) return undefined
+  const names = (engine === 'mysql' && mysqlForms.find(([form]) => form.test(name))?.[1]) || [name]
+  return names.every((one) => /^@?[\w.$]+$/.test(one)) ? names : undefined
+}
+
 /** What a SET or RESET changes. @throws {InvalidArgumentError} it cannot be carried to another connection. */
 export function changesOfSet(engine: Engine, { tree }: ParsedStatement): SettingChange[] {
   if (tree.kind !== 'setting') return []
   return tree.names.flatMap((name) => {
-    const names = (engine === 'mysql' && mysqlForms.find(([form]) => form.test(name))?.[1]) || [
-      name,
-    ]
-    const isPlain = names.every((one) => /^@?[\w.$]+$/.test(one))
-    if (!isPlain || (engine === 'mysql' && notCarried.test(name))) {
+    const names = carriedNames(engine, name)
+    if (names === undefined) {
       throw unsupportedSql(
         `The pool cannot carry this setting of ${name} to other connections`,
         'Set it on the pool of each database',
@@ -81,7 +85,7 @@ function variable(name: string): string {
   return name.startsWith('@') ? name : `@@session.${name}`
 }
 
-async function readSettings(
+export async function readSettings(
   engine: Engine,
   connection: unknown,
   names: readonly string[],

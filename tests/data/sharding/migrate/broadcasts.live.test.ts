@@ -1,42 +1,13 @@
 /** Migrations beside broadcasts, their copies, and interruptions of either. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
-import { range, rowsOf, startServer } from '../pool/fixture.ts'
-import { emptyShop, intercepted, schema } from './empty-shop.ts'
+import { rowsOf, startServer } from '../pool/fixture.ts'
+import { intercepted } from './empty-shop.ts'
+import { addProduct, connect, openFavorites, unknown } from './favorites.ts'
+import { replayCases } from './replay-cases.ts'
+import { sessionCases } from './session-cases.ts'
 
-/** All eight users have product 1 as their favorite, and are deleted with it. */
-async function openFavorites(engine, url, isStarted = true) {
-  const opened = await emptyShop(engine, url)
-  const { shop, node, real, open } = opened
-  await shop.migrate(`${schema}; DELETE FROM orders;
-    ALTER TABLE users ADD favorite int DEFAULT 1, ADD FOREIGN KEY (favorite) REFERENCES products (id) ON DELETE CASCADE`)
-  // Without a started node, nothing completes copies in the background.
-  if (isStarted) await node.start().then(() => node.stop())
-  const ids = async (name, table) =>
-    (await rowsOf(real[name], `SELECT id FROM ${table} ORDER BY id`)).map(({ id }) => id)
-  async function expectRows(products, users = range(8)) {
-    expect([await ids('a', 'products'), await ids('b', 'products')]).toEqual([products, products])
-    expect([...(await ids('a', 'users')), ...(await ids('b', 'users'))].sort()).toEqual(users)
-  }
-  /** A process that runs `interrupt` before its first statement in "b" after "a" has committed a write of products. */
-  function interrupted(interrupt = () => Promise.reject(new Error('connection reset'))) {
-    let phase = 'idle'
-    const around = async (name, text, send) => {
-      if (name === 'a' && /^\s*(INSERT INTO|DELETE FROM) .?products/.test(text)) phase = 'written'
-      if (name === 'a' && phase === 'written' && /^COMMIT/.test(text)) phase = 'committed'
-      if (name === 'b' && phase === 'committed') {
-        phase = 'idle'
-        await interrupt()
-      }
-      return send()
-    }
-    return open(['a', 'b'], intercepted(around)).shop
-  }
-  return { ...opened, ...open(), expectRows, interrupted }
-}
-
-const unknown = { outcome: 'unknown' }
-const addProduct = (id) => `INSERT INTO products (id) VALUES (${id})`
 const replacement = `${addProduct(3)}; UPDATE users SET favorite = 3; DELETE FROM products WHERE id = 1`
 
 function interruptionCases(open) {
@@ -103,12 +74,6 @@ function interruptionCases(open) {
     await shop.migrate(addProduct(4))
     await expectRows([1, 2, 3, 4])
   })
-}
-
-async function connect(pool) {
-  const connection = await (pool.getConnection?.() ?? pool.connect())
-  onTestFinished(() => connection.release())
-  return connection
 }
 
 function indirectWriteCases(engine, open) {
@@ -287,6 +252,8 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
     afterAll(() => server?.stop())
     const open = (isStarted?: boolean) => openFavorites(engine, server.url, isStarted)
     interruptionCases(open)
+    replayCases(engine, open)
+    sessionCases(engine, open)
     copyCases(engine, open)
     indirectWriteCases(engine, open)
   })

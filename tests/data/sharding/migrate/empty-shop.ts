@@ -80,7 +80,14 @@ export const intercepted = (around) => (database, name) => ({
       around(name, statement.text ?? statement.sql ?? statement, () =>
         session.tx.query(statement, ...rest),
       )
-    return { ...session, tx: { query } }
+    // The pool ends a transaction on MySQL this way.
+    const ask = (text, ...rest) =>
+      text === 'COMMIT' ? around(name, text, () => session.ask(text)) : session.ask(text, ...rest)
+    return {
+      ...session,
+      tx: { query },
+      ...(session.ask && database.dialect === 'mysql' && { ask }),
+    }
   },
 })
 

@@ -105,6 +105,28 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
     expect(await seats()).toHaveLength(12)
   })
 
+  it('SH-4: refuses a changed primary key that the counters miss without the guard', async () => {
+    const { refused, inB } = await openSeats(`${deleting} ON UPDATE CASCADE`, false)
+    await refused(
+      /primary keys of plans/,
+      `UPDATE plans SET id = 99 WHERE id = ${inB}`,
+      'INSERT INTO plans (id) VALUES (70)',
+      'DELETE FROM plans WHERE id = 70',
+    )
+  })
+
+  it('SH-4: refuses a primary key that a cascade changes among other rows', async () => {
+    const { change, refused, inB } = await openSeats(deleting, true, [
+      'CREATE TABLE regions (id INT PRIMARY KEY)',
+      'CREATE TABLE rates (id INT PRIMARY KEY)',
+      `INSERT INTO rates VALUES (0), ${Array.from({ length: 20 }, (_, at) => `(${at + 2})`)}`,
+      `CREATE TABLE plans (id INT PRIMARY KEY, code INT, price INT, region INT,
+        FOREIGN KEY (id) REFERENCES rates (id) ON UPDATE CASCADE, FOREIGN KEY (price) REFERENCES rates (id) ON UPDATE CASCADE)`,
+    ])
+    await change(`UPDATE plans SET price = ${inB} WHERE id = 20`)
+    await refused(/primary keys of plans/, `UPDATE rates SET id = 99 WHERE id = ${inB}`)
+  })
+
   it('SH-4: reinserts rows to which no other database refers', async () => {
     const { change, seats, inA, a, b } = await openSeats(deleting)
     await change(

@@ -90,7 +90,7 @@ export const kinds = {
   },
   'interrupted migrations of broadcast tables': {
     ...onSqlServer,
-    expected: { before: 'not-applied', copied: [1, 2, 3] },
+    expected: { before: 'not-applied', copied: [1, 2, 3], rates: [7] },
     async define(context) {
       const accounts = shards(context.newNode({ namespace: 'seeding' }), 'accounts', {
         databases: await openDatabases(context, ['app_east', 'app_west']),
@@ -98,13 +98,22 @@ export const kinds = {
         tables,
         broadcast: ['tariff'],
       })
-      const migrate = () => accounts.migrate('INSERT INTO tariff VALUES (2)', { id: '002' })
+      const [setting, rate] =
+        context.engine === 'postgres'
+          ? ['app.rate', "current_setting('app.rate')::int"]
+          : ['@rate', '@rate']
+      const text = `SET ${setting} = 7; INSERT INTO tariff VALUES (2); UPDATE account SET rate = ${rate}`
+      const migrate = () => accounts.migrate(text, { id: '002' })
       const insert = (id) =>
         accounts.broadcast((tx) => tx.query(`INSERT INTO tariff VALUES (${id})`))
       if (context.mode === 'write')
-        await accounts.migrate(`${createTable}; CREATE TABLE tariff (id INT PRIMARY KEY)`, {
-          id: '001',
-        })
+        await accounts.migrate(
+          `CREATE TABLE account (id INT PRIMARY KEY, rate INT); CREATE TABLE tariff (id INT PRIMARY KEY);
+          INSERT INTO account (id) VALUES (1), (2), (3), (4), (5), (6), (7), (8)`,
+          {
+            id: '001',
+          },
+        )
       return {
         // Only the source commits the change.
         async write() {
@@ -121,7 +130,12 @@ export const kinds = {
           const before = await insert(3).catch(({ outcome }) => outcome)
           await migrate()
           await insert(3)
-          return { before, copied: await idsIn(context, 'app_west', 'tariff') }
+          const rows = await runAlone(context, 'SELECT DISTINCT rate FROM app_west.account')
+          return {
+            before,
+            rates: rows.map(({ rate }) => rate),
+            copied: await idsIn(context, 'app_west', 'tariff'),
+          }
         },
       }
     },

@@ -3,18 +3,18 @@
  * accept equal values in different tables, if it is new or its values change. Both are checked beforehand, because MySQL cannot roll DDL back.
  */
 
-import { textOf } from '../../../primitives/join/runner.ts'
-import { unsupportedSql } from '../../sql/refusal.ts'
-import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
-import type { Shard } from '../shard.ts'
+import { textOf } from '../../../../primitives/join/runner.ts'
+import { unsupportedSql } from '../../../sql/refusal.ts'
+import { TokenCursor, type TokenizedStatement } from '../../../sql/syntax/tokens.ts'
+import type { Shard } from '../../shard.ts'
+import { ask, engineOf } from '../connections.ts'
+import { columnId } from '../ddl/columns.ts'
+import type { PhysicalDdl } from '../ddl/context.ts'
+import { findNewCounter, inlineIndexes, type NewIndex, newIndexes } from '../ddl/indexes.ts'
+import type { Draft } from '../draft.ts'
+import { logicalName } from '../names.ts'
+import { readDdlContext } from '../schema.ts'
 import { type ChangedRows, predictRows } from './changed-rows.ts'
-import { ask, engineOf } from './connections.ts'
-import { columnId } from './ddl/columns.ts'
-import type { PhysicalDdl } from './ddl/context.ts'
-import { findNewCounter, inlineIndexes, type NewIndex, newIndexes } from './ddl/indexes.ts'
-import type { Draft } from './draft.ts'
-import { logicalName } from './names.ts'
-import { readDdlContext } from './schema.ts'
 
 interface PhysicalTable {
   readonly shard: Shard

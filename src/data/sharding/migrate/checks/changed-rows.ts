@@ -1,16 +1,16 @@
 /** What a table's rows and unique indexes will be after a statement of DDL, as SQL over its present rows. */
 
-import { textOf } from '../../../primitives/join/runner.ts'
-import { loadLexer } from '../../sql/syntax/parser.ts'
-import { isName, type Token, TokenCursor } from '../../sql/syntax/tokens.ts'
-import { type Column, findColumns } from '../catalog.ts'
-import type { Shard } from '../shard.ts'
-import { ask, engineOf } from './connections.ts'
-import { type ColumnAction, columnId, readColumnActions, readDrops } from './ddl/columns.ts'
-import { type NewIndex, readIndex } from './ddl/indexes.ts'
-import { predictValues, type TableBefore } from './ddl/new-values.ts'
-import type { Draft } from './draft.ts'
-import { logicalName, physicalName } from './names.ts'
+import { textOf } from '../../../../primitives/join/runner.ts'
+import { loadLexer } from '../../../sql/syntax/parser.ts'
+import { isName, type Token, TokenCursor } from '../../../sql/syntax/tokens.ts'
+import { type Column, findColumns } from '../../catalog.ts'
+import type { Shard } from '../../shard.ts'
+import { ask, engineOf } from '../connections.ts'
+import { type ColumnAction, columnId, readColumnActions, readDrops } from '../ddl/columns.ts'
+import { type NewIndex, readIndex } from '../ddl/indexes.ts'
+import { predictValues, type TableBefore } from '../ddl/new-values.ts'
+import type { Draft } from '../draft.ts'
+import { logicalName, physicalName } from '../names.ts'
 
 /** Columns are given by their `columnId`. */
 export interface ChangedRows {
